@@ -31,6 +31,18 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void A_check_names_the_subject_of_each_detail_line()
+    {
+        World world = CreateHealthyCluster();
+        world.MarkDown(0);
+        world.MarkDown(2);
+
+        HealthCheck check = Assert.Single(Evaluate(world).Checks, static check => check.Code == "OSD_DOWN");
+        Assert.Equal(["osd.0", "osd.2"], check.Subjects.Select(static subject => subject.Name));
+        Assert.All(check.Subjects, static subject => Assert.Equal(HealthSubjectKind.Osd, subject.Kind));
+    }
+
+    [Fact]
     public void Clock_skew_is_reported_with_the_host_name_and_a_suggested_command()
     {
         World world = CreateHealthyCluster();

@@ -261,6 +261,22 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
     }
 
     [Fact]
+    public async Task A_failed_check_offers_a_fix_for_its_subject()
+    {
+        using ApiClient admin = await Console.LogInAsync();
+        await Cluster.CairnAsync("osd", "set", "noin");
+
+        ApiReply overview = await Hang.UntilAsync(
+            () => admin.GetAsync("overview"),
+            static reply => $"{reply.Body["causes"]}".Contains("noin")
+        );
+        await Cluster.CairnAsync("osd", "unset", "noin");
+
+        overview.Expect(OK, "Unset noin");
+        Assert.NotEqual("ok", (string?)overview.Body["severity"]);
+    }
+
+    [Fact]
     public async Task A_mistyped_pool_setting_is_refused()
     {
         using ApiClient admin = await Console.LogInAsync();

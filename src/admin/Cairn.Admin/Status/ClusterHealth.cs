@@ -34,7 +34,10 @@ public sealed record ClusterHealth(HealthStatus Status, IReadOnlyList<FailedHeal
             [.. check.Detail],
             check.Muted,
             check.SinceUnixMs
-        ));
+        )
+        {
+            Subjects = [.. check.Subjects],
+        });
         return new ClusterHealth(ToStatus(report.Status), [.. checks]);
     }
 
@@ -57,4 +60,9 @@ public sealed record FailedHealthCheck(
     IReadOnlyList<string> Detail,
     bool Muted,
     long SinceUnixMs
-);
+)
+{
+    /// <summary>What the first lines of detail are about. It is empty for most checks.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<HealthSubject> Subjects { get; internal init; } = [];
+}

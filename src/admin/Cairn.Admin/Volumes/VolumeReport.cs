@@ -28,6 +28,15 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
         Volume.Damage.Length == 0
         && Volume.Operation is VolumeOperation.None or VolumeOperation.Shrink or VolumeOperation.Flatten;
 
+    /// <summary>Whether the volume has an unfinished operation that no process is running.</summary>
+    public bool IsInterrupted =>
+        Volume.Operation != VolumeOperation.None && !Volume.Users.Any(static user => user.RunsOperation);
+
+    /// <summary>Whether a snapshot has one of the names that backups and mirroring give to theirs.</summary>
+    public static bool IsBackupSnapshot(string name) =>
+        name.StartsWith("cairn-backup-", StringComparison.Ordinal)
+        || name.StartsWith("cairn-mirror-", StringComparison.Ordinal);
+
     /// <summary>Returns "ok", or what is unfinished, damaged or blocked, and the role of a mirrored volume.</summary>
     public string GetState(DateTimeOffset now)
     {
@@ -62,8 +71,7 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
             VolumeOperation.Shrink => ("being shrunk", "shrink"),
             _ => ("being flattened", "flatten"),
         };
-        bool isRunning = Volume.Users.Any(static user => user.RunsOperation);
-        return isRunning ? inProgress : $"{noun} interrupted";
+        return IsInterrupted ? $"{noun} interrupted" : inProgress;
     }
 
     /// <returns>Null if the volume is not mirrored.</returns>

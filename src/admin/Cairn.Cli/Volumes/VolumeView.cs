@@ -275,10 +275,7 @@ internal sealed record SnapshotView(
             return $"used by {Clones} clone(s)";
         }
 
-        bool belongsToBackups =
-            Name.StartsWith("cairn-backup-", StringComparison.Ordinal)
-            || Name.StartsWith("cairn-mirror-", StringComparison.Ordinal);
-        if (belongsToBackups)
+        if (VolumeReport.IsBackupSnapshot(Name))
         {
             return "needed by backups";
         }

@@ -22,6 +22,11 @@ public enum PgStates
 
     /// <summary>A repair is in progress. The errors that it corrects count until it has completed.</summary>
     Repair = 1 << 14,
+    Remapped = 1 << 15,
+    Recovering = 1 << 16,
+    RecoveryWait = 1 << 17,
+    Backfilling = 1 << 18,
+    BackfillWait = 1 << 19,
 }
 
 /// <summary>
@@ -32,13 +37,18 @@ public static class PgStateNames
     public static PgStates Parse(string text)
     {
         PgStates states = PgStates.None;
-        foreach (string name in text.Split('+'))
+        foreach (string name in Split(text))
         {
             states |= ParseStateName(name);
         }
 
         return states;
     }
+
+    /// <summary>
+    /// Returns the names in a state, for filters and metrics that pass them on. Decisions use <see cref="Parse"/>.
+    /// </summary>
+    public static string[] Split(string text) => text.Split('+');
 
     private static PgStates ParseStateName(string name) =>
         name switch
@@ -58,7 +68,12 @@ public static class PgStateNames
             "backfill_toofull" => PgStates.BackfillTooFull,
             "recovery_toofull" => PgStates.RecoveryTooFull,
             "unknown" => PgStates.Unknown,
-            _ => PgStates.None, // No check needs the other states: remapped, backfilling, ...
+            "remapped" => PgStates.Remapped,
+            "recovering" => PgStates.Recovering,
+            "recovery_wait" => PgStates.RecoveryWait,
+            "backfilling" => PgStates.Backfilling,
+            "backfill_wait" => PgStates.BackfillWait,
+            _ => PgStates.None, // No decision depends on the other states.
         };
 }
 

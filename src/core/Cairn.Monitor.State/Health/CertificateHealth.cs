@@ -153,10 +153,11 @@ internal static class CertificateHealth
             return;
         }
 
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach ((string holder, long expiryUnixMs) in expiring)
         {
-            detail.Add($"{holder}: certificate {FormatExpiry(expiryUnixMs - nowUnixMs)}; {getAdvice(holder)}");
+            string line = $"{holder}: certificate {FormatExpiry(expiryUnixMs - nowUnixMs)}; {getAdvice(holder)}";
+            findings.Add(Finding.ForEntity(holder, line));
         }
 
         // The problem began when the earliest certificate entered the warning period.
@@ -165,7 +166,16 @@ internal static class CertificateHealth
         HealthSeverity severity = leftMs < ErrorMs ? HealthSeverity.HealthErr : HealthSeverity.HealthWarn;
         string holders = string.Join(", ", expiring.Select(c => c.Holder));
         string summary = $"{expiring.Length} {description} (the earliest {FormatExpiry(leftMs)}): {holders}";
-        checks.Add(code, severity, summary, (ulong)expiring.Length, detail, sinceUnixMs: earliestUnixMs - WarningMs);
+        string[] detail = [.. findings.Select(static finding => finding.Detail)];
+        checks.Add(
+            code,
+            severity,
+            summary,
+            (ulong)expiring.Length,
+            detail,
+            sinceUnixMs: earliestUnixMs - WarningMs,
+            findings
+        );
     }
 
     private static string GetDaemonAdvice(string name) =>

@@ -27,7 +27,7 @@ internal static class DiskHealth
     /// </summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         List<string> slowOsds = [];
         var deviceClasses = input.GetUpOsdStats().GroupBy(stat => GetDeviceClass(input.Map, stat.Osd));
         foreach (IGrouping<string, OsdStat> deviceClass in deviceClasses)
@@ -52,14 +52,14 @@ internal static class DiskHealth
                 string location = OsdLocationFormatter.Format(input.Map, stat.Osd);
                 string peers = deviceClass.Key.Length > 0 ? $"other OSDs of class {deviceClass.Key}" : "other OSDs";
                 slowOsds.Add($"osd.{stat.Osd}");
-                detail.Add(
+                string detail =
                     $"osd.{stat.Osd} ({location}): {comparison} for {peers}; "
-                        + $"check the disk with 'smartctl -a', or migrate its data with 'cairn osd out {stat.Osd}'"
-                );
+                    + $"check the disk with 'smartctl -a', or migrate its data with 'cairn osd out {stat.Osd}'";
+                findings.Add(Finding.ForOsd(stat.Osd, detail));
             }
         }
 
-        checks.AddIfAny("OSD_SLOW_DISK", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("OSD_SLOW_DISK", HealthSeverity.HealthWarn, findings, count =>
             $"{count} OSD(s) have much higher disk latency than their peers: {string.Join(", ", slowOsds)}"
         );
     }

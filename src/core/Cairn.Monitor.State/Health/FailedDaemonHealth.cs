@@ -17,8 +17,8 @@ internal static class FailedDaemonHealth
     {
         IEnumerable<string> stillDown = input.ExitReports.Keys.Where(name => IsStillDown(input, name));
         string[] failed = [.. stillDown.Order(StringComparer.Ordinal)];
-        string[] detail = [.. failed.Select(name => FormatExitDetail(name, input.ExitReports[name]))];
-        checks.AddIfAny("FAILED_DAEMON", HealthSeverity.HealthWarn, detail, count =>
+        Finding[] findings = [.. failed.Select(name => DescribeExit(name, input.ExitReports[name]))];
+        checks.AddIfAny("FAILED_DAEMON", HealthSeverity.HealthWarn, findings, count =>
             $"{count} failed daemon(s): {string.Join(", ", failed)}"
         );
     }
@@ -26,12 +26,14 @@ internal static class FailedDaemonHealth
     /// <summary>Returns the command that shows a daemon's log, such as "journalctl -u cairn-osd@3".</summary>
     public static string GetJournalCommand(string daemon) => $"journalctl -u {GetUnitName(daemon)}";
 
-    private static string FormatExitDetail(string name, ExitReport report)
+    private static Finding DescribeExit(string name, ExitReport report)
     {
         string time = Timestamp.FormatUtc(report.AtUnixMs);
         string unit = GetUnitName(name);
-        return $"{name} exited at {time}: {report.Reason}. After fixing the cause, run this on its host: "
+        string detail =
+            $"{name} exited at {time}: {report.Reason}. After fixing the cause, run this on its host: "
             + $"systemctl reset-failed {unit}; systemctl start {unit}";
+        return Finding.ForEntity(name, detail);
     }
 
     private static string GetUnitName(string daemon) => $"cairn-{daemon.Replace('.', '@')}";

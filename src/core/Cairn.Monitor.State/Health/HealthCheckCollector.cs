@@ -21,17 +21,35 @@ internal sealed class HealthCheckCollector
         }
     }
 
+    /// <summary>Adds a check if it has any findings. Its count is the number of findings.</summary>
+    /// <param name="summary">Formats the summary from that count.</param>
+    public void AddIfAny(
+        string code,
+        HealthSeverity severity,
+        IReadOnlyList<Finding> findings,
+        Func<int, string> summary
+    )
+    {
+        if (findings.Count > 0)
+        {
+            LazyDetailList<Finding> detail = new(findings, static finding => finding.Detail);
+            Add(code, severity, summary(findings.Count), (ulong)findings.Count, detail, findings: findings);
+        }
+    }
+
     /// <summary>Adds a check, and truncates its detail lines if there are too many.</summary>
     /// <param name="sinceUnixMs">
     /// When the problem began, if the check can determine that. If 0, the time at which it was first seen is used.
     /// </param>
+    /// <param name="findings">The findings from which the first detail lines were taken, if there are any.</param>
     public void Add(
         string code,
         HealthSeverity severity,
         string summary,
         ulong count,
         IReadOnlyList<string> detail,
-        long sinceUnixMs = 0
+        long sinceUnixMs = 0,
+        IReadOnlyList<Finding>? findings = null
     )
     {
         HealthCheck check = new()
@@ -46,6 +64,11 @@ internal sealed class HealthCheckCollector
         if (detail.Count > MaxDetailLines)
         {
             check.Detail.Add($"... and {detail.Count - MaxDetailLines} more");
+        }
+
+        if (findings is not null)
+        {
+            check.Subjects.AddRange(findings.Take(MaxDetailLines).Select(static finding => finding.ToSubject()));
         }
 
         _all.Add(check);

@@ -20,7 +20,7 @@ internal static class MaintenanceHealth
 
     private static void CheckNoOutFlags(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach ((OsdId osd, OsdRecord record) in input.State.Osds)
         {
             if (!record.NoOut)
@@ -29,26 +29,27 @@ internal static class MaintenanceHealth
             }
 
             string location = OsdLocationFormatter.Format(input.Map, osd.Value);
-            detail.Add(
+            string detail =
                 $"osd.{osd.Value} ({location}) has the noout flag set; "
-                    + $"unset it with 'cairn osd unset-group noout {osd.Value}'"
-            );
+                + $"unset it with 'cairn osd unset-group noout {osd.Value}'";
+            findings.Add(Finding.ForOsd(osd.Value, detail));
         }
 
-        checks.AddIfAny("OSD_FLAGS", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("OSD_FLAGS", HealthSeverity.HealthWarn, findings, count =>
             $"{count} OSD(s) have the noout flag set"
         );
     }
 
     private static void CheckStalledOperations(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach ((ulong id, string blocker) in input.StalledOperations)
         {
-            detail.Add($"operation {id}: {blocker}; to undo it, run 'cairn operation cancel {id}'");
+            string detail = $"operation {id}: {blocker}; to undo it, run 'cairn operation cancel {id}'";
+            findings.Add(new Finding(HealthSubjectKind.Operation, $"{id}", detail));
         }
 
-        checks.AddIfAny("OPERATION_STALLED", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("OPERATION_STALLED", HealthSeverity.HealthWarn, findings, count =>
             $"{count} operation(s) are making no progress"
         );
     }
@@ -58,15 +59,15 @@ internal static class MaintenanceHealth
         IEnumerable<string> hostOfEachOsd = input.State.InMaintenance.Select(osd => GetHostName(input.Map, osd));
         SortedSet<string> hosts = new(hostOfEachOsd, StringComparer.Ordinal);
 
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (string host in hosts)
         {
-            detail.Add(
-                $"{host} is in maintenance mode; run 'cairn host maintenance exit {host}' when maintenance is complete"
-            );
+            string detail =
+                $"{host} is in maintenance mode; run 'cairn host maintenance exit {host}' when maintenance is complete";
+            findings.Add(new Finding(HealthSubjectKind.Host, host, detail));
         }
 
-        checks.AddIfAny("HOST_IN_MAINTENANCE", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("HOST_IN_MAINTENANCE", HealthSeverity.HealthWarn, findings, count =>
             $"{count} host(s) in maintenance mode: {string.Join(", ", hosts)}"
         );
     }

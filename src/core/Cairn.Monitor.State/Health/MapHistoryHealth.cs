@@ -81,19 +81,19 @@ internal static class MapHistoryHealth
 
     private static void CheckOrphanedPgs(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (OsdStat stat in input.Stats.Osds)
         {
             if (stat.OrphanedPgs > 0)
             {
-                detail.Add(
+                string detail =
                     $"osd.{stat.Osd} stores {stat.OrphanedPgs} PG(s) of pools that are missing from the OSD map "
-                        + "although no removal was recorded; see the OSD's log"
-                );
+                    + "although no removal was recorded; see the OSD's log";
+                findings.Add(Finding.ForOsd(stat.Osd, detail));
             }
         }
 
-        checks.AddIfAny("PG_ORPHANED", HealthSeverity.HealthErr, detail, count =>
+        checks.AddIfAny("PG_ORPHANED", HealthSeverity.HealthErr, findings, count =>
             $"{count} OSD(s) have PGs from unknown pools"
         );
     }

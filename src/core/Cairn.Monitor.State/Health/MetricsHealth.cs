@@ -9,13 +9,13 @@ internal static class MetricsHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (string name in input.MonitorsInQuorum)
         {
             MonitorStat? stat = input.MonitorStats.GetValueOrDefault(name);
             if (stat is not null && stat.MetricsProblem.Length > 0)
             {
-                detail.Add(FormatDetail($"mon.{name}", stat.MetricsProblem));
+                findings.Add(Describe($"mon.{name}", stat.MetricsProblem));
             }
         }
 
@@ -23,15 +23,19 @@ internal static class MetricsHealth
         {
             if (stat.MetricsProblem.Length > 0)
             {
-                detail.Add(FormatDetail($"osd.{stat.Osd}", stat.MetricsProblem));
+                findings.Add(Describe($"osd.{stat.Osd}", stat.MetricsProblem));
             }
         }
 
-        checks.AddIfAny("DAEMON_METRICS_UNAVAILABLE", HealthSeverity.HealthWarn, detail, static count =>
+        checks.AddIfAny("DAEMON_METRICS_UNAVAILABLE", HealthSeverity.HealthWarn, findings, static count =>
             $"{count} daemon(s) cannot serve metrics"
         );
     }
 
-    private static string FormatDetail(string daemon, string problem) =>
-        $"{daemon}: {problem}; choose another address with 'cairn config set {daemon} metrics_addr HOST:PORT'";
+    private static Finding Describe(string daemon, string problem)
+    {
+        string detail =
+            $"{daemon}: {problem}; choose another address with 'cairn config set {daemon} metrics_addr HOST:PORT'";
+        return Finding.ForEntity(daemon, detail);
+    }
 }

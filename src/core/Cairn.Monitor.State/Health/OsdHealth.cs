@@ -47,17 +47,18 @@ internal static class OsdHealth
     // As in Ceph, an OSD that is out is not reported, because the cluster no longer depends on it.
     private static void CheckDownOsds(OsdMap map, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         for (int id = 0; id < map.Osds.Length; id++)
         {
             OsdState? osd = map.Osds[id];
             if (osd is { Up: false, In: true })
             {
-                detail.Add(DescribeDownOsd(map, id, osd));
+                HealthSubjectKind kind = osd.Destroyed ? HealthSubjectKind.DestroyedOsd : HealthSubjectKind.Osd;
+                findings.Add(new Finding(kind, $"osd.{id}", DescribeDownOsd(map, id, osd)));
             }
         }
 
-        checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, detail, count => $"{count} osds down");
+        checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, findings, count => $"{count} osds down");
     }
 
     private static string DescribeDownOsd(OsdMap map, int id, OsdState osd)
@@ -75,19 +76,19 @@ internal static class OsdHealth
 
     private static void CheckPlacement(OsdMap map, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         for (int id = 0; id < map.Osds.Length; id++)
         {
             if (map.Osds[id] is { Up: true, In: true } && map.Crush.Tree.GetLocation(id).IsEmpty)
             {
-                detail.Add(
+                string detail =
                     $"osd.{id} stores no data because it is not in the CRUSH map; "
-                        + $"see 'cairn log osd.{id}' for the reason, correct its crush_location, and restart it"
-                );
+                    + $"see 'cairn log osd.{id}' for the reason, correct its crush_location, and restart it";
+                findings.Add(Finding.ForOsd(id, detail));
             }
         }
 
-        checks.AddIfAny("OSD_NOT_IN_CRUSH_MAP", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("OSD_NOT_IN_CRUSH_MAP", HealthSeverity.HealthWarn, findings, count =>
             $"{count} osd(s) not in the CRUSH map"
         );
     }
@@ -162,16 +163,17 @@ internal static class OsdHealth
 
     private static void CheckRepairs(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (OsdStat stat in input.GetUpOsdStats())
         {
             if (stat.ReadErrors > ReadErrorWarningThreshold)
             {
-                detail.Add($"osd.{stat.Osd} had {stat.ReadErrors} reads repaired");
+                string detail = $"osd.{stat.Osd} had {stat.ReadErrors} reads repaired";
+                findings.Add(Finding.ForOsd(stat.Osd, detail));
             }
         }
 
-        checks.AddIfAny("OSD_TOO_MANY_REPAIRS", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("OSD_TOO_MANY_REPAIRS", HealthSeverity.HealthWarn, findings, count =>
             $"too many repaired reads on {count} OSD(s)"
         );
     }
@@ -179,8 +181,9 @@ internal static class OsdHealth
     private static void CheckFlags(OsdMap map, HealthCheckCollector checks)
     {
         OsdMapFlags flags = map.Flags & WarningFlags;
-        string[] names = [.. OsdMapFlagNames.GetNames(flags)];
-        checks.AddIfAny("OSDMAP_FLAGS", HealthSeverity.HealthWarn, names, _ =>
+        IEnumerable<string> names = OsdMapFlagNames.GetNames(flags);
+        Finding[] findings = [.. names.Select(static name => new Finding(HealthSubjectKind.ClusterFlag, name, name))];
+        checks.AddIfAny("OSDMAP_FLAGS", HealthSeverity.HealthWarn, findings, _ =>
             $"{OsdMapFlagNames.Format(flags)} flag(s) set"
         );
     }

@@ -88,7 +88,12 @@ internal static class PgHealth
         List<string> parts = [];
         AddStateCount(parts, damaged, "inconsistent", s => s.HasFlag(PgStates.Inconsistent));
         AddStateCount(parts, damaged, "recovery_unfound", s => s.HasFlag(PgStates.RecoveryUnfound));
-        checks.AddIfAny("PG_DAMAGED", HealthSeverity.HealthErr, FormatPgDetails(damaged), _ =>
+
+        Finding[] findings =
+        [
+            .. damaged.Select(static view => new Finding(HealthSubjectKind.Pg, $"{view.Pg}", FormatPgDetail(view))),
+        ];
+        checks.AddIfAny("PG_DAMAGED", HealthSeverity.HealthErr, findings, _ =>
             $"Possible data damage: {string.Join(", ", parts)}"
         );
     }

@@ -18,16 +18,17 @@ internal static class PoolHealth
 
     private static void CheckRedundancy(OsdMap map, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (Pool pool in map.Pools.Values)
         {
             if (pool is { Size: 1, Type: PoolType.Replicated })
             {
-                detail.Add($"pool '{pool.Name}' has no replicas configured");
+                string detail = $"pool '{pool.Name}' has no replicas configured";
+                findings.Add(new Finding(HealthSubjectKind.Pool, pool.Name, detail));
             }
         }
 
-        checks.AddIfAny("POOL_NO_REDUNDANCY", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("POOL_NO_REDUNDANCY", HealthSeverity.HealthWarn, findings, count =>
             $"{count} pool(s) have no replicas configured"
         );
     }
@@ -35,24 +36,28 @@ internal static class PoolHealth
     /// <summary>Reports the pools that have reached a quota, and those that are close to one.</summary>
     private static void CheckQuotas(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> full = [];
-        List<string> nearFull = [];
+        List<Finding> full = [];
+        List<Finding> nearFull = [];
         foreach (Pool pool in input.Map.Pools.Values.Where(PoolQuota.IsSet))
         {
             PgSummary usage = PgSummary.Compute(input.Pgs.Where(view => view.Pg.Pool == pool.Id));
             string? fullReason = PoolQuota.GetFullReason(pool, usage);
             if (fullReason is not null)
             {
-                full.Add(fullReason);
+                HealthSubjectKind reached = PoolQuota.HasReachedByteQuota(pool, usage)
+                    ? HealthSubjectKind.ByteQuota
+                    : HealthSubjectKind.ObjectQuota;
+                full.Add(new Finding(reached, pool.Name, fullReason));
             }
 
-            (string quota, double usedRatio) = GetMostUsedQuota(pool, usage);
+            (HealthSubjectKind quota, double usedRatio) = GetMostUsedQuota(pool, usage);
             if (usedRatio >= input.Map.NearfullRatio && usedRatio < 1)
             {
-                nearFull.Add(
+                string setting = quota == HealthSubjectKind.ByteQuota ? "quota_max_bytes" : "quota_max_objects";
+                string detail =
                     $"pool '{pool.Name}' has used {(int)(100 * usedRatio)}% of its quota; "
-                        + $"raise the quota with 'cairn pool set {pool.Name} {quota} VALUE'"
-                );
+                    + $"raise the quota with 'cairn pool set {pool.Name} {setting} VALUE'";
+                nearFull.Add(new Finding(quota, pool.Name, detail));
             }
         }
 
@@ -62,14 +67,14 @@ internal static class PoolHealth
         );
     }
 
-    /// <summary>
-    /// Returns the name of the quota that the pool is closest to, and the fraction of it that is used.
-    /// </summary>
-    private static (string Name, double UsedRatio) GetMostUsedQuota(Pool pool, PgSummary usage)
+    /// <summary>Returns the quota that the pool is closest to, and the fraction of it that is used.</summary>
+    private static (HealthSubjectKind Quota, double UsedRatio) GetMostUsedQuota(Pool pool, PgSummary usage)
     {
         double bytesRatio = pool.QuotaMaxBytes > 0 ? (double)usage.Bytes / pool.QuotaMaxBytes : 0;
         double objectsRatio = pool.QuotaMaxObjects > 0 ? (double)usage.Objects / pool.QuotaMaxObjects : 0;
-        return bytesRatio >= objectsRatio ? ("quota_max_bytes", bytesRatio) : ("quota_max_objects", objectsRatio);
+        return bytesRatio >= objectsRatio
+            ? (HealthSubjectKind.ByteQuota, bytesRatio)
+            : (HealthSubjectKind.ObjectQuota, objectsRatio);
     }
 
     private static void CheckBackfillfull(HealthInput input, HealthCheckCollector checks)

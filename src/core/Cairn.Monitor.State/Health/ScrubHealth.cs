@@ -22,7 +22,8 @@ internal static class ScrubHealth
         }
 
         OsdErrors[] byOsd = GroupErrorsByOsd(inconsistent);
-        List<string> detail = [.. byOsd.Select(osd => FormatOsdDetail(input.Map, osd))];
+        Finding[] findings = [.. byOsd.Select(osd => Finding.ForOsd(osd.Id, FormatOsdDetail(input.Map, osd)))];
+        List<string> detail = [.. findings.Select(static finding => finding.Detail)];
         string summary = $"{errors} scrub errors";
 
         // The summary names the OSDs only if every error has been traced to one.
@@ -36,7 +37,7 @@ internal static class ScrubHealth
             summary += FormatBreakdown(byOsd);
         }
 
-        checks.Add("OSD_SCRUB_ERRORS", HealthSeverity.HealthErr, summary, errors, detail);
+        checks.Add("OSD_SCRUB_ERRORS", HealthSeverity.HealthErr, summary, errors, detail, findings: findings);
     }
 
     /// <summary>Returns the errors that have been traced to each OSD. The OSD with the most errors is first.</summary>

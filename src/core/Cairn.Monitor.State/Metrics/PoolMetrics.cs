@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Metrics;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Stats;
@@ -230,7 +231,7 @@ internal static class PoolMetrics
             OrderedDictionary<string, long> counts = new(StringComparer.Ordinal);
             foreach ((string combinedState, uint pgs) in summary.States)
             {
-                foreach (string state in combinedState.Split('+').Where(IsValidName))
+                foreach (string state in PgStateNames.Split(combinedState).Where(IsValidName))
                 {
                     counts[state] = counts.GetValueOrDefault(state) + pgs;
                 }

@@ -11,7 +11,7 @@ internal static class PoolQuota
     /// <summary>Describes the quota that has been reached, or returns null if none has.</summary>
     public static string? GetFullReason(Pool pool, PgSummary summary)
     {
-        if (pool.QuotaMaxBytes > 0 && summary.Bytes >= pool.QuotaMaxBytes)
+        if (HasReachedByteQuota(pool, summary))
         {
             string snapshots =
                 summary.SnapshotBytes > 0 ? $", including {summary.SnapshotBytes} used by snapshots" : "";
@@ -27,4 +27,7 @@ internal static class PoolQuota
 
         return null;
     }
+
+    public static bool HasReachedByteQuota(Pool pool, PgSummary summary) =>
+        pool.QuotaMaxBytes > 0 && summary.Bytes >= pool.QuotaMaxBytes;
 }

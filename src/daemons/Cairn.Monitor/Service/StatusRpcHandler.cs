@@ -193,7 +193,7 @@ internal sealed class StatusRpcHandler(
             return false;
         }
 
-        string[] states = view.State.Split('+');
+        string[] states = PgStateNames.Split(view.State);
         if (!request.States.All(states.Contains))
         {
             return false;
@@ -210,6 +210,7 @@ internal sealed class StatusRpcHandler(
         foreach (HealthCheck check in report.Checks)
         {
             check.Detail.Clear();
+            check.Subjects.Clear();
         }
     }
 

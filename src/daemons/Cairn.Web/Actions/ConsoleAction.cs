@@ -19,6 +19,9 @@ internal sealed record ConsoleAction(
 {
     public string Id => Command.Replace(' ', '-');
 
+    /// <summary>Whether it starts an operation that the monitors continue after the action has succeeded.</summary>
+    public bool StartsOperation { get; init; }
+
     /// <summary>Whether it can take longer than a person would wait.</summary>
     [JsonIgnore]
     public bool IsLong { get; init; }

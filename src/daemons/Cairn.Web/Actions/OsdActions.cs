@@ -38,9 +38,17 @@ internal static class OsdActions
 
     public static ConsoleAction[] All { get; } =
     [
-        new("osd replace", "Replace disk", Replacement, PlanReplacementAsync) { FixedOptions = ["--no-wait"] },
-        new("osd drain", "Drain", [Osds], PlanDrainAsync),
-        new("osd retire", "Retire", [Osds], PlanRetirementAsync) { FixedOptions = ["--no-wait"] },
+        new("osd replace", "Replace disk", Replacement, PlanReplacementAsync)
+        {
+            FixedOptions = ["--no-wait"],
+            StartsOperation = true,
+        },
+        new("osd drain", "Drain", [Osds], PlanDrainAsync) { StartsOperation = true },
+        new("osd retire", "Retire", [Osds], PlanRetirementAsync)
+        {
+            FixedOptions = ["--no-wait"],
+            StartsOperation = true,
+        },
         new("osd out", "Mark out", [Osds], PlanMarkOutAsync),
         new("osd in", "Mark in", [Osds], PlanMarkInAsync),
         new("osd unset-group noout", "Unset noout", [Osds], PlanUnsetNoOutAsync),

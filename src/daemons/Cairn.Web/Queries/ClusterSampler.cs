@@ -3,6 +3,7 @@ using System.Globalization;
 using Cairn.Admin.Monitors;
 using Cairn.Admin.Status;
 using Cairn.Client;
+using Cairn.Maps.Stats;
 using Cairn.Web.Api;
 using Cairn.Web.Hosting;
 
@@ -175,7 +176,7 @@ internal sealed class ClusterSampler(
         ClusterStatus status = await admin.Cluster.GetStatusAsync(token);
 
         // A new leader has no statistics for a few seconds, and would report empty pools.
-        if (status.Data.PgStates.ContainsKey("unknown"))
+        if (status.Data.PgStates.Keys.Any(static state => PgStateNames.Parse(state) == PgStates.Unknown))
         {
             return;
         }

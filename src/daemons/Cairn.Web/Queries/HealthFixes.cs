@@ -1,24 +1,16 @@
-using System.Text.RegularExpressions;
 using Cairn.Admin.Status;
+using Cairn.Maps.Stats;
 
 namespace Cairn.Web.Queries;
 
 /// <summary>
-/// Maps a failed health check to the actions that can fix it. Only names are taken from a check's text, never commands,
-/// because daemons and clients contribute to that text.
+/// Maps a failed health check to the actions that can fix it. The names come from the check's subjects. Its text is
+/// never used, because daemons and clients contribute to that text.
 /// </summary>
 internal static class HealthFixes
 {
     /// <summary>The most OSDs, PGs, pools or other subjects of one check for which the same fix is offered.</summary>
     private const int MaxSubjects = 3;
-
-    // Each pattern captures the subject at the start of a line of detail.
-    private const string OsdPattern = @"^(osd\.\d+)\b";
-    private const string PoolPattern = @"^pool '([\w.-]+)'";
-    private const string PgPattern = @"^pg (\d+\.[0-9a-f]+)\b";
-    private const string FlagPattern = @"^([\w-]+)$";
-    private const string HostPattern = @"^(\S+) is in";
-    private const string OperationPattern = @"^operation (\d+)";
 
     /// <summary>Returns the actions that the console offers for a failed check. Some checks have none.</summary>
     public static IReadOnlyList<Fix> For(FailedHealthCheck check)
@@ -31,28 +23,28 @@ internal static class HealthFixes
             case "FAILED_DAEMON":
                 return ForFailedOsds(check);
             case "PG_DAMAGED":
-                return ForSubjects(check, PgPattern, pg => Repair($"Repair PG {pg}", pg));
+                return ForSubjects(check, HealthSubjectKind.Pg, pg => Repair($"Repair PG {pg}", pg));
             case "OSD_SCRUB_ERRORS":
-                return ForSubjects(check, OsdPattern, osd => Repair($"Repair the PGs of {osd}", osd));
+                return ForSubjects(check, HealthSubjectKind.Osd, osd => Repair($"Repair the PGs of {osd}", osd));
             case "PG_NOT_SCRUBBED":
                 return [Create("scrub", "Scrub now")];
             case "PG_NOT_DEEP_SCRUBBED":
                 return [Create("scrub", "Deep scrub now", ("deep", "true"))];
             case "OSDMAP_FLAGS":
-                return ForSubjects(check, FlagPattern, UnsetFlag);
+                return ForSubjects(check, HealthSubjectKind.ClusterFlag, UnsetFlag);
             case "OSD_FLAGS":
-                return ForSubjects(check, OsdPattern, UnsetNoOut);
+                return ForSubjects(check, HealthSubjectKind.Osd, UnsetNoOut);
             case "HOST_IN_MAINTENANCE":
-                return ForSubjects(check, HostPattern, EndMaintenance);
+                return ForSubjects(check, HealthSubjectKind.Host, EndMaintenance);
             case "OPERATION_STALLED":
-                return ForSubjects(check, OperationPattern, CancelOperation);
+                return ForSubjects(check, HealthSubjectKind.Operation, CancelOperation);
             case "RECENT_CRASH":
                 return [Create("crash-archive", "Archive the reports")];
             case "POOL_FULL":
             case "POOL_NEAR_FULL":
                 return ForFullPools(check);
             case "POOL_NO_REDUNDANCY":
-                return ForSubjects(check, PoolPattern, Replicate);
+                return ForSubjects(check, HealthSubjectKind.Pool, Replicate);
             case "OSD_NEARFULL":
             case "OSD_BACKFILLFULL":
             case "OSD_FULL":
@@ -72,24 +64,27 @@ internal static class HealthFixes
 
     private static Fix[] ForFailedOsds(FailedHealthCheck check)
     {
-        Fix[] replacements = ForSubjects(check, $"{OsdPattern}(?!.*destroyed)", Replace);
-        Fix[] markOuts = ForSubjects(check, OsdPattern, MarkOut);
-        return [.. replacements, .. markOuts.Take(1)];
+        Fix[] replacements = ForSubjects(check, HealthSubjectKind.Osd, Replace);
+
+        // A destroyed OSD is already being replaced, but it can still be marked out.
+        HealthSubject? firstOsd = check.Subjects.FirstOrDefault(static subject =>
+            subject.Kind is HealthSubjectKind.Osd or HealthSubjectKind.DestroyedOsd
+        );
+        return firstOsd is null ? [] : [.. replacements, MarkOut(firstOsd.Name)];
     }
 
     private static Fix[] ForFullPools(FailedHealthCheck check)
     {
-        Fix[] byteQuotas = ForSubjects(check, $"{PoolPattern}.*bytes", RaiseByteQuota);
-        Fix[] objectQuotas = ForSubjects(check, $"{PoolPattern}.*objects", RaiseObjectQuota);
+        Fix[] byteQuotas = ForSubjects(check, HealthSubjectKind.ByteQuota, RaiseByteQuota);
+        Fix[] objectQuotas = ForSubjects(check, HealthSubjectKind.ObjectQuota, RaiseObjectQuota);
         return [.. byteQuotas, .. objectQuotas];
     }
 
-    /// <summary>Creates a fix for each of the first distinct names that a pattern captures in the details.</summary>
-    private static Fix[] ForSubjects(FailedHealthCheck check, string pattern, Func<string, Fix> createFix)
+    /// <summary>Creates a fix for each of the check's first subjects of one kind.</summary>
+    private static Fix[] ForSubjects(FailedHealthCheck check, HealthSubjectKind kind, Func<string, Fix> createFix)
     {
-        IEnumerable<string> captured = check.Detail.Select(line => Regex.Match(line, pattern).Groups[1].Value);
-        IEnumerable<string> subjects = captured.Where(static name => name != "").Distinct().Take(MaxSubjects);
-        return [.. subjects.Select(createFix)];
+        IEnumerable<HealthSubject> subjects = check.Subjects.Where(subject => subject.Kind == kind).Take(MaxSubjects);
+        return [.. subjects.Select(subject => createFix(subject.Name))];
     }
 
     private static Fix Replace(string osd) => Create("osd-replace", $"Replace {osd}", ("osd", osd));

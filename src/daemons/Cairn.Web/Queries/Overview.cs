@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using Cairn.Admin.Status;
+using Cairn.Maps.Stats;
 using Cairn.Web.Hosting;
 
 namespace Cairn.Web.Queries;
@@ -14,7 +15,12 @@ internal sealed record Fix(string Action, string Label, IReadOnlyDictionary<stri
 internal sealed record Cause(FailedHealthCheck Check, IReadOnlyList<Fix> Fixes, string Advice, string? Page);
 
 /// <summary>The state of the cluster in one sentence, and its causes.</summary>
-internal sealed partial record Overview(string Sentence, ClusterStatus Status, IReadOnlyList<Cause> Causes)
+internal sealed partial record Overview(
+    string Sentence,
+    Severity Severity,
+    ClusterStatus Status,
+    IReadOnlyList<Cause> Causes
+)
 {
     private const int MaxDetailLines = 20;
 
@@ -32,7 +38,7 @@ internal sealed partial record Overview(string Sentence, ClusterStatus Status, I
             .Checks.OrderBy(static check => check.Muted)
             .ThenByDescending(static check => check.Severity)
             .ThenBy(static check => check.Code.StartsWith("PG_", StringComparison.Ordinal));
-        return new Overview(sentence, status, [.. checks.Select(ToCause)]);
+        return new Overview(sentence, StatusSentence.GetSeverity(status), status, [.. checks.Select(ToCause)]);
     }
 
     private static Cause ToCause(FailedHealthCheck check)
@@ -47,9 +53,9 @@ internal sealed partial record Overview(string Sentence, ClusterStatus Status, I
     /// </summary>
     private static string GetAdvice(FailedHealthCheck check)
     {
-        string firstDetail = check.Detail.FirstOrDefault("");
-        Match reportedOsd = Regex.Match(firstDetail, @"^osd\.(\d+)");
-        string osdId = reportedOsd.Success ? reportedOsd.Groups[1].Value : "N";
+        HealthSubject? first = check.Subjects.Count > 0 ? check.Subjects[0] : null;
+        bool isOsd = first?.Kind is HealthSubjectKind.Osd or HealthSubjectKind.DestroyedOsd;
+        string osdId = isOsd ? first!.Name["osd.".Length..] : "N";
 
         string section = Guide.GetValueOrDefault(check.Code, "");
         return Regex.Replace(section, @"(?<=cairn-osd@|osd\.)\d+", osdId);

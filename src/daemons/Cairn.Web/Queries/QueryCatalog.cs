@@ -181,7 +181,7 @@ internal static class QueryCatalog
             VolumeInfo volume = report.Volume;
             string state = report.GetState(context.Time.GetUtcNow());
             string[] hosts = [.. volume.Users.Select(static user => user.Host).Distinct()];
-            rows.Add(new VolumeRow($"{volume}", volume.Size, state, hosts));
+            rows.Add(new VolumeRow($"{volume}", volume.Size, state, Severities.OfVolume(report), hosts));
         }
 
         return rows;
@@ -204,6 +204,7 @@ internal static class QueryCatalog
             volume.Size,
             volume.Created,
             state,
+            Severities.OfVolume(report),
             volume.Origin,
             volume.Limits,
             volume.Labels,
@@ -266,7 +267,7 @@ internal static class QueryCatalog
     }
 
     private static BackupRow ToRow(BackupInfo backup) =>
-        new(backup.Id, backup.Created, backup.Size, backup.Policy, DescribeState(backup));
+        new(backup.Id, backup.Created, backup.Size, backup.Policy, DescribeState(backup), Severities.OfBackup(backup));
 
     private static string DescribeState(BackupInfo backup)
     {
@@ -307,13 +308,14 @@ internal sealed record PoolRow(PoolInfo Pool, PoolUsage? Usage);
 
 internal sealed record OptionOverview(IReadOnlyList<CentralOption> Central, IReadOnlyList<OptionDescription> Known);
 
-internal sealed record VolumeRow(string Path, long Size, string State, IReadOnlyList<string> OpenOn);
+internal sealed record VolumeRow(string Path, long Size, string State, Severity Severity, IReadOnlyList<string> OpenOn);
 
 internal sealed record VolumeDetail(
     string Path,
     long Size,
     DateTimeOffset Created,
     string State,
+    Severity Severity,
     string Parent,
     VolumeLimits Limits,
     IReadOnlyDictionary<string, string> Labels,
@@ -322,7 +324,11 @@ internal sealed record VolumeDetail(
     IReadOnlyList<SnapshotRow> Snapshots
 );
 
-internal sealed record SnapshotRow(string Label, DateTimeOffset Created, long Size, bool IsScheduled, int Clones);
+internal sealed record SnapshotRow(string Label, DateTimeOffset Created, long Size, bool IsScheduled, int Clones)
+{
+    /// <summary>Whether the next backup or mirroring pass needs the snapshot.</summary>
+    public bool IsForBackup => VolumeReport.IsBackupSnapshot(Label);
+}
 
 /// <param name="Id">POOL/ID, which is unique although the name may not be.</param>
 internal sealed record TrashRow(string Path, string Id, long Size, DateTimeOffset Removed);
@@ -333,6 +339,13 @@ internal sealed record BackupOverview(
     IReadOnlyList<BackupStatus> Status
 );
 
-internal sealed record BackupRow(string Id, DateTimeOffset? Created, long Size, string Policy, string State);
+internal sealed record BackupRow(
+    string Id,
+    DateTimeOffset? Created,
+    long Size,
+    string Policy,
+    string State,
+    Severity Severity
+);
 
 internal sealed record S3Overview(IReadOnlyList<S3User> Users, IReadOnlyList<S3BucketInfo> Buckets);

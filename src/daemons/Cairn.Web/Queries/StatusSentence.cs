@@ -1,4 +1,5 @@
 using Cairn.Admin.Status;
+using Cairn.Maps.Stats;
 
 namespace Cairn.Web.Queries;
 
@@ -21,11 +22,30 @@ internal static class StatusSentence
         return $"{char.ToUpperInvariant(sentence[0])}{sentence[1..]}.";
     }
 
+    /// <summary>Rates the condition that the sentence states, which the health checks may not report yet.</summary>
+    public static Severity GetSeverity(ClusterStatus status)
+    {
+        if (status.Health.Status == HealthStatus.Error || IsDataUnavailable(status))
+        {
+            return Severity.Error;
+        }
+
+        bool areAllOsdsUp = status.Osds.Up == status.Osds.Total;
+        bool hasDataProblem = DescribeDataProblem(status) is not null;
+        bool isHealthy = status.Health.Status == HealthStatus.Ok && areAllOsdsUp && !hasDataProblem;
+        return isHealthy ? Severity.Ok : Severity.Warning;
+    }
+
+    private static bool IsDataUnavailable(ClusterStatus status)
+    {
+        bool isPaused = status.Osds.Flags.Contains("pause");
+        return AnyPg(status, IsUnavailable) || isPaused || FailsAny(status, "PG_AVAILABILITY");
+    }
+
     /// <returns>The worst problem that affects the data or access to it, or null if there is none.</returns>
     private static string? DescribeDataProblem(ClusterStatus status)
     {
-        bool isPaused = status.Osds.Flags.Contains("pause");
-        if (AnyPg(status, IsUnavailable) || isPaused || FailsAny(status, "PG_AVAILABILITY"))
+        if (IsDataUnavailable(status))
         {
             return "some data cannot be read or written";
         }
@@ -55,7 +75,7 @@ internal static class StatusSentence
             return "some requests are blocked";
         }
 
-        if (AnyPg(status, HasLessRedundancy))
+        if (AnyPg(status, Severities.HasLessRedundancy))
         {
             return "all data is available, but with less redundancy";
         }
@@ -94,18 +114,10 @@ internal static class StatusSentence
     private static bool FailsAny(ClusterStatus status, params string[] codes) =>
         status.Health.Checks.Any(check => codes.Contains(check.Code));
 
-    /// <param name="test">Receives the parts of a PG's state, such as "active" and "clean".</param>
-    private static bool AnyPg(ClusterStatus status, Func<string[], bool> test) =>
-        status.Data.PgStates.Any(state => state.Value > 0 && test(state.Key.Split('+')));
+    private static bool AnyPg(ClusterStatus status, Func<PgStates, bool> test) =>
+        status.Data.PgStates.Any(state => state.Value > 0 && test(PgStateNames.Parse(state.Key)));
 
-    private static bool IsUnknown(string[] states) => states is ["unknown"];
+    private static bool IsUnknown(PgStates states) => states == PgStates.Unknown;
 
-    private static bool IsUnavailable(string[] states)
-    {
-        bool isServing = states.Contains("active") && !states.Contains("stale");
-        return !isServing && !IsUnknown(states);
-    }
-
-    private static bool HasLessRedundancy(string[] states) =>
-        states.Contains("degraded") || states.Contains("undersized");
+    private static bool IsUnavailable(PgStates states) => !Severities.IsServing(states) && !IsUnknown(states);
 }

@@ -1,6 +1,7 @@
 using Cairn.Admin.Pgs;
 using Cairn.Admin.Pools;
 using Cairn.Admin.Status;
+using Cairn.Maps.Stats;
 
 namespace Cairn.Web.Queries;
 
@@ -10,6 +11,7 @@ internal sealed record TroubledPg(
     string Id,
     string Pool,
     string State,
+    Severity Severity,
     bool IsServing,
     string Reason,
     int[] Acting,
@@ -18,15 +20,16 @@ internal sealed record TroubledPg(
 {
     public static TroubledPg From(PgReport pg, PoolInfo? pool)
     {
-        string[] states = pg.State.Split('+');
+        PgStates states = pg.States;
         int[] acting = [.. pg.Acting.Where(IsOsd)];
-        bool isServing = states.Contains("active") && !states.Contains("stale");
+        bool isServing = Severities.IsServing(states);
+        Severity severity = Severities.OfPg(states);
 
         string copyKind = pool?.DataShards > 0 ? "shards" : "replicas";
         string copiesText = $"{acting.Length} of {pool?.Size} {copyKind}";
         string reason = ExplainInactive(pg, states, pool, acting.Length, copiesText)
             ?? ExplainActive(pg, states, copiesText);
-        return new TroubledPg(pg.Pgid, pool?.Name ?? "", pg.State, isServing, reason, acting, pg.Objects);
+        return new TroubledPg(pg.Pgid, pool?.Name ?? "", pg.State, severity, isServing, reason, acting, pg.Objects);
     }
 
     /// <summary>Whether an entry of an acting set is an OSD, and not the marker of an empty position.</summary>
@@ -35,7 +38,7 @@ internal sealed record TroubledPg(
     /// <returns>Why the PG is blocked, unreported or not active, or null if it is none of these.</returns>
     private static string? ExplainInactive(
         PgReport pg,
-        string[] states,
+        PgStates states,
         PoolInfo? pool,
         int runningCopies,
         string copiesText
@@ -47,17 +50,17 @@ internal sealed record TroubledPg(
             return $"Waiting for {osds}, which may have its latest writes";
         }
 
-        if (states.Contains("stale") || states.Contains("unknown"))
+        if (states.HasFlag(PgStates.Stale) || states.HasFlag(PgStates.Unknown))
         {
             return "No OSD is reporting it; start the OSDs that store it";
         }
 
-        if (states.Contains("incomplete"))
+        if (states.HasFlag(PgStates.Incomplete))
         {
             return "No running OSD has its complete history; start the OSDs that are down";
         }
 
-        if (states.Contains("active"))
+        if (states.HasFlag(PgStates.Active))
         {
             return null;
         }
@@ -71,40 +74,40 @@ internal sealed record TroubledPg(
     }
 
     /// <summary>Names the worst reason why an active PG is not clean.</summary>
-    private static string ExplainActive(PgReport pg, string[] states, string copiesText)
+    private static string ExplainActive(PgReport pg, PgStates states, string copiesText)
     {
         if (pg.Unfound > 0)
         {
             return $"{Pluralize((int)pg.Unfound, "object")} cannot be found on any running OSD";
         }
 
-        if (states.Contains("inconsistent"))
+        if (states.HasFlag(PgStates.Inconsistent))
         {
             return $"A scrub found {Pluralize((int)pg.ScrubErrors, "bad replica")}; repair it";
         }
 
-        if (states.Contains("backfill_toofull") || states.Contains("recovery_toofull"))
+        if (states.HasFlag(PgStates.BackfillTooFull) || states.HasFlag(PgStates.RecoveryTooFull))
         {
             return "The OSD that should receive its data is too full";
         }
 
-        if (states.Contains("recovering") || states.Contains("backfilling"))
+        if (states.HasFlag(PgStates.Recovering) || states.HasFlag(PgStates.Backfilling))
         {
             int objects = (int)(pg.Degraded + pg.Misplaced);
             return $"Copying {Pluralize(objects, "object")}";
         }
 
-        if (states.Contains("recovery_wait") || states.Contains("backfill_wait"))
+        if (states.HasFlag(PgStates.RecoveryWait) || states.HasFlag(PgStates.BackfillWait))
         {
             return "Waiting for its turn to copy data";
         }
 
-        if (states.Contains("undersized"))
+        if (states.HasFlag(PgStates.Undersized))
         {
             return $"Only {copiesText} are running; it recovers when the OSD returns, or is marked out and replaced";
         }
 
-        if (states.Contains("remapped"))
+        if (states.HasFlag(PgStates.Remapped))
         {
             return "It is stored on other OSDs than CRUSH selects";
         }
@@ -119,6 +122,10 @@ internal sealed record TroubledPgs(IReadOnlyDictionary<string, uint> States, IRe
 {
     private const int MaxPgs = 2000;
 
+    /// <summary>The severity of each state in <see cref="States"/>.</summary>
+    public IReadOnlyDictionary<string, Severity> StateSeverities =>
+        States.Keys.ToDictionary(static state => state, static state => Severities.OfPg(PgStateNames.Parse(state)));
+
     /// <summary>
     /// Lists the PGs that are not active and clean. The monitors select them by state, so a healthy cluster costs
     /// nothing however many PGs it has.
@@ -127,7 +134,8 @@ internal sealed record TroubledPgs(IReadOnlyDictionary<string, uint> States, IRe
     {
         ClusterStatus status = await admin.Cluster.GetStatusAsync(token);
         IReadOnlyDictionary<string, uint> states = status.Data.PgStates;
-        string[][] troubledStates = [.. states.Keys.Where(IsTroubled).Select(static state => state.Split('+'))];
+        IEnumerable<string> troubled = states.Keys.Where(static state => IsTroubled(PgStateNames.Parse(state)));
+        string[][] troubledStates = [.. troubled.Select(PgStateNames.Split)];
         if (troubledStates.Length == 0)
         {
             return new TroubledPgs(states, []);
@@ -169,14 +177,14 @@ internal sealed record TroubledPgs(IReadOnlyDictionary<string, uint> States, IRe
 
         IReadOnlyList<PgReport>[] answers = await Task.WhenAll(queries);
         IEnumerable<PgReport> found = answers.SelectMany(static pgs => pgs);
-        return found.Where(static pg => IsTroubled(pg.State)).DistinctBy(static pg => pg.Pgid);
+        return found.Where(static pg => IsTroubled(pg.States)).DistinctBy(static pg => pg.Pgid);
     }
 
-    private static bool IsTroubled(string state)
+    private static bool IsTroubled(PgStates states)
     {
-        string[] parts = state.Split('+');
-        bool isActiveAndClean = parts.Contains("active") && parts.Contains("clean");
-        bool hasProblem = parts.Any(static part => part is "inconsistent" or "stale" or "remapped");
+        const PgStates Problems = PgStates.Inconsistent | PgStates.Stale | PgStates.Remapped;
+        bool isActiveAndClean = states.HasFlag(PgStates.Active | PgStates.Clean);
+        bool hasProblem = (states & Problems) != PgStates.None;
         return !isActiveAndClean || hasProblem;
     }
 }
