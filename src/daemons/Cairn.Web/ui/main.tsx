@@ -1,151 +1,71 @@
-import { render, type ComponentType } from "preact";
-import { useEffect, useErrorBoundary, useRef } from "preact/hooks";
-import { ActionDialog } from "./Action";
-import { createStore, loginNotice, send, session, useQuery, type Api } from "./api";
-import { link, sentence, time } from "./format";
-import { Backups } from "./pages/Backups";
-import { Clients, Log, Operations, Options, Pgs, Pools } from "./pages/Cluster";
-import { Hosts } from "./pages/Hosts";
-import { Overview, toneOf } from "./pages/Overview";
-import { S3 } from "./pages/S3";
-import { Volumes } from "./pages/Volumes";
-import { Command, staleQueries } from "./parts";
+// This is the entry point of the console. It handles the address and the login, and renders the application.
+import { render } from "preact";
+import { send } from "./api/request";
+import { loginNotice, session } from "./api/session";
+import type { Api } from "./api/types";
+import { Console } from "./shell/Console";
+import { Login } from "./shell/Login";
+import { setTheme, theme } from "./shell/theme";
+import { Store, useStore } from "./store";
 import "./style.css";
 
-const pages: Record<string, [title: string, page: ComponentType<{ path: string[] }>]> = {
-  "": ["Overview", Overview],
-  hosts: ["Hosts and disks", Hosts],
-  pools: ["Pools", Pools],
-  volumes: ["Volumes", Volumes],
-  backups: ["Backups", Backups],
-  s3: ["S3", S3],
-  pgs: ["Placement groups", Pgs],
-  operations: ["Operations", Operations],
-  clients: ["Clients and roles", Clients],
-  options: ["Options", Options],
-  log: ["Log", Log],
-};
-
-const route = createStore("");
-const theme = createStore(localStorage.theme ?? "auto");
+/** The fragment of the address, which selects the page. */
+const locationHash = new Store("");
 
 function App() {
-  const info = session.use();
-  return info?.user ? <Console user={info.user} /> : info ? <Login hasOidc={info.has_oidc} /> : null;
+  const sessionInfo = useStore(session);
+  const hash = useStore(locationHash);
+  if (!sessionInfo) {
+    return null;
+  }
+  if (!sessionInfo.user) {
+    return <Login hasOidc={sessionInfo.has_oidc} />;
+  }
+  return <Console user={sessionInfo.user} hash={hash} />;
 }
 
-function Login({ hasOidc }: { hasOidc: boolean }) {
-  const notice = loginNotice.use();
-  return (
-    <main class="login card">
-      <h1>
-        <img src="/icon.svg" alt="" />
-        Cairn
-      </h1>
-      {notice && (
-        <p class="note warn" role="alert">
-          {sentence(notice)}
-        </p>
-      )}
-      {hasOidc && (
-        <a class="button primary" href="/oidc/login">
-          Log in with single sign-on
-        </a>
-      )}
-      <p>{hasOidc ? "Or run" : "To log in, run"} this on a host of the cluster, and open the link that it prints:</p>
-      <Command text={`cairn web login ${location.origin}`} />
-    </main>
-  );
-}
-
-function Console({ user }: { user: Api["WebUser"] }) {
-  const hash = route.use() || (user.can_read_status ? "" : link("volumes"));
-  const [name, ...path] = hash.slice(2).split("/");
-  const [, Page] = Object.hasOwn(pages, name) ? pages[name] : pages[""];
-  const health = useQuery("/api/overview");
-  const [stale] = [...staleQueries.use(), ...(health.stale ? [health.stale] : [])].toSorted(
-    (a, b) => a.since - b.since,
-  );
-  const chosen = theme.use();
-  const main = useRef<HTMLElement>(null);
-  useEffect(() => {
-    main.current!.focus({ preventScroll: true });
-    scrollTo(0, 0);
-  }, [hash]);
-  return (
-    <div class="console">
-      <header class="side">
-        <a class="brand" href={link()}>
-          <img src="/icon.svg" alt="" />
-          Cairn
-        </a>
-        <nav aria-label="Pages">
-          {Object.entries(pages).map(([key, [title]]) => (
-            <a href={link(key)} aria-current={key === name ? "page" : undefined}>
-              {title}
-              {!key && health.data && (
-                <span
-                  class={`dot ${health.stale ? "off" : toneOf(health.data)}`}
-                  role="img"
-                  aria-label={health.data.sentence}
-                />
-              )}
-            </a>
-          ))}
-        </nav>
-        <div class="account">
-          <span title={user.mon}>
-            {user.name}
-            {user.is_read_only && <span class="muted"> (read-only)</span>}
-          </span>
-          <select aria-label="Theme" value={chosen} onChange={(e) => setTheme(e.currentTarget.value)}>
-            <option value="auto">Auto</option>
-            <option value="light">Light</option>
-            <option value="dark">Dark</option>
-          </select>
-          <button onClick={async () => session.set(await send("DELETE", "/api/session"))}>Log out</button>
-        </div>
-      </header>
-      <main ref={main} tabIndex={-1} class={stale ? "stale" : ""}>
-        {stale && (
-          <p class="note warn banner" role="alert">
-            <b>{sentence(stale.reason)}.</b> This is the last known state, from {time(stale.since)}, and may be stale.
-          </p>
-        )}
-        <Guarded key={`${hash} ${chosen}`} Page={Page} path={path} />
-      </main>
-      <ActionDialog />
-    </div>
-  );
-}
-
-/** A malformed address, or a bug in one page, must not take the navigation with it. */
-function Guarded({ Page, path }: { Page: ComponentType<{ path: string[] }>; path: string[] }) {
-  const [error] = useErrorBoundary(console.error);
-  const Decoded = useRef(() => <Page path={path.map(decodeURIComponent)} />).current;
-  return error ? <p class="note bad">This page cannot be shown: {`${error}`}</p> : <Decoded />;
-}
-
-function setTheme(name: string) {
-  document.documentElement.style.colorScheme = name === "auto" ? "" : name;
-  theme.set((localStorage.theme = name));
-}
-
-/** The token is in the fragment, which is not sent to servers, and is removed from the history before it is used. */
+/**
+ * Shows the page that the address names. A login link has its token in the fragment, which is not sent to servers. The
+ * token is removed from the browser's history before it is used.
+ */
 async function navigate() {
-  const token = location.hash.match(/^#login=(.*)/)?.[1];
-  if (token) history.replaceState(null, "", "/");
-  route.set(location.hash);
-  if (!token && session.get()) return;
-  const loggedIn =
-    token &&
-    (await send<Api["SessionInfo"]>("POST", "/api/session", { token }).catch((error) =>
-      loginNotice.set(error.message),
-    ));
-  session.set(loggedIn || (await send("GET", "/api/session")));
+  const loginToken = location.hash.match(/^#login=(.*)/)?.[1];
+  if (loginToken) {
+    history.replaceState(null, "", "/");
+  }
+  locationHash.set(location.hash);
+
+  if (loginToken) {
+    await logIn(loginToken);
+  } else if (!session.get()) {
+    await loadSession();
+  }
 }
 
-loginNotice.set(decodeURIComponent(document.cookie.match(/cairn-login-error=([^;]*)/)?.[1] ?? ""));
+async function logIn(token: string) {
+  try {
+    const sessionInfo = await send<Api["SessionInfo"]>("POST", "/api/session", { token });
+    session.set(sessionInfo);
+  } catch (error) {
+    loginNotice.set((error as Error).message);
+
+    // The browser may still have a session from an earlier login.
+    await loadSession();
+  }
+}
+
+async function loadSession() {
+  const sessionInfo = await send<Api["SessionInfo"]>("GET", "/api/session");
+  session.set(sessionInfo);
+}
+
+/** After a failed single sign-on, the server redirects to the console and passes the reason in a cookie. */
+function readLoginError(): string {
+  const encoded = document.cookie.match(/cairn-login-error=([^;]*)/)?.[1] ?? "";
+  return decodeURIComponent(encoded);
+}
+
+loginNotice.set(readLoginError());
 setTheme(theme.get());
 addEventListener("hashchange", navigate);
 navigate();

@@ -1,0 +1,66 @@
+import { Command } from "../components/Command";
+import { Markdown } from "../components/Markdown";
+import { capitalize } from "../format";
+import { linkTo } from "../routes";
+import type { Outcome } from "./runAction";
+import type { Preview } from "./usePreview";
+
+/** Shows whether an action can run, and what its effects would be. */
+export function PreviewNotes(preview: Preview) {
+  const hasEffects = preview.plans[0]?.effects.length > 0;
+  const distinctEffects = [...new Set(preview.plans.flatMap((plan) => plan.effects))];
+  return (
+    <>
+      <VerdictNote {...preview} />
+      {hasEffects && (
+        <ul>
+          {distinctEffects.map((effect) => (
+            <li>
+              <Markdown text={effect} />
+            </li>
+          ))}
+        </ul>
+      )}
+    </>
+  );
+}
+
+function VerdictNote({ plans, refusal, isOutage }: Preview) {
+  if (refusal) {
+    return <p class={`note ${isOutage ? "warn" : "bad"}`}>{capitalize(refusal)}</p>;
+  }
+  if (plans[0]?.verdict) {
+    return <p class="note ok">The monitors find this safe now. They check again when you proceed.</p>;
+  }
+  return null;
+}
+
+interface OutcomeNoteProps {
+  outcome: Outcome;
+  /** Called when the user follows the link to another page. */
+  onNavigate: () => void;
+}
+
+/** Shows the result of an action for one target. */
+export function OutcomeNote({ outcome, onNavigate }: OutcomeNoteProps) {
+  const [firstLine, ...shellLines] = outcome.text.split("\n");
+  const tone = outcome.kind === "failed" ? "bad" : "ok";
+  const message = outcome.kind === "job-running" ? "It is running, and continues if you close this page" : firstLine;
+  const isInProgress = outcome.kind === "job-running" || outcome.kind === "operation-started";
+  return (
+    <>
+      <p class={`note result ${tone}`}>
+        {capitalize(message)}
+        {isInProgress && (
+          <>
+            .{" "}
+            <a href={linkTo("operations")} onClick={onNavigate}>
+              Follow its progress
+            </a>
+          </>
+        )}
+      </p>
+      {shellLines.length > 0 && <Command text={shellLines.join("\n")} />}
+    </>
+  );
+}
