@@ -2,104 +2,182 @@
 const { randomBytes } = require("node:crypto");
 const { readFileSync } = require("node:fs");
 const { join } = require("node:path");
+const { promisify } = require("node:util");
 const grpc = require("@grpc/grpc-js");
 const protoLoader = require("@grpc/proto-loader");
 
-const [tls, entity, firstOsd, firstAddress, poolName] = process.argv.slice(2);
+const STATUS_OK = 0;
+const STATUS_LOCKED = 22;
+const STATUS_LEASE_LOST = 23;
+const TEN_MINUTES_MS = 600_000;
+
+const [tlsDirectory, entity, firstOsd, firstAddress, poolName] = process.argv.slice(2);
+
 const definitions = protoLoader.loadSync(["cairn/objects.proto", "cairn/leases.proto"], {
   includeDirs: [join(__dirname, "../../protos")],
   longs: String,
   defaults: true,
 });
 const { ObjectService } = grpc.loadPackageDefinition(definitions).cairn.objects;
-const [Lease, NotifyResult] = ["Lease", "NotifyResult"].map((name) => definitions[`cairn.leases.${name}`]);
+const Lease = definitions["cairn.leases.Lease"];
+const NotifyResult = definitions["cairn.leases.NotifyResult"];
+
 const credentials = grpc.credentials.createSsl(
-  ...["ca.crt", `${entity}.key`, `${entity}.crt`].map((f) => readFileSync(join(tls, f))),
+  readFileSync(join(tlsDirectory, "ca.crt")),
+  readFileSync(join(tlsDirectory, `${entity}.key`)),
+  readFileSync(join(tlsDirectory, `${entity}.crt`)),
 );
-const randomId = () => (randomBytes(8).readBigUInt64LE() | 1n).toString();
-const [client, channels] = [randomId(), {}];
-let [sequence, pool] = [0, 0];
+
+// The client's ID and a sequence number identify each operation, so that an OSD recognizes one that is sent again.
+const clientId = createRandomId();
+let lastSequence = 0;
+let poolId = 0;
+const channelsByAddress = new Map();
+
+// Returns a 64-bit ID that is not zero.
+function createRandomId() {
+  const id = randomBytes(8).readBigUInt64LE() | 1n;
+  return id.toString();
+}
+
+function getChannel(osd, address) {
+  if (!channelsByAddress.has(address)) {
+    // The certificate of an OSD has its name, and not its address.
+    const options = { "grpc.ssl_target_name_override": `osd.${osd}` };
+    channelsByAddress.set(address, new ObjectService(address, credentials, options));
+  }
+  return channelsByAddress.get(address);
+}
 
 // Calls any OSD, and follows its redirects.
 async function call(method, request, osd = firstOsd, address = firstAddress) {
-  channels[address] ??= new ObjectService(address, credentials, { "grpc.ssl_target_name_override": `osd.${osd}` });
-  const reply = await new Promise((resolve, reject) =>
-    channels[address][method](request, (e, r) => (e ? reject(e) : resolve(r))),
-  );
-  return reply.redirect ? call(method, request, reply.redirect.osd, reply.redirect.address) : reply;
+  const channel = getChannel(osd, address);
+  const send = promisify(channel[method]).bind(channel);
+  const reply = await send(request);
+  if (reply.redirect) {
+    return call(method, request, reply.redirect.osd, reply.redirect.address);
+  }
+  return reply;
 }
 
-// Applies steps atomically.
-async function operate(name, steps, expect = 0) {
-  const data = steps.map((step) => Buffer.from(step.data ?? ""));
+// Applies steps to an object atomically. The data of all steps is sent as one payload.
+async function operate(name, steps, expectedStatus = STATUS_OK) {
+  const buffers = steps.map((step) => Buffer.from(step.data ?? ""));
+  lastSequence += 1;
   const op = {
-    client,
-    sequence: ++sequence,
-    pool,
+    client: clientId,
+    sequence: lastSequence,
+    pool: poolId,
     object: { name },
-    steps: steps.map((s, i) => ({ ...s, dataLength: data[i].length })),
+    steps: steps.map((step, index) => ({ ...step, dataLength: buffers[index].length })),
   };
-  const result = await call("Operate", { op, payload: Buffer.concat(data) });
-  if (result.reply.status !== expect) {
+
+  const result = await call("Operate", { op, payload: Buffer.concat(buffers) });
+  if (result.reply.status !== expectedStatus) {
     throw new Error(`${name}: status ${result.reply.status}: ${result.reply.message}`);
   }
   return result;
 }
 
-async function acquire(name, kind, expect = 0) {
-  const id = randomId();
-  const result = await operate(
-    name,
-    [{ code: "ACQUIRE_LEASE", data: Lease.serialize({ id, kind, durationMs: 600000 }) }],
-    expect,
-  );
+async function acquireLease(name, kind, expectedStatus = STATUS_OK) {
+  const id = createRandomId();
+  const request = Lease.serialize({ id, kind, durationMs: TEN_MINUTES_MS });
+  const result = await operate(name, [{ code: "ACQUIRE_LEASE", data: request }], expectedStatus);
   return { ...Lease.deserialize(result.payload), id };
 }
 
-async function main() {
-  pool = (await call("DescribePool", { name: poolName })).pool;
-  await operate("greeting", [{ code: "WRITE_FULL", data: "hello" }]);
-  console.log("read:", (await operate("greeting", [{ code: "READ" }])).payload.toString());
-  console.log(
-    `counter: ${(await operate("counters", [{ code: "OMAP_ADD", name: "visits", delta: 5 }])).payload.readBigInt64LE()}`,
-  );
+function releaseLease(name, lease) {
+  return operate(name, [{ code: "RELEASE_LEASE", lease: lease.id }]);
+}
 
-  // Only the holder's guarded write succeeds. To keep a lock for longer than its duration, send RENEW_LOCK.
-  const lock = await acquire("greeting", "LEASE_KIND_EXCLUSIVE");
-  await acquire("greeting", "LEASE_KIND_EXCLUSIVE", 22);
-  const guarded = [
+async function writeAndRead() {
+  await operate("greeting", [{ code: "WRITE_FULL", data: "hello" }]);
+  const result = await operate("greeting", [{ code: "READ" }]);
+  console.log("read:", result.payload.toString());
+}
+
+async function addToCounter() {
+  const result = await operate("counters", [{ code: "OMAP_ADD", name: "visits", delta: 5 }]);
+  console.log(`counter: ${result.payload.readBigInt64LE()}`);
+}
+
+// Only the holder's guarded write succeeds. To keep a lock for longer than its duration, send RENEW_LOCK.
+async function writeUnderLock() {
+  const lock = await acquireLease("greeting", "LEASE_KIND_EXCLUSIVE");
+  await acquireLease("greeting", "LEASE_KIND_EXCLUSIVE", STATUS_LOCKED);
+
+  const guardedWrite = [
     { code: "ASSERT_LOCK", lease: lock.id },
     { code: "APPEND", data: "!" },
   ];
-  await operate("greeting", guarded);
-  await operate("greeting", [{ code: "RELEASE_LEASE", lease: lock.id }]);
-  console.log(`after release: ${(await operate("greeting", guarded, 23)).reply.status}`);
+  await operate("greeting", guardedWrite);
 
-  // A watcher always keeps a poll waiting. The next poll acknowledges what the last one returned.
-  const watch = await acquire("greeting", "LEASE_KIND_WATCH");
-  const notified = operate("greeting", [{ code: "NOTIFY", data: "ping", length: 600000 }]);
-  let [poll, received] = [{ code: "POLL_WATCH", lease: watch.id, max: 1, versionEpoch: watch.versionEpoch }, null];
+  await releaseLease("greeting", lock);
+  const refused = await operate("greeting", guardedWrite, STATUS_LEASE_LOST);
+  console.log(`after release: ${refused.reply.status}`);
+}
+
+// A watcher always keeps a poll waiting. The next poll acknowledges what the last one returned.
+async function answerNotification() {
+  const watch = await acquireLease("greeting", "LEASE_KIND_WATCH");
+
+  // The notifier waits for the watcher's answer, so this operation is awaited only later.
+  const notifying = operate("greeting", [{ code: "NOTIFY", data: "ping", length: TEN_MINUTES_MS }]);
+
+  let poll = { code: "POLL_WATCH", lease: watch.id, max: 1, versionEpoch: watch.versionEpoch };
+  let received;
   do {
     received = await operate("greeting", [poll]);
     poll = { ...poll, versionEpoch: received.reply.versionEpoch, version: received.reply.version };
   } while (received.reply.results[0].keys.length === 0);
   console.log("notification:", received.payload.toString());
-  const keys = received.reply.results[0].keys.map((key) => key.slice(key.indexOf("/") + 1));
-  const waiting = operate("greeting", [{ ...poll, keys, valueLengths: [4], data: "pong" }]);
-  console.log("reply:", NotifyResult.deserialize((await notified).payload).replies[0].payload.toString());
-  await Promise.all([waiting, operate("greeting", [{ code: "RELEASE_LEASE", lease: watch.id }])]);
 
-  // Each slice could be listed by another worker, and each cursor stored to resume later.
+  // The next poll carries the answer. It names the notification by the part of its key that follows the slash.
+  const answer = "pong";
+  const keys = received.reply.results[0].keys.map((key) => key.slice(key.indexOf("/") + 1));
+  const polling = operate("greeting", [{ ...poll, keys, valueLengths: [answer.length], data: answer }]);
+
+  const notified = await notifying;
+  const { replies } = NotifyResult.deserialize(notified.payload);
+  console.log("reply:", replies[0].payload.toString());
+
+  // Releasing the watch ends the poll that is still waiting.
+  await Promise.all([polling, releaseLease("greeting", watch)]);
+}
+
+// Each slice could be listed by another worker, and each cursor stored to resume later.
+async function listObjects() {
+  const sliceCount = 3;
   const names = [];
-  for (let slice = 0, cursor = ""; slice < 3; slice += cursor ? 0 : 1) {
-    const page = await call("List", { pool, namespace: "", slice, sliceCount: 3, cursor });
-    if (page.status) {
-      throw new Error(page.message);
-    }
-    names.push(...page.objects.map((found) => found.name));
-    cursor = page.cursor;
+  for (let slice = 0; slice < sliceCount; slice++) {
+    let cursor = "";
+    do {
+      const page = await call("List", { pool: poolId, namespace: "", slice, sliceCount, cursor });
+      if (page.status !== STATUS_OK) {
+        throw new Error(page.message);
+      }
+      names.push(...page.objects.map((object) => object.name));
+      cursor = page.cursor;
+    } while (cursor !== "");
   }
   console.log("objects:", ...names.sort());
 }
 
-main().finally(() => Object.values(channels).forEach((channel) => channel.close()));
+async function main() {
+  try {
+    const description = await call("DescribePool", { name: poolName });
+    poolId = description.pool;
+
+    await writeAndRead();
+    await addToCounter();
+    await writeUnderLock();
+    await answerNotification();
+    await listObjects();
+  } finally {
+    for (const channel of channelsByAddress.values()) {
+      channel.close();
+    }
+  }
+}
+
+main();
