@@ -33,17 +33,7 @@ public sealed class BenchAdmin
     )
     {
         options = ValidateAndNormalize(options);
-
-        // Only a timed sequential run can do without an object count: it creates objects until the time is up.
-        bool needsObjectCount = options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero;
-        if (needsObjectCount && options.Objects == 0)
-        {
-            throw new AdminException(
-                ErrorCode.InvalidArgument,
-                "--objects is required if --pattern is not sequential or --duration is 0s"
-            );
-        }
-
+        ThrowIfObjectCountIsMissing(options);
         return await RunInterruptibleAsync(pool, options, MeasureAsync, cancellationToken);
 
         async Task<BenchReport> MeasureAsync(BenchWorkload workload, ResourceUsageMeter meter, long oldObjectCount)
@@ -54,34 +44,67 @@ public sealed class BenchAdmin
             );
             if (verify)
             {
-                BenchReport check = await workload.VerifyAsync(writtenChunks, cancellationToken);
-                report = report with
-                {
-                    Verified = writtenChunks.Count,
-                    Mismatches = check.Errors,
-                    FirstError = report.FirstError ?? check.FirstError,
-                };
+                report = await AddVerificationAsync(report, workload, writtenChunks, cancellationToken);
             }
 
-            // Objects are numbered from 0, and an earlier run with the same name may have left more than this one
-            // wrote.
             if (keep)
             {
-                await workload.FillPartialObjectsAsync(writtenChunks, objectCount, cancellationToken);
-                await workload.RemoveObjectsAsync(from: objectCount, end: oldObjectCount, cancellationToken);
-                await workload.SaveMetadataAsync(objectCount, cancellationToken);
+                await KeepObjectsAsync(workload, writtenChunks, objectCount, oldObjectCount, cancellationToken);
             }
             else
             {
-                await workload.RemoveObjectsAsync(
-                    from: 0,
-                    end: Math.Max(objectCount, oldObjectCount),
-                    cancellationToken
-                );
+                // An earlier run with the same name may have left more objects than this one wrote.
+                long existingCount = Math.Max(objectCount, oldObjectCount);
+                await workload.RemoveObjectsAsync(from: 0, end: existingCount, cancellationToken);
             }
 
             return report;
         }
+    }
+
+    private static void ThrowIfObjectCountIsMissing(BenchOptions options)
+    {
+        // Only a timed sequential run can do without an object count: it creates objects until the time is up.
+        bool needsObjectCount = options.Pattern != BenchPattern.Sequential || options.Duration == TimeSpan.Zero;
+        if (needsObjectCount && options.Objects == 0)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                "--objects is required if --pattern is not sequential or --duration is 0s"
+            );
+        }
+    }
+
+    /// <summary>Reads back the written chunks, and returns the report with the result of that check.</summary>
+    private static async Task<BenchReport> AddVerificationAsync(
+        BenchReport report,
+        BenchWorkload workload,
+        IReadOnlyList<long> writtenChunks,
+        CancellationToken cancellationToken
+    )
+    {
+        BenchReport check = await workload.VerifyAsync(writtenChunks, cancellationToken);
+        return report with
+        {
+            Verified = writtenChunks.Count,
+            Mismatches = check.Errors,
+            FirstError = report.FirstError ?? check.FirstError,
+        };
+    }
+
+    /// <summary>Leaves exactly this run's objects, complete and recorded, for a later read benchmark.</summary>
+    /// <param name="oldObjectCount">The number of objects that an earlier run with the same name has left.</param>
+    private static async Task KeepObjectsAsync(
+        BenchWorkload workload,
+        IReadOnlyList<long> writtenChunks,
+        long objectCount,
+        long oldObjectCount,
+        CancellationToken cancellationToken
+    )
+    {
+        await workload.FillPartialObjectsAsync(writtenChunks, objectCount, cancellationToken);
+        await workload.RemoveObjectsAsync(from: objectCount, end: oldObjectCount, cancellationToken);
+        await workload.SaveMetadataAsync(objectCount, cancellationToken);
     }
 
     /// <summary>
@@ -197,26 +220,21 @@ public sealed class BenchAdmin
         VolumePool volumes = await VolumePool.OpenAsync(client, path.Pool, cancellationToken);
         await using Volume volume = await volumes.OpenAsync(path.Name, readOnly: !isWrite, cancellationToken);
         int opSize = options.OpSize;
-        if (opSize < 1 || volume.Info.ObjectSize % opSize != 0 || volume.Size < opSize)
-        {
-            throw new AdminException(
-                ErrorCode.InvalidArgument,
-                $"--op-size must divide the volume's object size ({UnitFormatter.FormatBytes(volume.Info.ObjectSize)})"
-            );
-        }
+        ThrowIfOpSizeDoesNotFit(opSize, volume);
 
-        // The volume is treated as a series of objects that are each as large as one operation.
+        // The plan chooses which chunk each operation accesses. For the plan, the volume is a series of objects that
+        // each consist of one chunk, which is as large as one operation.
         options = options with { Size = opSize, Objects = volume.Size / opSize };
-        BenchPlan plan = new(options, (ulong)Random.Shared.NextInt64());
+        BenchPlan plan = new(options, seed: (ulong)Random.Shared.NextInt64());
         byte[][] buffers = CreateRandomBuffers(options.InFlight, opSize);
 
         using OsdAdminClients osds = new(_monitors);
         BenchRun run = new(options, _monitors.Time);
         ResourceUsageMeter meter = new(client.Map, osds, _monitors);
-        string work = isWrite ? "write" : "read";
-        return await run.RunAsync(work, operations: long.MaxValue, TransferAsync, meter, cancellationToken);
+        string workloadName = isWrite ? "write" : "read";
+        return await run.RunAsync(workloadName, operations: long.MaxValue, ReadOrWriteAsync, meter, cancellationToken);
 
-        Task TransferAsync(int worker, long operation)
+        Task ReadOrWriteAsync(int worker, long operation)
         {
             long offset = plan.GetChunkNumber(operation) * opSize;
             if (isWrite)
@@ -225,6 +243,17 @@ public sealed class BenchAdmin
             }
 
             return volume.ReadAsync(offset, buffers[worker], CancellationToken.None).AsTask();
+        }
+    }
+
+    private static void ThrowIfOpSizeDoesNotFit(int opSize, Volume volume)
+    {
+        if (opSize < 1 || volume.Info.ObjectSize % opSize != 0 || volume.Size < opSize)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"--op-size must divide the volume's object size ({UnitFormatter.FormatBytes(volume.Info.ObjectSize)})"
+            );
         }
     }
 
@@ -262,18 +291,18 @@ public sealed class BenchAdmin
 
         RunMetadata leftover = metadata.Value;
 
-        // With the same layout, this run overwrites the first objects of the earlier one, so those can stay.
+        // Objects are numbered from 0. With the same layout, this run overwrites the first ones, so those can stay.
         bool hasSameLayout = leftover.Size == options.Size && leftover.Namespaces == options.Namespaces;
-        long remaining = hasSameLayout ? Math.Min(leftover.Objects, options.Objects) : 0;
+        long reusedCount = hasSameLayout ? Math.Min(leftover.Objects, options.Objects) : 0;
         await RemoveRunObjectsAsync(
             clients,
             options.Name,
             options.InFlight,
             leftover,
-            from: remaining,
+            from: reusedCount,
             cancellationToken
         );
-        return remaining;
+        return reusedCount;
     }
 
     /// <summary>Removes objects of an earlier run, and also the run's metadata if no object remains.</summary>

@@ -59,21 +59,30 @@ internal sealed class BenchPayload
         Span<byte> stamp = stackalloc byte[StampBytes];
         foreach (Block block in EnumerateBlocks(offset, length))
         {
-            // Each block is a stamp that identifies the object, followed by random bytes. A block's offsets are
-            // relative to the object, while the data begins at the given offset.
-            ReadOnlySpan<byte> actualStamp = data[(block.Start - offset)..(block.StampEnd - offset)];
-            ReadOnlySpan<byte> expectedStamp = GetStampBytes(block, objectNumber, stamp);
-            if (!actualStamp.SequenceEqual(expectedStamp))
+            ReadOnlySpan<byte> actualBlock = data[(block.Start - offset)..(block.End - offset)];
+            string? mismatch = FindMismatchInBlock(actualBlock, block, GetStampBytes(block, objectNumber, stamp));
+            if (mismatch is not null)
             {
-                return $"contains unexpected data at offset {block.Start}";
+                return mismatch;
             }
+        }
 
-            ReadOnlySpan<byte> actualBody = data[(block.StampEnd - offset)..(block.End - offset)];
-            ReadOnlySpan<byte> expectedBody = _randomBytes.AsSpan(block.StampEnd, block.End - block.StampEnd);
-            if (!actualBody.SequenceEqual(expectedBody))
-            {
-                return $"is corrupt between offsets {block.StampEnd} and {block.End}";
-            }
+        return null;
+    }
+
+    /// <summary>Checks one block, which is a stamp that identifies the object, followed by random bytes.</summary>
+    private string? FindMismatchInBlock(ReadOnlySpan<byte> actual, Block block, ReadOnlySpan<byte> expectedStamp)
+    {
+        int stampLength = block.StampEnd - block.Start;
+        if (!actual[..stampLength].SequenceEqual(expectedStamp))
+        {
+            return $"contains unexpected data at offset {block.Start}";
+        }
+
+        ReadOnlySpan<byte> expectedBody = _randomBytes.AsSpan(block.StampEnd, block.End - block.StampEnd);
+        if (!actual[stampLength..].SequenceEqual(expectedBody))
+        {
+            return $"is corrupt between offsets {block.StampEnd} and {block.End}";
         }
 
         return null;

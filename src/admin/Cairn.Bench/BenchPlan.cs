@@ -39,7 +39,8 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
     public bool IsRead(long operation, int readPercent) => (uint)Hash(operation) % 100 < readPercent;
 
     /// <summary>
-    /// Returns the chunks that were written by acknowledged operations and not touched by a failed one.
+    /// Returns the chunks (parts of objects) whose contents are known: those that an operation has written, and that
+    /// no failed operation has touched. An operation's chunk follows from its number, so the run can be replayed.
     /// </summary>
     /// <param name="operations">The number of operations that were started. They are numbered from 0.</param>
     /// <param name="failed">The numbers of those that failed.</param>

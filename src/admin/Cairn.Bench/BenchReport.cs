@@ -111,9 +111,7 @@ public sealed record BenchReport
 
         double opsPerSecond = completed / elapsed.TotalSeconds;
 
-        // The share is the slowest client's number of operations, divided by the mean of all clients.
-        double slowestThreadShare =
-            completed == 0 ? 0 : completedByThread.Min() * (double)completedByThread.Length / completed;
+        double slowestThreadShare = GetSlowestThreadShare(completedByThread, completed);
         double clientCpuUsPerOp = processes.Where(static c => c.Name == "client").Sum(static c => c.CpuUsPerOp);
         IEnumerable<HistogramBucket> histogram = latencies
             .GroupByPowersOfTwo()
@@ -146,6 +144,10 @@ public sealed record BenchReport
             CpuUsPerOp = Math.Round(processes.Sum(static c => c.CpuUsPerOp), 2),
         };
     }
+
+    /// <summary>Returns the slowest client's number of operations, divided by the mean of all clients.</summary>
+    private static double GetSlowestThreadShare(long[] completedByThread, long completed) =>
+        completed == 0 ? 0 : completedByThread.Min() * (double)completedByThread.Length / completed;
 }
 
 /// <summary>A range of latencies.</summary>

@@ -36,6 +36,7 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
     public long CompletedCount => Interlocked.Read(ref _completedCount);
 
     /// <summary>Runs the warm-up, if there is one, and then the measurement. Call it only once.</summary>
+    /// <param name="work">The name of the workload in the report, such as "write".</param>
     /// <param name="operations">The number of operations, or long.MaxValue to run until the time is up.</param>
     /// <param name="operation">Performs one operation, given the worker index and the operation number.</param>
     /// <param name="meter">
@@ -136,49 +137,60 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
     private async Task RunWorkerAsync(int worker, Func<int, long, Task> operation, CancellationToken cancellationToken)
     {
         LatencyHistogram latencies = new();
-        long measuredCount = 0;
-        bool isMeasured = false;
+        bool isMeasuring = false;
         while (true)
         {
-            // Here isMeasured still describes the previous operation, so a worker that starts late performs at least
-            // one measured operation.
+            // The time limit applies only once this worker has begun a measured operation.
             long beganAt = time.GetTimestamp();
-            bool isTimeUp = isMeasured && beganAt >= Volatile.Read(ref _endsAt);
-            if (isTimeUp)
+            if (isMeasuring && IsTimeUp(beganAt))
             {
                 break;
             }
 
             cancellationToken.ThrowIfCancellationRequested();
-            isMeasured = _measurementStarted.Task.IsCompleted;
-
-            // All workers draw their operation numbers from one counter.
-            long number = Interlocked.Increment(ref _latestOperation);
-            if (number >= _operationLimit)
+            isMeasuring = IsWarmUpOver();
+            if (!TryTakeOperationNumber(out long operationNumber))
             {
                 break;
             }
 
             try
             {
-                await operation(worker, number);
-                if (isMeasured)
+                await operation(worker, operationNumber);
+                if (isMeasuring)
                 {
                     RecordCompletion();
                     latencies.Add(time.GetElapsedTime(beganAt));
-                    measuredCount++;
                 }
             }
             catch (IOException e)
             {
-                RecordFailure(number, e.Message);
+                RecordFailure(operationNumber, e.Message);
             }
         }
 
+        AddToTotals(worker, latencies);
+    }
+
+    private bool IsTimeUp(long timestamp) => timestamp >= Volatile.Read(ref _endsAt);
+
+    private bool IsWarmUpOver() => _measurementStarted.Task.IsCompleted;
+
+    /// <summary>Draws the next number from the counter that all workers share.</summary>
+    /// <returns>False if no operations remain.</returns>
+    private bool TryTakeOperationNumber(out long number)
+    {
+        number = Interlocked.Increment(ref _latestOperation);
+        return number < _operationLimit;
+    }
+
+    /// <summary>Adds a worker's measured operations to the totals of the run and of the worker's client.</summary>
+    private void AddToTotals(int worker, LatencyHistogram latencies)
+    {
         lock (_gate)
         {
             _latencies.Add(latencies);
-            _completedByThread[worker % options.Threads] += measuredCount;
+            _completedByThread[worker % options.Threads] += latencies.Count;
         }
     }
 

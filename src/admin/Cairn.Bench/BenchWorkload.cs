@@ -39,11 +39,11 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     }
 
     /// <summary>The number of operations of the measured run, or long.MaxValue if its duration limits it.</summary>
-    private long Operations => options.Duration == TimeSpan.Zero ? _plan.ChunkCount : long.MaxValue;
+    private long OperationLimit => options.Duration == TimeSpan.Zero ? _plan.ChunkCount : long.MaxValue;
 
     private BenchOptions SinglePassOptions => options with { Duration = TimeSpan.Zero, WarmUp = TimeSpan.Zero };
 
-    /// <summary>Runs the write workload.</summary>
+    /// <summary>Measures writes of chunks. A chunk is the part of an object that one operation covers.</summary>
     /// <returns>
     /// The report, the chunks that are known to be written, and the number of objects that may exist.
     /// </returns>
@@ -54,14 +54,9 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     {
         if (options.Pattern == BenchPattern.Overwrite)
         {
-            // Prefill with different data, so that a reader can detect whether a chunk was overwritten.
+            // The objects start with other data, so that a reader can detect whether a chunk was overwritten.
             BenchPayload otherPayload = new(~seed, options.Size);
-            await PrefillObjectsAsync(
-                otherPayload,
-                options.Objects,
-                numberOf: static index => index,
-                cancellationToken
-            );
+            await PrefillAllObjectsAsync(otherPayload, cancellationToken);
         }
 
         BenchRun run = new(options, pools[0].Time);
@@ -69,7 +64,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         // The run is kept in a field, because the Objects property counts its operations even if it is interrupted.
         _writeRun = run;
         byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
-        BenchReport report = await run.RunAsync("write", Operations, WriteAsync, meter, cancellationToken);
+        BenchReport report = await run.RunAsync("write", OperationLimit, WriteAsync, meter, cancellationToken);
 
         IReadOnlyList<long> written = _plan.GetAcknowledgedChunks(run.StartedCount, run.FailedOperations);
         return (report, written, Objects);
@@ -82,13 +77,16 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     public Task<BenchReport> RunReadsAsync(bool verify, ResourceUsageMeter meter, CancellationToken cancellationToken)
     {
         BenchRun run = new(options, pools[0].Time);
-        return run.RunAsync("read", Operations, ReadAsync, meter, cancellationToken);
+        return run.RunAsync("read", OperationLimit, ReadAsync, meter, cancellationToken);
 
         Task ReadAsync(int worker, long operation) =>
             ReadChunkAsync(worker, _plan.GetChunkNumber(operation), verify, cancellationToken);
     }
 
-    /// <summary>Prefills the objects, then reads and overwrites chunks of them.</summary>
+    /// <summary>
+    /// Prefills the objects, and then measures a mix of reads and overwrites. Each operation accesses one chunk, which
+    /// is a part of an object.
+    /// </summary>
     public async Task<BenchReport> RunMixedAsync(
         int readPercent,
         bool verify,
@@ -96,10 +94,10 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         CancellationToken cancellationToken
     )
     {
-        await PrefillObjectsAsync(_payload, options.Objects, numberOf: static index => index, cancellationToken);
+        await PrefillAllObjectsAsync(_payload, cancellationToken);
         byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
         BenchRun run = new(options, pools[0].Time);
-        return await run.RunAsync("mixed", Operations, ReadOrWriteAsync, meter, cancellationToken);
+        return await run.RunAsync("mixed", OperationLimit, ReadOrWriteAsync, meter, cancellationToken);
 
         Task ReadOrWriteAsync(int worker, long operation)
         {
@@ -109,9 +107,12 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
                 return ReadChunkAsync(worker, chunk, verify, cancellationToken);
             }
 
-            return WriteChunkAsync(worker, chunk, buffers[worker], cancellationToken, isFilled: false);
+            return WriteChunkAsync(worker, chunk, buffers[worker], cancellationToken, canReuseContents: false);
         }
     }
+
+    private Task PrefillAllObjectsAsync(BenchPayload payload, CancellationToken cancellationToken) =>
+        PrefillObjectsAsync(payload, options.Objects, getObjectNumber: static index => index, cancellationToken);
 
     /// <summary>Reads and verifies each of the given chunks once.</summary>
     public Task<BenchReport> VerifyAsync(IReadOnlyList<long> chunks, CancellationToken cancellationToken)
@@ -232,14 +233,15 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         pool.RemoveAsync(GetMetadataName(name), cancellationToken);
 
     /// <summary>Writes entire objects without measuring.</summary>
-    /// <param name="numberOf">Maps an index below <paramref name="count"/> to the number of an object.</param>
+    /// <param name="getObjectNumber">Maps an index below <paramref name="count"/> to the number of an object.</param>
     private async Task PrefillObjectsAsync(
         BenchPayload payload,
         long count,
-        Func<long, long> numberOf,
+        Func<long, long> getObjectNumber,
         CancellationToken cancellationToken
     )
     {
+        // Each concurrent write needs a buffer for a whole object, so the memory limit bounds the concurrency.
         int inFlight = (int)Math.Clamp(FillBytesInFlight / options.Size, 1, options.InFlight);
         byte[][] buffers = CreateBuffers(inFlight, options.Size, payload);
         BenchRun run = new(SinglePassOptions with { InFlight = inFlight }, pools[0].Time);
@@ -251,43 +253,44 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
 
         Task WriteObjectAsync(int worker, long operation)
         {
-            long number = numberOf(operation);
+            long number = getObjectNumber(operation);
+
+            // Objects differ only in their block headers, so the rest of the buffer is reused.
             payload.WriteBlockHeaders(buffers[worker], number, offset: 0);
             PoolContext pool = GetPoolContext(worker, number);
             return pool.WriteFullAsync(GetObjectName(number), buffers[worker], cancellationToken);
         }
     }
 
-    /// <summary>Fills the worker's buffer with the contents of a chunk, and writes it to the chunk's object.</summary>
-    /// <param name="isFilled">Whether the buffer still holds what was last written from it.</param>
+    /// <summary>Fills the buffer with the contents of a chunk (a part of an object), and writes that chunk.</summary>
+    /// <param name="canReuseContents">Whether the buffer still holds what was last written from it.</param>
     private Task WriteChunkAsync(
         int worker,
         long chunk,
         byte[] buffer,
         CancellationToken cancellationToken,
-        bool isFilled = true
+        bool canReuseContents = true
     )
     {
         long number = _plan.GetObjectNumber(chunk);
         int offset = _plan.GetOffset(chunk);
         PoolContext pool = GetPoolContext(worker, number);
         bool isWholeObject = options.ChunksPerObject == 1;
+        if (isWholeObject && canReuseContents)
+        {
+            // Whole objects differ only in their block headers, so nothing else has to be rewritten.
+            _payload.WriteBlockHeaders(buffer, number, offset);
+        }
+        else
+        {
+            _payload.Fill(buffer, number, offset);
+        }
+
         if (isWholeObject)
         {
-            // Objects differ only in their block headers, so a filled buffer needs nothing else rewritten.
-            if (isFilled)
-            {
-                _payload.WriteBlockHeaders(buffer, number, offset: 0);
-            }
-            else
-            {
-                _payload.Fill(buffer, number, offset: 0);
-            }
-
             return pool.WriteFullAsync(GetObjectName(number), buffer, cancellationToken);
         }
 
-        _payload.Fill(buffer, number, offset);
         return pool.WriteAsync(GetObjectName(number), offset, buffer, cancellationToken);
     }
 

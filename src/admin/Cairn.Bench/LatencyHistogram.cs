@@ -69,22 +69,27 @@ internal sealed class LatencyHistogram
         long seen = 0;
         for (int power = 0; seen < Count; power++)
         {
-            // This group covers the durations from half of its upper bound to just below that bound.
             long upperBound = 1L << power;
-            int firstBucket = GetBucket(upperBound >> 1);
-            int endBucket = GetBucket(upperBound);
-            long count = 0;
-            for (int bucket = firstBucket; bucket < endBucket; bucket++)
-            {
-                count += _counts[bucket];
-            }
-
+            long count = CountSamples(fromMicroseconds: upperBound / 2, belowMicroseconds: upperBound);
             seen += count;
             if (seen > 0)
             {
                 yield return (upperBound, count);
             }
         }
+    }
+
+    /// <summary>Counts the samples in a range. Both bounds must be the lowest value of a bucket.</summary>
+    private long CountSamples(long fromMicroseconds, long belowMicroseconds)
+    {
+        int endBucket = GetBucket(belowMicroseconds);
+        long count = 0;
+        for (int bucket = GetBucket(fromMicroseconds); bucket < endBucket; bucket++)
+        {
+            count += _counts[bucket];
+        }
+
+        return count;
     }
 
     /// <summary>

@@ -270,6 +270,25 @@ public sealed class DevClusterAdmin
         IPAddress address = options.Address is null
             ? DevConfigWriter.PickRandomLoopbackAddress()
             : ParseLoopbackAddress(options.Address);
+        DevCluster cluster = CreateEmptyCluster(options);
+
+        try
+        {
+            return await launcher.CreateClusterAsync(cluster, address, [.. options.Settings ?? []], cancellationToken);
+        }
+        catch (Exception) when (DevCluster.TryLoad(cluster.RootDirectory) is { } partlyStarted)
+        {
+            // The file dev.json lists the processes that have been started. Without it, the directory no longer counts
+            // as a cluster, but the daemons' logs stay there.
+            await DevDaemonStopper.KillAsync(partlyStarted.Daemons, Time, CancellationToken.None);
+            File.Delete(Path.Combine(cluster.RootDirectory, "dev.json"));
+            throw;
+        }
+    }
+
+    /// <summary>Creates the directory of a new cluster, and chooses the cluster's ID and daemons.</summary>
+    private static DevCluster CreateEmptyCluster(DevClusterOptions options)
+    {
         Guid fsid = Guid.NewGuid();
         string shortFsid = fsid.ToString()[..8];
         string directory = Path.GetFullPath(
@@ -277,25 +296,13 @@ public sealed class DevClusterAdmin
         );
         CreateEmptyPrivateDirectory(directory);
 
-        DevCluster cluster = new()
+        return new DevCluster
         {
             RootDirectory = directory,
             Fsid = fsid,
             OwnsDirectory = options.Directory is null,
             Daemons = ListInitialDaemons(options),
         };
-
-        try
-        {
-            return await launcher.CreateClusterAsync(cluster, address, [.. options.Settings ?? []], cancellationToken);
-        }
-        catch (Exception) when (DevCluster.TryLoad(directory) is { } started)
-        {
-            // Without dev.json, the directory no longer counts as a cluster. The daemons' logs stay in it.
-            await DevDaemonStopper.KillAsync(started.Daemons, Time, CancellationToken.None);
-            File.Delete(Path.Combine(directory, "dev.json"));
-            throw;
-        }
     }
 
     /// <summary>

@@ -41,15 +41,6 @@ internal static class DevConfigWriter
     )
     {
         DevDaemon[] monitors = [.. cluster.Monitors];
-        KeyValuePair<string, string>[] defaults =
-        [
-            new("osd_addr", $"{address}:0"),
-            new("osd_admin_addr", $"{address}:0"),
-        ];
-        IEnumerable<KeyValuePair<string, string>> remainingDefaults = defaults.ExceptBy(
-            settings.Select(s => s.Key),
-            d => d.Key
-        );
         IEnumerable<string> monitorAddresses = monitors.Select(m => $"{address}:{GetMonitorPort(m)}");
 
         StringBuilder conf = new();
@@ -59,7 +50,7 @@ internal static class DevConfigWriter
         AppendLine("[global]");
         AppendLine($"fsid = {cluster.Fsid}");
         AppendLine($"mon_host = {string.Join(',', monitorAddresses)}");
-        foreach ((string name, string value) in remainingDefaults.Concat(settings))
+        foreach ((string name, string value) in AddDefaults(settings, address))
         {
             AppendLine($"{name} = {value}");
         }
@@ -77,6 +68,21 @@ internal static class DevConfigWriter
         }
 
         File.WriteAllText(cluster.ConfPath, conf.ToString());
+    }
+
+    /// <summary>Returns the default options that the settings do not replace, followed by the settings.</summary>
+    private static IEnumerable<KeyValuePair<string, string>> AddDefaults(
+        IReadOnlyList<KeyValuePair<string, string>> settings,
+        IPAddress address
+    )
+    {
+        KeyValuePair<string, string>[] defaults =
+        [
+            new("osd_addr", $"{address}:0"),
+            new("osd_admin_addr", $"{address}:0"),
+        ];
+        IEnumerable<string> settingNames = settings.Select(s => s.Key);
+        return defaults.ExceptBy(settingNames, d => d.Key).Concat(settings);
     }
 
     /// <summary>Adds a monitor to the configuration. Processes started afterwards may contact it first.</summary>

@@ -24,7 +24,10 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(60);
 
-    /// <summary>Creates a cluster, and returns when all OSDs are up.</summary>
+    /// <summary>
+    /// Creates a cluster: first its configuration and certificates, then its monitors, and then its OSDs. Returns the
+    /// cluster with its running processes, once all OSDs are up.
+    /// </summary>
     public async Task<DevCluster> CreateClusterAsync(
         DevCluster cluster,
         IPAddress address,
@@ -39,34 +42,51 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         IssueCertificates(cluster, config.TlsDirectory);
         cluster.Save();
 
+        NotifyCreating(cluster);
+
+        // The OSDs' data directories do not depend on the monitors, so they are created while the monitors start.
         Dictionary<DevDaemon, Guid> osdUuids = cluster.Osds.ToDictionary(o => o, _ => Guid.NewGuid());
-        notify?.Invoke(
-            $"creating {UnitFormatter.Pluralize(cluster.Monitors.Count(), "monitor")} "
-                + $"and {UnitFormatter.Pluralize(cluster.Osds.Count(), "OSD")} in {cluster.RootDirectory}"
-        );
+        Task creatingOsdStores = CreateOsdStoresAsync(cluster, osdUuids, cancellationToken);
 
-        // The IDs are known in advance, so the OSDs' stores are created while the monitors elect a leader.
-        Task osdStores = Task.WhenAll(
-            osdUuids.Select(o => CreateOsdStoreAsync(cluster, osd: o.Key, uuid: o.Value, cancellationToken))
-        );
-
-        IEnumerable<Task> monitorStores = cluster.Monitors.Select(monitor =>
-            DaemonProcessRunner.MkfsAsync(cluster, monitor, ["--new-cluster"], cancellationToken)
-        );
-        await Task.WhenAll(monitorStores);
+        await CreateMonitorStoresAsync(cluster, cancellationToken);
         cluster = StartDaemons(cluster, cluster.Monitors);
         await using MonitorConnection monitorConnection = Connect(config);
         await WaitForLeaderAsync(cluster, cluster.Monitors, monitorConnection, cancellationToken);
 
-        // An OSD can start once it is in the OSD map and has its store.
-        await Task.WhenAll(
-            osdUuids.Select(o => AddOsdToMapAsync(monitorConnection, osd: o.Key, uuid: o.Value, cancellationToken))
-        );
-        await osdStores;
+        // An OSD can start once it is in the OSD map and has its data directory.
+        await AddOsdsToMapAsync(monitorConnection, osdUuids, cancellationToken);
+        await creatingOsdStores;
         cluster = StartDaemons(cluster, cluster.Osds);
-        await WaitForOsdsAsync(cluster, [.. cluster.Osds], before: Epoch.None, monitorConnection, cancellationToken);
+        await WaitForOsdsAsync(cluster, [.. cluster.Osds], epochAtStart: Epoch.None, monitorConnection, cancellationToken);
         return cluster;
     }
+
+    private void NotifyCreating(DevCluster cluster)
+    {
+        string monitors = UnitFormatter.Pluralize(cluster.Monitors.Count(), "monitor");
+        string osds = UnitFormatter.Pluralize(cluster.Osds.Count(), "OSD");
+        notify?.Invoke($"creating {monitors} and {osds} in {cluster.RootDirectory}");
+    }
+
+    private static Task CreateMonitorStoresAsync(DevCluster cluster, CancellationToken cancellationToken) =>
+        Task.WhenAll(
+            cluster.Monitors.Select(m => DaemonProcessRunner.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken))
+        );
+
+    private static Task CreateOsdStoresAsync(
+        DevCluster cluster,
+        Dictionary<DevDaemon, Guid> osdUuids,
+        CancellationToken cancellationToken
+    ) => Task.WhenAll(osdUuids.Select(o => CreateOsdStoreAsync(cluster, osd: o.Key, uuid: o.Value, cancellationToken)));
+
+    private static Task AddOsdsToMapAsync(
+        MonitorConnection monitorConnection,
+        Dictionary<DevDaemon, Guid> osdUuids,
+        CancellationToken cancellationToken
+    ) =>
+        Task.WhenAll(
+            osdUuids.Select(o => AddOsdToMapAsync(monitorConnection, osd: o.Key, uuid: o.Value, cancellationToken))
+        );
 
     /// <summary>Adds one OSD to a running cluster.</summary>
     public async Task<DevCluster> AddOsdAsync(DevCluster cluster, CancellationToken cancellationToken)
@@ -86,31 +106,20 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         await File.AppendAllTextAsync(cluster.ConfPath, DevConfigWriter.FormatOsdSection(osd), cancellationToken);
 
         cluster = StartDaemons(cluster, [osd]);
-        await WaitForOsdsAsync(cluster, [osd], before: Epoch.None, monitorConnection, cancellationToken);
+        await WaitForOsdsAsync(cluster, [osd], epochAtStart: Epoch.None, monitorConnection, cancellationToken);
         return cluster;
     }
 
     /// <summary>Adds one monitor to a running cluster, and returns when it is in the quorum.</summary>
     public async Task<DevCluster> AddMonitorAsync(DevCluster cluster, CancellationToken cancellationToken)
     {
-        // Monitors are named with consecutive letters: mon.a, mon.b and so on.
-        char lastLetter = cluster.Monitors.Max(static m => m.Id[0]);
-        char letter = (char)(lastLetter + 1);
-        DevDaemon monitor = new() { Name = $"mon.{letter}" };
+        DevDaemon monitor = new() { Name = GetNextMonitorName(cluster) };
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
 
         await using MonitorConnection monitorConnection = Connect(config);
         await IssueCertificateAsync(config, monitorConnection, monitor, cancellationToken);
         ArchiveOldDirectory(cluster.GetDataDirectory(monitor));
-
-        (string address, string raftAddress) = DevConfigWriter.AddMonitor(cluster, monitor);
-        MonAdd add = new()
-        {
-            Name = monitor.Id,
-            Address = address,
-            RaftAddress = raftAddress,
-        };
-        await monitorConnection.ExecuteCommandAsync(new Command { MonAdd = add }, cancellationToken);
+        await RegisterMonitorAsync(cluster, monitor, monitorConnection, cancellationToken);
         await DaemonProcessRunner.MkfsAsync(cluster, monitor, arguments: [], cancellationToken);
 
         cluster = StartDaemons(cluster, [monitor]);
@@ -122,6 +131,32 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             MonStatReply stat = await monitorConnection.GetMonStatAsync(cancellationToken);
             return stat.Monitors.Any(m => m.Name == monitor.Id && m.InQuorum);
         }
+    }
+
+    /// <summary>Monitors are named with consecutive letters: mon.a, mon.b and so on.</summary>
+    private static string GetNextMonitorName(DevCluster cluster)
+    {
+        char lastLetter = cluster.Monitors.Max(static m => m.Id[0]);
+        char letter = (char)(lastLetter + 1);
+        return $"mon.{letter}";
+    }
+
+    /// <summary>Adds a monitor to the configuration file, and then to the members of the cluster.</summary>
+    private static async Task RegisterMonitorAsync(
+        DevCluster cluster,
+        DevDaemon monitor,
+        MonitorConnection monitorConnection,
+        CancellationToken cancellationToken
+    )
+    {
+        (string address, string raftAddress) = DevConfigWriter.AddMonitor(cluster, monitor);
+        MonAdd add = new()
+        {
+            Name = monitor.Id,
+            Address = address,
+            RaftAddress = raftAddress,
+        };
+        await monitorConnection.ExecuteCommandAsync(new Command { MonAdd = add }, cancellationToken);
     }
 
     /// <summary>
@@ -175,21 +210,28 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             return cluster;
         }
 
-        // An OSD that was removed from the cluster cannot rejoin it.
         OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
-        DevDaemon[] osds = [.. deadOsds.Where(o => map.GetOsd(GetOsdId(o)) is not null)];
-        if (osds.Length == 0)
+        DevDaemon[] osds = SelectOsdsStillInCluster(deadOsds, map);
+        cluster = StartDaemons(cluster, osds);
+        await WaitForOsdsAsync(cluster, osds, epochAtStart: map.Epoch, monitorConnection, cancellationToken);
+        return cluster;
+    }
+
+    /// <summary>Leaves out the OSDs that were removed from the cluster, because they cannot rejoin it.</summary>
+    /// <exception cref="AdminException">All of them were removed.</exception>
+    private static DevDaemon[] SelectOsdsStillInCluster(DevDaemon[] osds, OsdMap map)
+    {
+        DevDaemon[] members = [.. osds.Where(o => map.GetOsd(GetOsdId(o)) is not null)];
+        if (members.Length == 0)
         {
             throw new AdminException(
                 ErrorCode.OsdNotFound,
-                $"cannot start {string.Join(", ", deadOsds.Select(o => o.Name))}: no longer in the cluster; "
+                $"cannot start {string.Join(", ", osds.Select(o => o.Name))}: no longer in the cluster; "
                     + "run 'cairn dev add-osd' to add a new OSD"
             );
         }
 
-        cluster = StartDaemons(cluster, osds);
-        await WaitForOsdsAsync(cluster, osds, before: map.Epoch, monitorConnection, cancellationToken);
-        return cluster;
+        return members;
     }
 
     /// <summary>Removes the monitors from dev.json that have exited and are no longer members of the cluster.</summary>
@@ -348,10 +390,9 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
                 return true;
             }
 
-            // Count the members that the monitor knows of, not those in the cluster's directory: a promoted monitor
-            // needs no others.
-            int members = reply.Monitors?.Members.Count ?? 0;
-            ThrowIfNoMajority(runningMonitors, members);
+            // Waiting is pointless if too few monitors are running. The monitor's own member list determines how many
+            // are needed, because it can differ from the daemons that the dev cluster has recorded.
+            ThrowIfNoMajority(runningMonitors, members: reply.Monitors?.Members.Count ?? 0);
         }
 
         return false;
@@ -413,13 +454,13 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
     }
 
     /// <summary>Waits until the OSDs that were started are up in the OSD map.</summary>
-    /// <param name="before">
+    /// <param name="epochAtStart">
     /// The latest epoch when the OSDs were started. An OSD that was just killed may still be up in that map.
     /// </param>
     private async Task WaitForOsdsAsync(
         DevCluster cluster,
         IReadOnlyCollection<DevDaemon> started,
-        Epoch before,
+        Epoch epochAtStart,
         MonitorConnection monitorConnection,
         CancellationToken cancellationToken
     )
@@ -431,7 +472,7 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         async Task<bool> AreAllUpAsync()
         {
             OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
-            return started.All(o => map.GetOsd(GetOsdId(o)) is { Up: true } osd && osd.UpFrom > before);
+            return started.All(o => map.GetOsd(GetOsdId(o)) is { Up: true } osd && osd.UpFrom > epochAtStart);
         }
     }
 
@@ -452,17 +493,10 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         DateTime deadline = time.GetDeadline(StartTimeout);
         while (true)
         {
-            try
+            bool done = await CheckConditionAsync(isDone, deadline);
+            if (done)
             {
-                bool done = await isDone(deadline);
-                if (done)
-                {
-                    return;
-                }
-            }
-            catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
-            {
-                // The daemon is not listening yet.
+                return;
             }
 
             ThrowIfAnyHasExited(cluster, awaited, what);
@@ -477,6 +511,19 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
             }
 
             await Task.Delay(PollInterval, time, cancellationToken);
+        }
+    }
+
+    /// <summary>Checks a condition once. It counts as false if the daemon that it asks is not listening yet.</summary>
+    private static async Task<bool> CheckConditionAsync(Func<DateTime, Task<bool>> isDone, DateTime deadline)
+    {
+        try
+        {
+            return await isDone(deadline);
+        }
+        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
+        {
+            return false;
         }
     }
 

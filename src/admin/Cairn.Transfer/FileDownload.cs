@@ -71,18 +71,10 @@ internal static class FileDownload
             FileModeInfo? storedMode = await DownloadToTempFileAsync(source, tempPath, progress, cancellationToken);
             if (storedMode is { IsLink: true } or { IsDirectory: true })
             {
-                // The object of a symbolic link contains its target, and that of a directory is empty.
-                string linkTarget = storedMode.Value.IsLink
-                    ? await File.ReadAllTextAsync(tempPath, cancellationToken)
-                    : "";
-                File.Delete(tempPath);
-                return new DeferredFileEntry(path, storedMode.Value, linkTarget);
+                return await ConvertToDeferredEntryAsync(tempPath, path, storedMode.Value, cancellationToken);
             }
 
-            // If the object has no mode, keep the mode of the replaced file, so that no user gains read access.
-            FileModeInfo? modeToApply = storedMode ?? FileModeInfo.FromPath(path);
-            File.SetUnixFileMode(tempPath, modeToApply?.Permissions ?? FileModeInfo.DefaultPermissions);
-            File.Move(tempPath, path, overwrite: true);
+            MoveIntoPlace(tempPath, path, storedMode);
             return null;
         }
         catch
@@ -90,6 +82,29 @@ internal static class FileDownload
             File.Delete(tempPath);
             throw;
         }
+    }
+
+    /// <summary>Describes a downloaded link or directory, and deletes its temporary file.</summary>
+    private static async Task<DeferredFileEntry> ConvertToDeferredEntryAsync(
+        string tempPath,
+        string path,
+        FileModeInfo mode,
+        CancellationToken cancellationToken
+    )
+    {
+        // The object of a symbolic link contains its target, and that of a directory is empty.
+        string linkTarget = mode.IsLink ? await File.ReadAllTextAsync(tempPath, cancellationToken) : "";
+        File.Delete(tempPath);
+        return new DeferredFileEntry(path, mode, linkTarget);
+    }
+
+    /// <summary>Gives a downloaded file its permissions, and renames it to its final path.</summary>
+    private static void MoveIntoPlace(string tempPath, string path, FileModeInfo? storedMode)
+    {
+        // If the object has no mode, keep the mode of the replaced file, so that no user gains read access.
+        FileModeInfo? modeToApply = storedMode ?? FileModeInfo.FromPath(path);
+        File.SetUnixFileMode(tempPath, modeToApply?.Permissions ?? FileModeInfo.DefaultPermissions);
+        File.Move(tempPath, path, overwrite: true);
     }
 
     /// <returns>The mode that is stored with the object, or null if it has none.</returns>

@@ -29,8 +29,9 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
             (name, token) => DownloadObjectAsync(name, count, token)
         );
 
-        // Special files are symbolic links and directories with a stored mode. They are created last, so that no
-        // download can write through a link.
+        // The downloads have only queued the special files, which are symbolic links and directories with a stored
+        // mode. They are created last, so that no download can write through a link. All other directories get the
+        // default permissions.
         HashSet<string> specialPaths = [.. _specialFiles.Select(static s => s.Path)];
         _directories.ApplyDefaultPermissions(excluded: specialPaths);
         CreateSpecialFiles();

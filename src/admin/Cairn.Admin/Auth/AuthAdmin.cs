@@ -287,22 +287,36 @@ public sealed class AuthAdmin
             }
 
             ClientCapabilities wanted = new(string.Join(", ", monGrants), string.Join(", ", osdGrants));
-            ErrorCode conflictError = current is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange;
-            try
+            await StoreUnlessChangedAsync(client, expected: current, wanted, token);
+        }
+    }
+
+    /// <summary>
+    /// Creates a client or replaces its capabilities. It does nothing if a concurrent command has done either first.
+    /// </summary>
+    /// <param name="expected">The capabilities that were read earlier, or null if the client did not exist.</param>
+    private async Task StoreUnlessChangedAsync(
+        string client,
+        ClientCaps? expected,
+        ClientCapabilities wanted,
+        CancellationToken token
+    )
+    {
+        ErrorCode conflictError = expected is null ? ErrorCode.AlreadyExists : ErrorCode.ConcurrentChange;
+        try
+        {
+            if (expected is null)
             {
-                if (current is null)
-                {
-                    await AddClientAsync(client, wanted, token);
-                }
-                else
-                {
-                    await ReplaceCapabilitiesIfUnchangedAsync(client, expected: current, wanted, token);
-                }
+                await AddClientAsync(client, wanted, token);
             }
-            catch (AdminException e) when (e.Reason == conflictError)
+            else
             {
-                // A concurrent command has created or changed the client, so the next round edits its new grants.
+                await ReplaceCapabilitiesIfUnchangedAsync(client, expected, wanted, token);
             }
+        }
+        catch (AdminException e) when (e.Reason == conflictError)
+        {
+            // The caller reads the client again, and so notices that nothing was stored.
         }
     }
 

@@ -36,7 +36,10 @@ internal static class CaRotation
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>Performs the next step, and sends a notice about what to do before the following one.</summary>
+    /// <summary>
+    /// Performs the next step of replacing the cluster's certificate authority (CA). Each step stores a new list of
+    /// trusted CAs in the monitors, and notifies the user of what to do before the following step.
+    /// </summary>
     /// <param name="abort">Whether to undo the latest step instead.</param>
     /// <param name="confirm">
     /// Whether to proceed even if daemons or volume clients are not ready, and will be locked out.
@@ -70,17 +73,19 @@ internal static class CaRotation
         bool startsRotation = existing.Next.IsEmpty && existing.Previous.IsEmpty;
         if (startsRotation)
         {
-            using ClusterCa current = ClusterCa.Open(
-                monitors.Config.TlsDirectory,
-                monitors.Identity.TrustedCas.Current
-            );
-            command.Signature = current.Sign(wanted);
+            command.Signature = SignWithCurrentCa(monitors, wanted);
         }
 
         CommandOutcome outcome = await monitors.ApplyAsync(new() { AuthSetTrustedCas = command }, cancellationToken);
         monitors.Identity.Update(renewed: null, TrustedCas.From(wanted));
         monitors.Notify(step.Notice);
         return outcome;
+    }
+
+    private static ByteString SignWithCurrentCa(MonitorConnection monitors, TrustedCaList list)
+    {
+        using ClusterCa current = ClusterCa.Open(monitors.Config.TlsDirectory, monitors.Identity.TrustedCas.Current);
+        return current.Sign(list);
     }
 
     /// <summary>Determines from the trusted CAs which of the three steps is next, and prepares it.</summary>
@@ -293,7 +298,7 @@ internal static class CaRotation
         OsdId[] osds = [.. map.GetOsdIds().Where(o => map.GetOsd(o) is { Destroyed: false })];
         ThrowIfAnyIsDown(map, osds);
 
-        // The test connections use a temporary identity that has the certificates which apply after the step.
+        // Readiness is tested by connecting to each daemon with a temporary certificate from the issuer.
         using X509Certificate2 authority = X509CertificateLoader.LoadCertificate(issuer.Span);
         using ClusterCa ca = ClusterCa.Open(monitors.Config.TlsDirectory, authority);
         using EntityIdentity testIdentity = ca.CreateEphemeralIdentity(
@@ -301,32 +306,50 @@ internal static class CaRotation
             trusted,
             monitors.Time
         );
-        uint caListVersion = map.Revocations.TrustedCas!.Version;
-        List<Daemon> waiting =
+        List<Daemon> unready = await PollUntilReadyAsync(
+            ListDaemons(map, osds),
+            testIdentity,
+            caListVersion: map.Revocations.TrustedCas!.Version,
+            monitors.Time,
+            cancellationToken
+        );
+        if (unready.Count > 0)
+        {
+            string names = string.Join(", ", unready.Select(static d => d.Name));
+            throw new AdminException(
+                ErrorCode.Unavailable,
+                $"some daemons are unreachable or {failureDescription} ({names}); check their logs, {OverrideHint}"
+            );
+        }
+    }
+
+    /// <summary>Lists all monitors and the given OSDs with their addresses.</summary>
+    private static List<Daemon> ListDaemons(OsdMap map, OsdId[] osds) =>
         [
             .. map.Monitors.Members.Select(static m => new Daemon(EntityName.Monitor(m.Name), m.Address)),
             .. osds.Select(o => new Daemon(EntityName.Osd(o.Value), map.GetOsd(o)!.AdminAddress)),
         ];
 
-        long started = monitors.Time.GetTimestamp();
+    /// <summary>Tests the daemons repeatedly, and returns those that are still not ready at the timeout.</summary>
+    private static async Task<List<Daemon>> PollUntilReadyAsync(
+        List<Daemon> daemons,
+        EntityIdentity testIdentity,
+        uint caListVersion,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
+    {
+        List<Daemon> unready = daemons;
+        long started = time.GetTimestamp();
         while (true)
         {
-            waiting = await FindUnreadyDaemonsAsync(waiting, testIdentity, caListVersion, cancellationToken);
-            if (waiting.Count == 0)
+            unready = await FindUnreadyDaemonsAsync(unready, testIdentity, caListVersion, cancellationToken);
+            if (unready.Count == 0 || time.GetElapsedTime(started) > ReadyTimeout)
             {
-                return;
+                return unready;
             }
 
-            if (monitors.Time.GetElapsedTime(started) > ReadyTimeout)
-            {
-                string names = string.Join(", ", waiting.Select(static d => d.Name));
-                throw new AdminException(
-                    ErrorCode.Unavailable,
-                    $"some daemons are unreachable or {failureDescription} ({names}); check their logs, {OverrideHint}"
-                );
-            }
-
-            await Task.Delay(PollInterval, monitors.Time, cancellationToken);
+            await Task.Delay(PollInterval, time, cancellationToken);
         }
     }
 

@@ -29,19 +29,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     public async Task<IssuedCertificate> RunAsync(CancellationToken cancellationToken)
     {
         string outputDirectory = options.OutputDirectory ?? options.TlsDirectory;
-        if (options.IfNeeded)
+        if (options.IfNeeded && await IsExistingCertificateValidAsync(outputDirectory, cancellationToken))
         {
-            // The map lists the revocations. Offline, the existing certificate is judged without them.
-            OsdMap? map = options.Offline ? null : await monitors.GetMapAsync(cancellationToken);
-            if (HasValidCertificate(outputDirectory, request.Entity, map))
-            {
-                return new IssuedCertificate(
-                    $"{request.Entity}",
-                    outputDirectory,
-                    RevokedPrevious: false,
-                    IsNew: false
-                );
-            }
+            return new IssuedCertificate($"{request.Entity}", outputDirectory, RevokedPrevious: false, IsNew: false);
         }
 
         if (options.Offline)
@@ -52,7 +42,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         TrustedCas trustedCas = TrustedCas.Read(options.TlsDirectory);
         using FileStream directoryLock = LockDirectory(outputDirectory);
 
-        // Signing with the CA key would bypass the capabilities of a gateway's user.
+        // A connection that acts for another user is limited to that user's capabilities, which the CA key bypasses.
         bool mayUseCaKey = monitors.User is null;
         if (mayUseCaKey)
         {
@@ -63,7 +53,22 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             }
         }
 
-        // The CA key cannot be used here, so the monitors sign in exchange for a join token.
+        return await IssueThroughMonitorsAsync(outputDirectory, cancellationToken);
+    }
+
+    private async Task<bool> IsExistingCertificateValidAsync(string directory, CancellationToken cancellationToken)
+    {
+        // The map lists the revocations. Offline, the existing certificate is judged without them.
+        OsdMap? map = options.Offline ? null : await monitors.GetMapAsync(cancellationToken);
+        return HasValidCertificate(directory, request.Entity, map);
+    }
+
+    /// <summary>Has the monitors sign the certificate, by creating a join token and redeeming it at once.</summary>
+    private async Task<IssuedCertificate> IssueThroughMonitorsAsync(
+        string outputDirectory,
+        CancellationToken cancellationToken
+    )
+    {
         Token token = await JoinTokenFactory.CreateAsync(
             monitors,
             request,
@@ -72,13 +77,11 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             isIssue: true
         );
         await JoinTokens.RedeemAsync(token, outputDirectory, monitors.Time, cancellationToken);
-        return new IssuedCertificate(
-            $"{request.Entity}",
-            outputDirectory,
-            RevokedPrevious: !request.KeepOld,
-            IsNew: true
-        );
+        return CreateResult(outputDirectory, revokedPrevious: !request.KeepOld);
     }
+
+    private IssuedCertificate CreateResult(string outputDirectory, bool revokedPrevious) =>
+        new($"{request.Entity}", outputDirectory, RevokedPrevious: revokedPrevious, IsNew: true);
 
     /// <summary>
     /// Takes the entity's lock file in a directory. That proves that the directory is writable before anything is
@@ -118,9 +121,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     {
         EntityName entity = request.Entity;
         string tlsDirectory = options.TlsDirectory;
-        using ClusterCa? ca = options.Offline
-            ? ClusterCa.Open(tlsDirectory)
-            : TryOpenCa(tlsDirectory, trustedCas.Current);
+        using ClusterCa? ca = TryOpenSigningCa(trustedCas);
         if (ca is null)
         {
             return null;
@@ -129,7 +130,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         using ECDsa key = ClusterCa.GenerateKey();
         Credential holder = new(entity, KeyId: Credential.GetKeyId(new PublicKey(key)));
 
-        // Unless the monitors assign a generation, the new certificate gets that of the old one.
+        // A certificate has a generation number, by which the monitors recognize it as revoked. They assign the new
+        // certificate's generation. Offline, that of the old certificate is reused.
         uint oldGeneration = Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(outputDirectory, entity));
         Registration? registration = options.Offline
             ? new Registration(oldGeneration, HasRevoked: false)
@@ -142,17 +144,16 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         Credential credential = holder with { Generation = registration.Generation };
         using X509Certificate2 certificate = ca.Sign(credential, new PublicKey(key), request.Hosts, monitors.Time);
         PemFile.WriteIdentity(outputDirectory, entity, key, certificate);
-        return new IssuedCertificate(
-            $"{entity}",
-            outputDirectory,
-            RevokedPrevious: registration.HasRevoked,
-            IsNew: true
-        );
+        return CreateResult(outputDirectory, revokedPrevious: registration.HasRevoked);
     }
 
+    /// <returns>Null if the key is not on this host. Offline that is an error, because nothing else can sign.</returns>
+    private ClusterCa? TryOpenSigningCa(TrustedCas trustedCas) =>
+        options.Offline ? ClusterCa.Open(options.TlsDirectory) : TryOpenCa(options.TlsDirectory, trustedCas.Current);
+
     /// <summary>
-    /// Registers the new certificate with the monitors to obtain its generation. If they are unavailable and nothing
-    /// has to be revoked, the generation is estimated instead.
+    /// Registers the new certificate with the monitors to obtain its generation, the number by which they recognize
+    /// revoked certificates. If they are unavailable and nothing has to be revoked, the generation is estimated.
     /// </summary>
     /// <returns>Null if the cluster now uses another CA.</returns>
     private async Task<Registration?> TryObtainGenerationAsync(
@@ -165,22 +166,16 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     {
         // This host may have no certificate of its own, so it connects with a temporary one that the CA signs.
         EntityIdentity admin = ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time);
-        await using MonitorConnection asCa = monitors.WithIdentity(admin);
+        await using MonitorConnection adminConnection = monitors.WithIdentity(admin);
 
-        ProbeReply[] replies = await ProbeMonitorsAsync(asCa, cancellationToken);
+        ProbeReply[] replies = await ProbeMonitorsAsync(adminConnection, cancellationToken);
         bool areMonitorsAvailable = replies.Any(static r => r.HasLeader && r.Epoch > 0);
         if (request.KeepOld && !areMonitorsAvailable)
         {
-            // Generations are map epochs, so the highest known epoch is the least likely to have been revoked.
-            uint estimatedGeneration = replies.Select(static r => r.Epoch).Append(oldGeneration).Max();
-            monitors.Notify(
-                "the monitors are unavailable; "
-                    + "if they reject the new certificate as revoked, run this command again"
-            );
-            return new Registration(estimatedGeneration, HasRevoked: false);
+            return EstimateGeneration(replies, oldGeneration);
         }
 
-        uint? generation = await TryRegisterAsync(asCa, ca, holder, cancellationToken);
+        uint? generation = await TryRegisterAsync(adminConnection, ca, holder, cancellationToken);
         if (generation is null)
         {
             return null;
@@ -189,14 +184,25 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         return new Registration(generation.Value, HasRevoked: !request.KeepOld);
     }
 
+    /// <summary>Chooses a generation without the monitors, and warns that they may reject it.</summary>
+    private Registration EstimateGeneration(ProbeReply[] replies, uint oldGeneration)
+    {
+        // Generations are map epochs, so the highest known epoch is the least likely to have been revoked.
+        uint estimatedGeneration = replies.Select(static r => r.Epoch).Append(oldGeneration).Max();
+        monitors.Notify(
+            "the monitors are unavailable; if they reject the new certificate as revoked, run this command again"
+        );
+        return new Registration(estimatedGeneration, HasRevoked: false);
+    }
+
     /// <summary>
     /// Registers the new certificate with the monitors, which revoke the previous ones unless they are kept.
     /// </summary>
-    /// <param name="asCa">A connection that is authenticated with a temporary certificate from this host's CA.</param>
+    /// <param name="adminConnection">A connection with a temporary certificate from this host's CA.</param>
     /// <param name="holder">The entity and the key that the new certificate is for.</param>
     /// <returns>The generation of the new certificate, or null if the cluster now uses another CA.</returns>
     private async Task<uint?> TryRegisterAsync(
-        MonitorConnection asCa,
+        MonitorConnection adminConnection,
         ClusterCa ca,
         Credential holder,
         CancellationToken cancellationToken
@@ -205,8 +211,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         try
         {
             // Fetching the map updates the trusted CAs of the connection's identity.
-            await asCa.GetMapAsync(cancellationToken);
-            bool isCurrentCa = asCa.Identity.TrustedCas.Current.Subject == ca.Certificate.Subject;
+            await adminConnection.GetMapAsync(cancellationToken);
+            bool isCurrentCa = adminConnection.Identity.TrustedCas.Current.Subject == ca.Certificate.Subject;
             if (!isCurrentCa)
             {
                 return null;
@@ -218,7 +224,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
                 KeepExisting = request.KeepOld,
                 Confirm = request.Confirm,
             };
-            CommandResult result = await asCa.ExecuteCommandAsync(new() { AuthIssue = issue }, cancellationToken);
+            CommandResult result = await adminConnection.ExecuteCommandAsync(new() { AuthIssue = issue }, cancellationToken);
             return result.Generation;
         }
         catch (AdminException e) when (e.Reason == ErrorCode.MonitorUnreachable && !request.KeepOld)
@@ -241,14 +247,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     {
         List<ProbeReply> replies = [];
         bool hasUntrustedMonitor = false;
-        CallOptions call = new(
-            deadline: monitorConnection.Time.GetDeadline(ProbeTimeout),
-            cancellationToken: cancellationToken
-        );
-        Task<ProbeReply>[] probes =
-        [
-            .. monitorConnection.Clients.Select(m => m.ProbeAsync(new ProbeRequest(), call).ResponseAsync),
-        ];
+        Task<ProbeReply>[] probes = StartProbes(monitorConnection, cancellationToken);
         await foreach (Task<ProbeReply> probe in Task.WhenEach(probes))
         {
             if (probe.IsCompletedSuccessfully)
@@ -279,6 +278,12 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         }
 
         return [.. replies];
+    }
+
+    private static Task<ProbeReply>[] StartProbes(MonitorConnection connection, CancellationToken cancellationToken)
+    {
+        CallOptions call = new(deadline: connection.Time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
+        return [.. connection.Clients.Select(m => m.ProbeAsync(new ProbeRequest(), call).ResponseAsync)];
     }
 
     private static bool IsAuthenticationFailure(Exception? error) =>

@@ -57,6 +57,19 @@ internal static class JoinTokens
             );
         }
 
+        CairnConfig config = LoadOrCreateConfig(configFile, token, entity);
+        directory ??= config.TlsDirectory;
+        List<EntityName> redeemed = await RedeemAsync(token, directory, TimeProvider.System, cancellationToken);
+
+        // The last entity is the token's own. Any others are the daemons of a host.
+        IEnumerable<string> daemons = redeemed.SkipLast(1).Select(static e => $"{e}");
+        return new JoinResult($"{config.Entity}", directory, [.. daemons]);
+    }
+
+    /// <summary>Loads the configuration file, which is first created from the token if it does not exist.</summary>
+    /// <exception cref="AdminException">The file belongs to another cluster than the token.</exception>
+    private static CairnConfig LoadOrCreateConfig(string configFile, Token token, EntityName entity)
+    {
         Guid fsid = new(token.Fsid.Span, bigEndian: true);
         string path = Path.GetFullPath(configFile);
         if (!File.Exists(path))
@@ -75,15 +88,13 @@ internal static class JoinTokens
             );
         }
 
-        directory ??= config.TlsDirectory;
-        List<EntityName> redeemed = await RedeemAsync(token, directory, TimeProvider.System, cancellationToken);
-
-        // The last entity is the token's own. Any others are the daemons of a host.
-        IEnumerable<string> daemons = redeemed.SkipLast(1).Select(static e => $"{e}");
-        return new JoinResult($"{config.Entity}", directory, [.. daemons]);
+        return config;
     }
 
-    /// <summary>Redeems a token, and writes the keys, their certificates and ca.crt to the directory.</summary>
+    /// <summary>
+    /// Exchanges each claim of a token for a certificate, and writes the keys, certificates and ca.crt to the
+    /// directory. A token has a claim for its own entity and, if that is a host, one for each daemon that needs a key.
+    /// </summary>
     /// <returns>The entities that have new keys. The token's own is the last.</returns>
     public static async Task<List<EntityName>> RedeemAsync(
         Token token,
@@ -98,36 +109,54 @@ internal static class JoinTokens
         // The claims of a host's daemons are valid only until the host's own claim is redeemed, so that one is last.
         foreach (ByteString claim in token.DaemonClaims.Append(token.Claim))
         {
-            using ECDsa key = ClusterCa.GenerateKey();
-            EntityName entity = GetEntity(claim);
-            await RestoreOrSavePendingKeyAsync(key, GetPendingKeyPath(directory, entity), cancellationToken);
-
             bool isDaemonClaim = claim != token.Claim;
             try
             {
-                (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
-                    new Token(token) { Claim = claim },
-                    new PublicKey(key),
-                    time,
-                    cancellationToken
-                );
-                PemFile.WriteTrustedCas(directory, trustedCas);
-                PemFile.WriteIdentity(directory, entity, key, certificate);
+                EntityName entity = await RedeemClaimAsync(token, claim, directory, time, cancellationToken);
                 redeemed.Add(entity);
             }
             catch (MonitorException e) when (e.Code == ErrorCode.InUse && isDaemonClaim)
             {
-                // The OSD was only restarting when the token was created, so it has not lost its key.
+                // The daemon is running again, so it was only restarting and has not lost its key.
             }
         }
 
-        // The pending keys are kept until the end, so that the whole command can be repeated after an interruption.
+        // The new keys were saved as pending files, so that the whole command can be repeated after an interruption.
+        DeletePendingKeys(token, directory);
+
+        return redeemed;
+    }
+
+    /// <summary>Obtains a certificate for one claim, writes it with its key, and returns the claim's entity.</summary>
+    private static async Task<EntityName> RedeemClaimAsync(
+        Token token,
+        ByteString claim,
+        string directory,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
+    {
+        using ECDsa key = ClusterCa.GenerateKey();
+        EntityName entity = GetEntity(claim);
+        await RestoreOrSavePendingKeyAsync(key, GetPendingKeyPath(directory, entity), cancellationToken);
+
+        (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
+            new Token(token) { Claim = claim },
+            new PublicKey(key),
+            time,
+            cancellationToken
+        );
+        PemFile.WriteTrustedCas(directory, trustedCas);
+        PemFile.WriteIdentity(directory, entity, key, certificate);
+        return entity;
+    }
+
+    private static void DeletePendingKeys(Token token, string directory)
+    {
         foreach (ByteString claim in GetClaims(token))
         {
             File.Delete(GetPendingKeyPath(directory, GetEntity(claim)));
         }
-
-        return redeemed;
     }
 
     /// <summary>

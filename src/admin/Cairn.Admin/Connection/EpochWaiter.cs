@@ -12,7 +12,7 @@ internal sealed class EpochWaiter(MonitorConnection monitorConnection, OsdAdminC
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Waits until all OSDs that are up have the epoch.</summary>
+    /// <summary>Waits until all OSDs that are up have received a given version (epoch) of the cluster map.</summary>
     /// <returns>The OSDs that did not confirm it in time.</returns>
     public async Task<IReadOnlyList<OsdId>> WaitAsync(Epoch epoch, CancellationToken cancellationToken)
     {
@@ -22,9 +22,8 @@ internal sealed class EpochWaiter(MonitorConnection monitorConnection, OsdAdminC
         {
             OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
             OsdId[] queried = [.. map.GetOsdIds().Where(osd => map.IsUp(osd) && !confirmed.Contains(osd))];
-            IEnumerable<Task<bool>> queries = queried.Select(osd => HasEpochAsync(map, osd, epoch, cancellationToken));
-            bool[] hasEpoch = await Task.WhenAll(queries);
-            confirmed.UnionWith(queried.Where((_, i) => hasEpoch[i]));
+            OsdId[] upToDate = await FindOsdsWithEpochAsync(map, queried, epoch, cancellationToken);
+            confirmed.UnionWith(upToDate);
 
             OsdId[] unconfirmed = [.. queried.Where(osd => !confirmed.Contains(osd))];
             if (unconfirmed.Length == 0 || HasTimedOut(startMs))
@@ -34,6 +33,19 @@ internal sealed class EpochWaiter(MonitorConnection monitorConnection, OsdAdminC
 
             await Task.Delay(PollInterval, monitorConnection.Time, cancellationToken);
         }
+    }
+
+    /// <summary>Asks the OSDs concurrently, and returns those that have the epoch.</summary>
+    private async Task<OsdId[]> FindOsdsWithEpochAsync(
+        OsdMap map,
+        OsdId[] candidates,
+        Epoch epoch,
+        CancellationToken cancellationToken
+    )
+    {
+        IEnumerable<Task<bool>> queries = candidates.Select(osd => HasEpochAsync(map, osd, epoch, cancellationToken));
+        bool[] hasEpoch = await Task.WhenAll(queries);
+        return [.. candidates.Where((_, i) => hasEpoch[i])];
     }
 
     private bool HasTimedOut(long startMs) =>

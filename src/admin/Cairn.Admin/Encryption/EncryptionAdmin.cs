@@ -79,15 +79,9 @@ public sealed class EncryptionAdmin
         }
 
         // A replacement names the present key, so that the monitors refuse it if that key has changed meanwhile.
-        ByteString replacedKey = ByteString.Empty;
-        if (replace)
-        {
-            OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-            replacedKey = map.Encryption.RecoveryKey;
-        }
+        ByteString replacedKey = replace ? await GetPresentRecoveryKeyAsync(cancellationToken) : ByteString.Empty;
 
-        // The key is on disk before anything is sealed for it, and stays there unless the monitors have certainly
-        // refused it.
+        // A new key is saved before the monitors receive it, so that nothing is ever encrypted for a key that is lost.
         bool generatesKey = path != StandardInput && existingFile is null;
         using RecoveryKey key = generatesKey ? RecoveryKey.Generate() : RecoveryKey.Read(path);
         if (generatesKey)
@@ -102,12 +96,19 @@ public sealed class EncryptionAdmin
             return CommandOutcome.From(result);
         }
 
+        // The monitors have refused the key, so a file that this call has created is useless.
         if (generatesKey)
         {
             File.Delete(path);
         }
 
         throw new AdminException(result.Code, result.Message);
+    }
+
+    private async Task<ByteString> GetPresentRecoveryKeyAsync(CancellationToken cancellationToken)
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        return map.Encryption.RecoveryKey;
     }
 
     /// <summary>Checks a stored copy of the recovery key, and records that it exists.</summary>

@@ -81,22 +81,30 @@ public sealed class HostAdmin
             );
         }
 
-        // The hosts are queried in batches, which limits the number of concurrent calls.
         IEnumerable<Host> selected = allHosts.Where(host => hosts.Count == 0 || hosts.Contains(host.Name));
-        List<DiskListing> listings = [];
-        foreach (Host[] batch in selected.Chunk(MaxConcurrentHosts))
-        {
-            IEnumerable<Task<DiskListing>> queries = batch.Select(host =>
-                ListHostDisksAsync(map, host, cancellationToken)
-            );
-            DiskListing[] results = await Task.WhenAll(queries);
-            listings.AddRange(results);
-        }
-
+        List<DiskListing> listings = await QueryHostsInBatchesAsync(map, selected, cancellationToken);
         return new DiskListing(
             Disks: [.. listings.SelectMany(static listing => listing.Disks)],
             Problems: [.. listings.SelectMany(static listing => listing.Problems)]
         );
+    }
+
+    /// <summary>Lists the disks of each host. The batches limit the number of concurrent calls.</summary>
+    private async Task<List<DiskListing>> QueryHostsInBatchesAsync(
+        OsdMap map,
+        IEnumerable<Host> hosts,
+        CancellationToken cancellationToken
+    )
+    {
+        List<DiskListing> listings = [];
+        foreach (Host[] batch in hosts.Chunk(MaxConcurrentHosts))
+        {
+            IEnumerable<Task<DiskListing>> queries = batch.Select(host => ListHostDisksAsync(map, host, cancellationToken));
+            DiskListing[] results = await Task.WhenAll(queries);
+            listings.AddRange(results);
+        }
+
+        return listings;
     }
 
     /// <summary>Checks that a host can be shut down safely, and keeps its OSDs from being marked out.</summary>

@@ -19,8 +19,8 @@ internal static class HostEnrollment
     private const int MaxNameLength = 63;
 
     /// <summary>
-    /// Creates a join token for each host, and then gives all the hosts their clients with one command. If anything is
-    /// refused, the tokens that have been created are withdrawn.
+    /// Creates for each host a join token, with which the host later obtains its certificates, and then grants all the
+    /// hosts access with one command. If anything is refused, the tokens that have been created are withdrawn.
     /// </summary>
     public static async Task<IReadOnlyList<HostToken>> AddAsync(
         MonitorConnection monitors,
@@ -39,21 +39,11 @@ internal static class HostEnrollment
         List<Enrollment> enrollments = [];
         try
         {
-            // All tokens are created before anything is granted, because any of them can be refused, and they are
-            // useless to everyone until they are returned.
+            // All tokens are created before anything is granted, because the monitors can refuse any of them.
             foreach ((string host, EntityName client) in hosts.Zip(clients))
             {
-                List<EntityName> daemons = await ListDaemonsAsync(monitors, map, host, options, cancellationToken);
-                IssuanceRequest request = new(client, Hosts: [], Confirm: options.Confirm);
-                Token token = await JoinTokenFactory.CreateAsync(
-                    monitors,
-                    request,
-                    options.Lifetime,
-                    cancellationToken
-                );
-
-                // The enrollment is listed before the next step, so that its token is withdrawn if that step fails.
-                Enrollment enrollment = new(host, token, daemons);
+                // The enrollment is listed at once, so that its token is withdrawn if adding the claims fails.
+                Enrollment enrollment = await CreateEnrollmentAsync(monitors, map, host, client, options, cancellationToken);
                 enrollments.Add(enrollment);
                 await AddDaemonClaimsAsync(monitors, enrollment, options.Lifetime, cancellationToken);
             }
@@ -71,6 +61,22 @@ internal static class HostEnrollment
         }
 
         return [.. enrollments.Select(ToHostToken)];
+    }
+
+    /// <summary>Finds the daemons of a host that need new keys, and registers the host's own token.</summary>
+    private static async Task<Enrollment> CreateEnrollmentAsync(
+        MonitorConnection monitors,
+        OsdMap map,
+        string host,
+        EntityName client,
+        HostJoinOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        List<EntityName> daemons = await ListDaemonsNeedingKeysAsync(monitors, map, host, options, cancellationToken);
+        IssuanceRequest request = new(client, Hosts: [], Confirm: options.Confirm);
+        Token token = await JoinTokenFactory.CreateAsync(monitors, request, options.Lifetime, cancellationToken);
+        return new Enrollment(host, token, daemons);
     }
 
     /// <summary>Returns the name of a host's client.</summary>
@@ -133,7 +139,8 @@ internal static class HostEnrollment
     }
 
     /// <summary>
-    /// Registers a dependent token for each daemon of a host, and adds its claim to the host's token.
+    /// Lets a host's join token also obtain the certificates of the host's daemons. For each daemon, this registers a
+    /// child token, and copies the child's claim (the part that is exchanged for a certificate) into the host's token.
     /// </summary>
     private static async Task AddDaemonClaimsAsync(
         MonitorConnection monitors,
@@ -144,9 +151,9 @@ internal static class HostEnrollment
     {
         foreach (EntityName daemon in enrollment.Daemons)
         {
-            // Confirming allows a key to be replaced while its daemon runs. That is not done for an OSD: if it is up
-            // again when the token is redeemed, it has not lost its key.
-            IssuanceRequest request = new(daemon, Hosts: [], Confirm: !daemon.IsOsd);
+            // An OSD that is up again when the token is redeemed has not lost its key, which must then stay valid.
+            bool mayReplaceKeyWhileRunning = !daemon.IsOsd;
+            IssuanceRequest request = new(daemon, Hosts: [], Confirm: mayReplaceKeyWhileRunning);
             Token daemonToken = await JoinTokenFactory.CreateAsync(
                 monitors,
                 request,
@@ -162,7 +169,7 @@ internal static class HostEnrollment
     /// Lists the daemons on the host that need new keys: its monitor, if one is requested and is not in the quorum yet,
     /// and its OSDs that are down.
     /// </summary>
-    private static async Task<List<EntityName>> ListDaemonsAsync(
+    private static async Task<List<EntityName>> ListDaemonsNeedingKeysAsync(
         MonitorConnection monitors,
         OsdMap map,
         string host,
@@ -228,13 +235,8 @@ internal static class HostEnrollment
             return;
         }
 
-        HashSet<string?> addresses = [.. GetOsdsOnHost(map, host).Select(o => RemovePort(map.GetOsd(o)!.AdminAddress))];
-        string[] monitorsOnHost =
-        [
-            .. map.Monitors.Members.Where(m => addresses.Contains(RemovePort(m.Address))).Select(static m => m.Name),
-        ];
-
         // The address identifies the host's monitor only if exactly one monitor has it.
+        string[] monitorsOnHost = FindMonitorsAtOsdAddresses(map, host);
         if (monitorsOnHost.Length != 1)
         {
             return;
@@ -252,6 +254,13 @@ internal static class HostEnrollment
             $"{host} already has the monitor mon.{name}; "
                 + $"if that was lost, run 'cairn mon rm {name}' and repeat this command"
         );
+    }
+
+    /// <summary>Returns the names of the monitors that share an IP address with one of the host's OSDs.</summary>
+    private static string[] FindMonitorsAtOsdAddresses(OsdMap map, string host)
+    {
+        HashSet<string?> addresses = [.. GetOsdsOnHost(map, host).Select(o => RemovePort(map.GetOsd(o)!.AdminAddress))];
+        return [.. map.Monitors.Members.Where(m => addresses.Contains(RemovePort(m.Address))).Select(static m => m.Name)];
     }
 
     private static IEnumerable<OsdId> GetOsdsOnHost(OsdMap map, string host) =>

@@ -35,26 +35,15 @@ public static class LockedCommandRunner
         );
         if (command.Count == 0)
         {
-            // Without a program, the lock is only held until it is lost or the caller cancels.
-            Task forever = new TaskCompletionSource().Task;
-            await forever.WaitAsync(lostOrCanceled.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!cancellationToken.IsCancellationRequested)
-            {
-                throw new LockLostException(LockLostMessage);
-            }
-
+            await WaitUntilCanceledAsync(lostOrCanceled.Token, cancellationToken).ConfigureAwait(false);
             return 0;
         }
 
-        // The program dies with the thread that starts it, so that thread waits until this task reports the exit.
-        TaskCompletionSource exited = new();
-        using Process process = await StartAsync(command, held.FencingToken, exited.Task).ConfigureAwait(false);
-        _ = process
-            .WaitForExitAsync(CancellationToken.None)
-            .ContinueWith(_ => exited.SetResult(), TaskScheduler.Default);
+        using Process process = await StartAsync(command, held.FencingToken).ConfigureAwait(false);
 
         await process.WaitForExitAsync(lostOrCanceled.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!lostOrCanceled.IsCancellationRequested)
+        bool hasFinishedUndisturbed = !lostOrCanceled.IsCancellationRequested;
+        if (hasFinishedUndisturbed)
         {
             return process.ExitCode;
         }
@@ -67,6 +56,27 @@ public static class LockedCommandRunner
         }
 
         throw new OperationCanceledException(cancellationToken);
+    }
+
+    /// <summary>Returns when the caller cancels.</summary>
+    /// <exception cref="LockLostException">The lock was lost before that.</exception>
+    private static async Task WaitUntilCanceledAsync(CancellationToken lostOrCanceled, CancellationToken canceled)
+    {
+        Task forever = new TaskCompletionSource().Task;
+        await forever.WaitAsync(lostOrCanceled).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!canceled.IsCancellationRequested)
+        {
+            throw new LockLostException(LockLostMessage);
+        }
+    }
+
+    /// <summary>Starts the program, and releases the thread that has started it once the program exits.</summary>
+    private static async Task<Process> StartAsync(IReadOnlyList<string> command, ObjectVersion fencingToken)
+    {
+        TaskCompletionSource exited = new();
+        Process process = await StartOnOwnThreadAsync(command, fencingToken, exited.Task).ConfigureAwait(false);
+        _ = process.WaitForExitAsync(CancellationToken.None).ContinueWith(_ => exited.SetResult(), TaskScheduler.Default);
+        return process;
     }
 
     /// <summary>
@@ -92,7 +102,7 @@ public static class LockedCommandRunner
     /// Starts the program so that it dies with this process. The kernel kills the program when the thread that has
     /// started it ends, so a dedicated thread starts it and then waits for <paramref name="exited"/>.
     /// </summary>
-    private static Task<Process> StartAsync(IReadOnlyList<string> command, ObjectVersion fencingToken, Task exited)
+    private static Task<Process> StartOnOwnThreadAsync(IReadOnlyList<string> command, ObjectVersion fencingToken, Task exited)
     {
         TaskCompletionSource<Process> started = new(TaskCreationOptions.RunContinuationsAsynchronously);
         Thread parent = new(StartAndWait) { IsBackground = true };
@@ -103,6 +113,7 @@ public static class LockedCommandRunner
         {
             try
             {
+                // The setpriv utility requests SIGKILL for when the parent thread ends, and then runs the program.
                 ProcessStartInfo start = new("setpriv", ["--pdeathsig", "KILL", "--", .. command]);
                 start.Environment["CAIRN_FENCING_TOKEN"] = fencingToken.ToString();
                 Process process = Process.Start(start)!;

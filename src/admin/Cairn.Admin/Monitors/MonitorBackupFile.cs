@@ -43,18 +43,7 @@ internal static class MonitorBackupFile
         string temporaryPath = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
         try
         {
-            FileStreamOptions options = new()
-            {
-                Mode = FileMode.CreateNew,
-                Access = FileAccess.Write,
-                UnixCreateMode = OwnerOnly,
-            };
-            await using (FileStream output = new(temporaryPath, options))
-            {
-                await output.WriteAsync(bytes, cancellationToken);
-                output.Flush(flushToDisk: true);
-            }
-
+            await WriteNewPrivateFileAsync(temporaryPath, bytes, cancellationToken);
             File.Move(temporaryPath, path, overwrite: true);
             DirectorySync.SyncParent(path);
         }
@@ -71,5 +60,19 @@ internal static class MonitorBackupFile
                 File.Delete(temporaryPath);
             }
         }
+    }
+
+    /// <summary>Creates a file that only its owner can access, and flushes it to disk.</summary>
+    private static async Task WriteNewPrivateFileAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    {
+        FileStreamOptions options = new()
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            UnixCreateMode = OwnerOnly,
+        };
+        await using FileStream output = new(path, options);
+        await output.WriteAsync(bytes, cancellationToken);
+        output.Flush(flushToDisk: true);
     }
 }

@@ -135,15 +135,8 @@ public sealed class OperationAdmin
             bool hasEnded = operation.EndedUnixMs > 0;
             if (hasEnded)
             {
-                if (operation.State == OperationState.Completed)
-                {
-                    return operation;
-                }
-
-                throw new AdminException(
-                    ErrorCode.ConcurrentChange,
-                    $"operation {id} did not complete: {operation.Status}"
-                );
+                ThrowIfNotCompleted(id, operation);
+                return operation;
             }
 
             if (timeout > TimeSpan.Zero && waited > timeout)
@@ -162,6 +155,14 @@ public sealed class OperationAdmin
             }
 
             await Task.Delay(GetPollInterval(waited), _monitors.Time, cancellationToken);
+        }
+    }
+
+    private static void ThrowIfNotCompleted(ulong id, OperationInfo operation)
+    {
+        if (operation.State != OperationState.Completed)
+        {
+            throw new AdminException(ErrorCode.ConcurrentChange, $"operation {id} did not complete: {operation.Status}");
         }
     }
 

@@ -41,7 +41,10 @@ internal static class CleanStateChecker
         return $"{unclean.Count} of {total} PGs are not clean: {examples}{ellipsis}";
     }
 
-    /// <summary>Says why one PG is not clean, or returns null if it is.</summary>
+    /// <summary>
+    /// Says why a placement group (PG) is not clean, or returns null if it is. A clean PG has all its copies on the
+    /// OSDs that the map assigns to it (its up set), and is not about to move.
+    /// </summary>
     private static string? GetUncleanReason(OsdMap map, Pool pool, PgId pg, PgStat? stat)
     {
         PgMapping expected = map.MapPg(pg);
@@ -61,16 +64,17 @@ internal static class CleanStateChecker
             return stat.State;
         }
 
-        // A report can lag behind the map, so it counts only if it is from the OSDs that the PG now maps to.
-        if (!expected.Up.Select(o => o.Value).SequenceEqual(stat.Acting))
+        // A report can lag behind the map, so the OSDs that it names (the acting set) must be the assigned ones.
+        bool isReportCurrent = expected.Up.Select(o => o.Value).SequenceEqual(stat.Acting);
+        if (!isReportCurrent)
         {
             return "last reported an acting set that differs from its current up set";
         }
 
-        // A PG beyond pgp_num is still placed with its parent. It moves when pgp_num is raised, unless that is
-        // disabled.
+        // A PG that was split from another stays on that parent's OSDs until the pool's pgp_num exceeds its number.
         bool isPlacedWithParent = pg.Seed >= pool.PgpNum;
-        if (isPlacedWithParent && !pool.Flags.HasFlag(PoolFlags.NoPgChange))
+        bool mayRaisePgpNum = !pool.Flags.HasFlag(PoolFlags.NoPgChange);
+        if (isPlacedWithParent && mayRaisePgpNum)
         {
             return "has split from its parent, and will migrate";
         }

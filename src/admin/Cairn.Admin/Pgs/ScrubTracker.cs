@@ -112,8 +112,8 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
     }
 
     /// <summary>
-    /// Asks the PG's primary to scrub it, and records the request if it is accepted. If the primary is changing or
-    /// missing, nothing is recorded, so a later round asks again. Calls for several PGs run concurrently.
+    /// Asks the primary OSD of a placement group (PG) to scrub it, and records the request if it is accepted. If the
+    /// primary is changing or missing, nothing is recorded, so the caller asks again later.
     /// </summary>
     private async Task SendRequestAsync(
         OsdAdminClients admins,
@@ -157,7 +157,7 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         }
         catch (AdminException)
         {
-            // The PG currently has no primary.
+            // GetClient has failed, because the PG currently has no primary.
         }
     }
 

@@ -53,12 +53,10 @@ public sealed class S3Admin
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
         PoolContext? dataContext = dataPool is null ? null : await client.OpenPoolAsync(dataPool, cancellationToken);
 
-        // If the gateways' client exists, S3 has been set up before, and a missing index pool must not be silently
-        // replaced with an empty one.
+        // After an earlier setup, a missing index pool must not be silently replaced with an empty one.
         AuthAdmin auth = new(_monitors);
-        IReadOnlyList<ClientInfo> clients = await auth.ListClientsAsync(cancellationToken);
-        bool clientExists = clients.Any(static info => info.Entity == Client);
-        if (clientExists)
+        bool wasSetUpBefore = await HasGatewayClientAsync(auth, cancellationToken);
+        if (wasSetUpBefore)
         {
             await ThrowIfIndexPoolIsMissingAsync(cancellationToken);
         }
@@ -69,15 +67,7 @@ public sealed class S3Admin
         long configuredDataPoolId = await store.Catalog.InitializeAsync(cancellationToken);
         dataContext ??= await OpenDataPoolAsync(client, configuredDataPoolId, cancellationToken);
 
-        // The gateways' client is created or updated, and keeps the OSD grants that it already has.
-        List<string> grants = await GetOsdGrantsAsync(store, dataContext.PoolId, cancellationToken);
-        await auth.EditGrantsAsync(
-            Client,
-            editMon: static _ => ["allow rx"],
-            editOsd: existing => grants.Union(existing),
-            cancellationToken
-        );
-
+        await GrantGatewayAccessAsync(auth, store, dataContext.PoolId, cancellationToken);
         await store.Catalog.ConfigureAsync(Configure, cancellationToken);
         IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
         return new S3Setup(BucketStore.Name, dataContext.PoolName, Client, issued.TlsDirectory);
@@ -86,12 +76,30 @@ public sealed class S3Admin
         {
             settings.DataPool = dataContext.PoolId;
 
-            // The key for SSE-S3 is a secret of the client, so a new client has none.
-            if (!clientExists)
+            // The key for server-side encryption is a secret of the gateways' client, so a new client has none.
+            if (!wasSetUpBefore)
             {
                 settings.MasterKey = "";
             }
         }
+    }
+
+    private static async Task<bool> HasGatewayClientAsync(AuthAdmin auth, CancellationToken cancellationToken)
+    {
+        IReadOnlyList<ClientInfo> clients = await auth.ListClientsAsync(cancellationToken);
+        return clients.Any(static info => info.Entity == Client);
+    }
+
+    /// <summary>Creates or updates the gateways' client. It keeps the OSD grants that it already has.</summary>
+    private async Task GrantGatewayAccessAsync(AuthAdmin auth, BucketStore store, long dataPoolId, CancellationToken cancellationToken)
+    {
+        List<string> grants = await GetOsdGrantsAsync(store, dataPoolId, cancellationToken);
+        await auth.EditGrantsAsync(
+            Client,
+            editMon: static _ => ["allow rx"],
+            editOsd: existing => grants.Union(existing),
+            cancellationToken
+        );
     }
 
     /// <summary>Creates a user with one access key.</summary>

@@ -129,16 +129,7 @@ public sealed class ClusterAdmin
         TimeSpan pollInterval = follow ? LogPollInterval : TimeSpan.Zero;
         do
         {
-            List<ClusterRecord> records = [];
-            try
-            {
-                records = await _monitors.ReadStreamAsync((m, call) => m.ReadLog(request, call), cancellationToken);
-            }
-            catch (AdminException e) when (follow && e.Reason == ErrorCode.MonitorUnreachable)
-            {
-                _monitors.Notify("lost the connection to the monitors; reconnecting");
-            }
-
+            List<ClusterRecord> records = await ReadRecordsAsync(request, toleratesOutage: follow, cancellationToken);
             foreach (ClusterRecord record in records)
             {
                 // The next request continues after this record, without a limit on the number of records.
@@ -149,6 +140,20 @@ public sealed class ClusterAdmin
 
             await Task.Delay(pollInterval, _monitors.Time, cancellationToken);
         } while (follow);
+    }
+
+    /// <param name="toleratesOutage">Whether unreachable monitors yield no records instead of an exception.</param>
+    private async Task<List<ClusterRecord>> ReadRecordsAsync(RecordFilter request, bool toleratesOutage, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await _monitors.ReadStreamAsync((m, call) => m.ReadLog(request, call), cancellationToken);
+        }
+        catch (AdminException e) when (toleratesOutage && e.Reason == ErrorCode.MonitorUnreachable)
+        {
+            _monitors.Notify("lost the connection to the monitors; reconnecting");
+            return [];
+        }
     }
 
     private static RecordFilter ToRequest(LogFilter filter) =>
@@ -426,11 +431,11 @@ public sealed class ClusterAdmin
     {
         // The last query of a wait still gets enough time to be answered.
         double seconds = Math.Clamp(remaining.TotalSeconds, MinQuerySeconds, MaxQuerySeconds);
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(seconds), _monitors.Time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+        using CancellationTokenSource timeLimit = new(TimeSpan.FromSeconds(seconds), _monitors.Time);
+        using var timeLimitOrCaller = CancellationTokenSource.CreateLinkedTokenSource(timeLimit.Token, cancellationToken);
         try
         {
-            return await getBlocker(either.Token);
+            return await getBlocker(timeLimitOrCaller.Token);
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested && IsUnanswered(e))
         {
@@ -438,6 +443,6 @@ public sealed class ClusterAdmin
         }
 
         bool IsUnanswered(Exception e) =>
-            limit.IsCancellationRequested || e is AdminException { Reason: ErrorCode.MonitorUnreachable };
+            timeLimit.IsCancellationRequested || e is AdminException { Reason: ErrorCode.MonitorUnreachable };
     }
 }

@@ -29,7 +29,10 @@ internal sealed class EventDeduplicator
         _overlapEndUnixMs = _shownUnixMs;
     }
 
-    /// <summary>Records that an event is being shown.</summary>
+    /// <summary>
+    /// Records that an event is being shown, so that it is recognized if a monitor replays it after a reconnection. An
+    /// event's epoch is the version of the cluster map that it belongs to.
+    /// </summary>
     /// <returns>False if the event has already been shown.</returns>
     public bool TryAdd(ClusterEvent clusterEvent)
     {

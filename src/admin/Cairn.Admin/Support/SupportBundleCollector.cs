@@ -34,20 +34,13 @@ internal static class SupportBundleCollector
         using SupportBundleWriter bundle = new(path);
         try
         {
-            List<Task> collectors = [];
-            foreach ((string name, Func<Task<string>> createReport) in reports)
-            {
-                collectors.Add(CollectAsync(bundle, name, text => WriteReportAsync(text, createReport)));
-            }
-
-            // Each daemon gets a file of its own. The name "daemons" appears only if they cannot be listed.
-            collectors.Add(
-                CollectAsync(bundle, "daemons", _ => CollectDaemonsAsync(monitors, bundle, cancellationToken))
-            );
+            List<Task> collectors = StartReports(bundle, reports);
+            collectors.Add(CollectDaemonsOrRecordFailureAsync(monitors, bundle, cancellationToken));
             collectors.Add(HostFileCollector.CollectAsync(bundle, config, logFiles, monitors.Time, cancellationToken));
             await Task.WhenAll(collectors);
             cancellationToken.ThrowIfCancellationRequested();
 
+            // The bundle ends with a list of everything that could not be collected.
             string missing = string.Concat(bundle.Missing.Select(static line => line + "\n"));
             bundle.Add("missing.txt", missing);
             return new SupportBundle(path, bundle.FileCount, [.. bundle.Missing.Select(SecretRedactor.Redact)]);
@@ -58,6 +51,25 @@ internal static class SupportBundleCollector
             throw;
         }
     }
+
+    /// <summary>Starts adding a file for each report.</summary>
+    private static List<Task> StartReports(SupportBundleWriter bundle, IReadOnlyDictionary<string, Func<Task<string>>> reports)
+    {
+        List<Task> collectors = [];
+        foreach ((string name, Func<Task<string>> createReport) in reports)
+        {
+            collectors.Add(CollectAsync(bundle, name, text => WriteReportAsync(text, createReport)));
+        }
+
+        return collectors;
+    }
+
+    /// <summary>Adds a file for each daemon, or records "daemons" as missing if they cannot be listed.</summary>
+    private static Task CollectDaemonsOrRecordFailureAsync(
+        MonitorConnection monitors,
+        SupportBundleWriter bundle,
+        CancellationToken cancellationToken
+    ) => CollectAsync(bundle, "daemons", _ => CollectDaemonsAsync(monitors, bundle, cancellationToken));
 
     /// <summary>Adds whatever was written to a file, and records the reason if it is incomplete.</summary>
     private static async Task CollectAsync(SupportBundleWriter bundle, string name, Func<TextWriter, Task> write)
@@ -95,20 +107,32 @@ internal static class SupportBundleCollector
 
         foreach (OsdId[] batch in map.GetOsdIds().Chunk(MaxConcurrentOsds))
         {
-            using OsdAdminClients admins = new(monitors);
-            CallOptions call = new(deadline: admins.Deadline, cancellationToken: cancellationToken);
-            List<Task> collectors = [];
-            foreach (OsdId osd in batch)
-            {
-                // The client is requested inside the collector, so that an OSD that is down is recorded as missing.
-                Task WriteAsync(TextWriter text) => WriteOsdAsync(text, admins.GetClient(map, osd), call);
-                collectors.Add(CollectAsync(bundle, $"osds/{osd}.txt", WriteAsync));
-            }
-
-            await Task.WhenAll(collectors);
+            await CollectOsdsAsync(monitors, bundle, map, batch, cancellationToken);
         }
 
         await allMonitors;
+    }
+
+    /// <summary>Queries OSDs concurrently, and adds a file for each.</summary>
+    private static async Task CollectOsdsAsync(
+        MonitorConnection monitors,
+        SupportBundleWriter bundle,
+        OsdMap map,
+        OsdId[] osds,
+        CancellationToken cancellationToken
+    )
+    {
+        using OsdAdminClients admins = new(monitors);
+        CallOptions call = new(deadline: admins.Deadline, cancellationToken: cancellationToken);
+        List<Task> collectors = [];
+        foreach (OsdId osd in osds)
+        {
+            // GetClient throws for an OSD that is down. It runs inside the collector, which records that failure.
+            Task WriteAsync(TextWriter text) => WriteOsdAsync(text, admins.GetClient(map, osd), call);
+            collectors.Add(CollectAsync(bundle, $"osds/{osd}.txt", WriteAsync));
+        }
+
+        await Task.WhenAll(collectors);
     }
 
     /// <summary>Adds a file with a monitor's effective options.</summary>

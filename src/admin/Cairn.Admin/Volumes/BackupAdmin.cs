@@ -38,6 +38,7 @@ public sealed class BackupAdmin
         CancellationToken cancellationToken = default
     )
     {
+        // An extent is a range of the image that has data. The holes between the extents must read as zeros.
         IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents = target.ReadAsync(
             backup,
             cancellationToken
@@ -58,13 +59,10 @@ public sealed class BackupAdmin
             count.Report(holeBytes + data.Length);
             if (file is { CanSeek: true })
             {
-                // Extending the file leaves the hole sparse.
-                file.SetLength(offset);
-                file.Position = offset;
+                SkipHole(file, endOffset: offset);
             }
             else
             {
-                // A stream or a device cannot skip the hole.
                 await WriteZerosAsync(output, holeBytes, zeros, cancellationToken);
             }
 
@@ -74,6 +72,13 @@ public sealed class BackupAdmin
 
         await output.FlushAsync(cancellationToken);
         file?.Commit();
+    }
+
+    /// <summary>Extends a file without writing to it, which leaves the new range sparse.</summary>
+    private static void SkipHole(ExportFileStream file, long endOffset)
+    {
+        file.SetLength(endOffset);
+        file.Position = endOffset;
     }
 
     /// <summary>
@@ -154,21 +159,10 @@ public sealed class BackupAdmin
             IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(token);
             foreach (BackupPolicy policy in policies)
             {
-                if (HasLeftPolicy(policy, before, after))
-                {
-                    _monitors.Notify(
-                        $"backup policy '{policy.Name}' selects pool '{before.Pool}', "
-                            + $"so add --from {after} to keep it backed up"
-                    );
-                }
+                NotifyIfNoLongerSelected(policy, before, after);
             }
 
-            IReadOnlySet<(string Pool, bool IsMirrored)> pools = await catalog.ListPoolsAsync(token);
-            (string Pool, bool IsMirrored)[] needed = [.. pools.Where(p => p.Pool == after.Pool)];
-            if (needed.Length > 0)
-            {
-                await GrantAsync(needed, token);
-            }
+            await GrantAccessIfBackedUpAsync(catalog, after.Pool, token);
         }
         catch (AdminException e) when (e.Reason == ErrorCode.NotFound)
         {
@@ -179,6 +173,28 @@ public sealed class BackupAdmin
             _monitors.Notify(
                 $"cannot check the backup policies; if one names the volume, run 'cairn backup setup': {e.Message}"
             );
+        }
+    }
+
+    private void NotifyIfNoLongerSelected(BackupPolicy policy, VolumeInfo before, VolumeInfo after)
+    {
+        if (HasLeftPolicy(policy, before, after))
+        {
+            _monitors.Notify(
+                $"backup policy '{policy.Name}' selects pool '{before.Pool}', "
+                    + $"so add --from {after} to keep it backed up"
+            );
+        }
+    }
+
+    /// <summary>Gives the backup service access to a pool, if a policy needs that.</summary>
+    private async Task GrantAccessIfBackedUpAsync(BackupCatalog catalog, string pool, CancellationToken token)
+    {
+        IReadOnlySet<(string Pool, bool IsMirrored)> pools = await catalog.ListPoolsAsync(token);
+        (string Pool, bool IsMirrored)[] needed = [.. pools.Where(p => p.Pool == pool)];
+        if (needed.Length > 0)
+        {
+            await GrantAsync(needed, token);
         }
     }
 

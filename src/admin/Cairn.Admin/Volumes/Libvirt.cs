@@ -47,16 +47,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
         HostPort? address = server is null ? null : ParseServer(server);
         bool isBlockDevice = address is null;
 
-        XElement driver = Element(
-            "driver",
-            [
-                ("name", "qemu"),
-                ("type", "raw"),
-                ("cache", "none"),
-                ("io", isBlockDevice ? "native" : null),
-                ("discard", "unmap"),
-            ]
-        );
+        XElement driver = CreateDriver(isBlockDevice);
         XElement source = address is null
             ? Element("source", [("dev", DevicePrefix + volume)])
             : CreateNbdSource(volume, address.Value, isShared);
@@ -79,6 +70,18 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
 
         return disk.ToString();
     }
+
+    private static XElement CreateDriver(bool isBlockDevice) =>
+        Element(
+            "driver",
+            [
+                ("name", "qemu"),
+                ("type", "raw"),
+                ("cache", "none"),
+                ("io", isBlockDevice ? "native" : null),
+                ("discard", "unmap"),
+            ]
+        );
 
     /// <summary>Returns the Cairn volumes among the disks in a libvirt domain's XML. Other disks are skipped.</summary>
     /// <exception cref="AdminException">The XML is invalid, or a disk's settings would endanger its data.</exception>
@@ -132,7 +135,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
                 break;
             case "release":
                 bool hasVolumes = domain.Contains(DevicePrefix, StringComparison.Ordinal);
-                await ReleaseAsync(name, isExpected: hasVolumes, cancellationToken);
+                await ReleaseAsync(name, hasVolumes, cancellationToken);
                 break;
         }
     }
@@ -246,7 +249,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
         bool isIncoming = ConsumeAnnouncement(announcement);
 
         // The machine is not running, so any volumes that are attached for it are left from a release that failed.
-        await ReleaseAsync(name, isExpected: true, cancellationToken);
+        await ReleaseAsync(name, hasVolumes: true, cancellationToken);
 
         // If this hook call fails, libvirt releases the volumes that have been attached so far.
         foreach ((string volume, VolumeAttachOptions options) in disks)
@@ -273,16 +276,16 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
     }
 
     /// <summary>Detaches all volumes of a virtual machine.</summary>
-    /// <param name="isExpected">
+    /// <param name="hasVolumes">
     /// Whether the machine has volumes. One that has none now may have had them unplugged.
     /// </param>
-    private async Task ReleaseAsync(string name, bool isExpected, CancellationToken cancellationToken)
+    private async Task ReleaseAsync(string name, bool hasVolumes, CancellationToken cancellationToken)
     {
         try
         {
-            await attacher.ReleaseAsync(name, volume: null, startService: isExpected, cancellationToken);
+            await attacher.ReleaseAsync(name, volume: null, startService: hasVolumes, cancellationToken);
         }
-        catch (VolumeException) when (!isExpected)
+        catch (VolumeException) when (!hasVolumes)
         {
             // This host does not run the service.
         }

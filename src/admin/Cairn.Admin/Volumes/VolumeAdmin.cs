@@ -61,19 +61,24 @@ public sealed class VolumeAdmin
         catch (VolumeException e) when (e.Code == ErrorCode.NotEncrypted.GetName() && isWritable)
         {
             // The volume has no LUKS header yet, so it is formatted, and then attached again.
-            VolumePool pool = await OpenPoolAsync(path.Pool, cancellationToken);
-
-            // The suffix is an option for attaching, and is not part of the name.
-            string name = path.Name.Replace(":shared", "");
-            await using Volume volume = await pool.OpenAsync(name, cancellationToken: cancellationToken);
-            bool wasFormatted = await volume.FormatLuksAsync(options.Passphrase, cancellationToken);
-            if (wasFormatted)
-            {
-                _monitors.Notify($"volume {path} was empty, and is now encrypted with this key");
-            }
+            await FormatLuksIfEmptyAsync(path, options, cancellationToken);
         }
 
         return await attacher.AttachAsync($"{path}", options, cancellationToken);
+    }
+
+    private async Task FormatLuksIfEmptyAsync(VolumePath path, VolumeAttachOptions options, CancellationToken cancellationToken)
+    {
+        VolumePool pool = await OpenPoolAsync(path.Pool, cancellationToken);
+
+        // The suffix is an option for attaching, and is not part of the name.
+        string name = path.Name.Replace(":shared", "");
+        await using Volume volume = await pool.OpenAsync(name, cancellationToken: cancellationToken);
+        bool wasFormatted = await volume.FormatLuksAsync(options.Passphrase, cancellationToken);
+        if (wasFormatted)
+        {
+            _monitors.Notify($"volume {path} was empty, and is now encrypted with this key");
+        }
     }
 
     /// <summary>Lists volumes by pool and name.</summary>
@@ -92,20 +97,10 @@ public sealed class VolumeAdmin
         foreach (string name in poolNames)
         {
             VolumePool volumes = await OpenPoolAsync(name, cancellationToken);
-
-            // Finding a pool's problem maps every PG, so it is done only on demand: many pools have no volumes.
-            Lazy<string?> problem = new(() => GetPoolProblem(map, name));
             try
             {
-                Task<List<VolumeInfo>> listing = volumes
-                    .ListAsync(cancellationToken)
-                    .ToListAsync(cancellationToken)
-                    .AsTask();
-                List<VolumeInfo> found = await LimitDuringOutageAsync(name, problem, listing, cancellationToken);
-                foreach (VolumeInfo volume in found.OrderBy(static v => v.Name, StringComparer.Ordinal))
-                {
-                    all.Add(new VolumeReport(volume, problem.Value));
-                }
+                List<VolumeReport> reports = await ListPoolAsync(volumes, name, map, cancellationToken);
+                all.AddRange(reports);
             }
             catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied && pool is null)
             {
@@ -114,6 +109,18 @@ public sealed class VolumeAdmin
         }
 
         return all;
+    }
+
+    /// <summary>Lists the volumes of one pool by name, each with the reason why its I/O is blocked, if any.</summary>
+    private async Task<List<VolumeReport>> ListPoolAsync(VolumePool volumes, string pool, OsdMap map, CancellationToken cancellationToken)
+    {
+        // Finding the reason is expensive, so it is done only on demand: many pools have no volumes.
+        Lazy<string?> blockedReason = new(() => GetBlockedIoReason(map, pool));
+
+        Task<List<VolumeInfo>> listing = volumes.ListAsync(cancellationToken).ToListAsync(cancellationToken).AsTask();
+        List<VolumeInfo> found = await WaitUnlessPoolIsBlockedAsync(pool, blockedReason, listing, cancellationToken);
+        IEnumerable<VolumeInfo> sorted = found.OrderBy(static v => v.Name, StringComparer.Ordinal);
+        return [.. sorted.Select(volume => new VolumeReport(volume, blockedReason.Value))];
     }
 
     /// <summary>Gets a volume with its lock owners, snapshots and schedule.</summary>
@@ -128,8 +135,8 @@ public sealed class VolumeAdmin
     {
         VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
         OsdMap map = await GetClientMapAsync(cancellationToken);
-        string? poolProblem = GetPoolProblem(map, path.Pool);
-        VolumeInfo volume = await LimitDuringOutageAsync(
+        string? poolProblem = GetBlockedIoReason(map, path.Pool);
+        VolumeInfo volume = await WaitUnlessPoolIsBlockedAsync(
             path.Pool,
             new Lazy<string?>(poolProblem),
             volumes.GetAsync(path.Name, cancellationToken),
@@ -137,39 +144,40 @@ public sealed class VolumeAdmin
         );
         VolumeReport report = new(volume, poolProblem) { LockOwners = [.. volumes.GetLockOwners(volume)] };
 
-        // Counting needs the OSDs, so it gets less time while I/O to the pool is blocked. A count stays null if it is
-        // not requested or fails.
-        TimeSpan timeout = poolProblem is null ? UsageTimeout : OutageTimeout;
-        IReadOnlyList<SnapshotUsage>? snapshotUsage = null;
+        SpaceCounts counts = new(SnapshotUsage: null, AllocatedBytes: null);
         if (countSpace)
         {
-            snapshotUsage = await TryCountAsync(
-                subject: "snapshots",
-                timeout,
-                token => volumes.Snapshots.GetUsageAsync(volume, token).WaitAsync(token),
-                cancellationToken
-            );
-        }
-
-        long? allocatedBytes = null;
-        if (countSpace && report.IsReadable)
-        {
-            allocatedBytes = await TryCountAsync(
-                subject: "volume",
-                timeout,
-                token => GetAllocatedBytesAsync(volumes, volume, token),
-                cancellationToken
-            );
+            counts = await CountSpaceAsync(volumes, report, isPoolBlocked: poolProblem is not null, cancellationToken);
         }
 
         IReadOnlyList<SnapshotRule> schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken);
-        IReadOnlyList<(VolumeSnapshot Snapshot, long? ExclusiveBytes)> snapshots = await ListSnapshotsAsync(
-            volumes,
-            volume,
-            snapshotUsage,
+        var snapshots = await ListSnapshotsAsync(volumes, volume, counts.SnapshotUsage, cancellationToken);
+        return report with { AllocatedBytes = counts.AllocatedBytes, Schedule = schedule, Snapshots = snapshots };
+    }
+
+    /// <summary>Counts the space that a volume's snapshots use and, if the volume is readable, its own.</summary>
+    private async Task<SpaceCounts> CountSpaceAsync(VolumePool volumes, VolumeReport report, bool isPoolBlocked, CancellationToken cancellationToken)
+    {
+        // Counting needs I/O to the pool, so it gets less time while that is blocked.
+        TimeSpan timeout = isPoolBlocked ? OutageTimeout : UsageTimeout;
+        IReadOnlyList<SnapshotUsage>? snapshotUsage = await TryCountAsync(
+            subject: "snapshots",
+            timeout,
+            token => volumes.Snapshots.GetUsageAsync(report.Volume, token).WaitAsync(token),
             cancellationToken
         );
-        return report with { AllocatedBytes = allocatedBytes, Schedule = schedule, Snapshots = snapshots };
+        if (!report.IsReadable)
+        {
+            return new SpaceCounts(snapshotUsage, AllocatedBytes: null);
+        }
+
+        long? allocatedBytes = await TryCountAsync(
+            subject: "volume",
+            timeout,
+            token => GetAllocatedBytesAsync(volumes, report.Volume, token),
+            cancellationToken
+        );
+        return new SpaceCounts(snapshotUsage, allocatedBytes);
     }
 
     /// <summary>Lists a volume's snapshots, each with the bytes that only it uses if those have been counted.</summary>
@@ -211,17 +219,33 @@ public sealed class VolumeAdmin
             pools[pool] = await OpenPoolAsync(pool, cancellationToken);
         }
 
-        // CreateAsync stores its result here, because an action that runs during a freeze cannot return one.
-        IReadOnlyList<VolumeSnapshot> created = [];
-        if (!freeze)
+        (VolumePool, VolumeReference)[] GetGroup() =>
+            [.. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name)))];
+
+        async Task<IReadOnlyList<VolumeSnapshot>> CreateAsync() =>
+            await VolumeSnapshots.CreateGroupAsync(GetGroup(), name, cancellationToken);
+
+        if (freeze)
         {
-            await CreateAsync();
-            return created;
+            return await CreateWhileFrozenAsync(volumes, CreateAsync, cancellationToken);
         }
+
+        return await CreateAsync();
+    }
+
+    /// <summary>Creates snapshots while the file systems that this host has on the volumes are frozen.</summary>
+    private static async Task<IReadOnlyList<VolumeSnapshot>> CreateWhileFrozenAsync(
+        IReadOnlyCollection<VolumePath> volumes,
+        Func<Task<IReadOnlyList<VolumeSnapshot>>> createSnapshots,
+        CancellationToken cancellationToken
+    )
+    {
+        IReadOnlyList<VolumeSnapshot> created = [];
+        async Task CreateAndKeepResultAsync() => created = await createSnapshots();
 
         bool stayedFrozen = await new VolumeAttacher().RunWhileFrozenAsync(
             volumes.Select(static v => $"{v.Volume}"),
-            () => Task.Run(CreateAsync, cancellationToken),
+            () => Task.Run(CreateAndKeepResultAsync, cancellationToken),
             cancellationToken
         );
         if (!stayedFrozen)
@@ -234,15 +258,6 @@ public sealed class VolumeAdmin
         }
 
         return created;
-
-        async Task CreateAsync()
-        {
-            (VolumePool, VolumeReference)[] group =
-            [
-                .. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name))),
-            ];
-            created = await VolumeSnapshots.CreateGroupAsync(group, name, cancellationToken);
-        }
     }
 
     /// <summary>Lists the extents that changed between a snapshot and a later one.</summary>
@@ -255,10 +270,14 @@ public sealed class VolumeAdmin
     {
         VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
         VolumeSnapshot since = await volumes.Snapshots.GetAsync(from.Name, from.Snapshot!, cancellationToken);
-        VolumeSnapshot? until = to is null
-            ? null
-            : await volumes.Snapshots.GetAsync(since.Volume, to, cancellationToken);
-        if (until is not null && since.Id > until.Id)
+        if (to is null)
+        {
+            await using Volume current = await volumes.OpenAsync(since.Volume, readOnly: true, cancellationToken);
+            return await ListChangesSinceAsync(current, since, cancellationToken);
+        }
+
+        VolumeSnapshot until = await volumes.Snapshots.GetAsync(since.Volume, to, cancellationToken);
+        if (since.Id > until.Id)
         {
             throw new AdminException(
                 ErrorCode.Usage,
@@ -267,17 +286,20 @@ public sealed class VolumeAdmin
             );
         }
 
-        if (until is not null && since.Id == until.Id)
+        if (since.Id == until.Id)
         {
             return [];
         }
 
-        // The later state is opened, and is asked what has changed in it since the earlier snapshot.
-        await using Volume volume = until is null
-            ? await volumes.OpenAsync(since.Volume, readOnly: true, cancellationToken)
-            : await volumes.Snapshots.OpenAsync(since.Volume, $"{until.Id}", cancellationToken);
-        return await volume.MapChangesAsync(since.Id, 0, volume.Size, cancellationToken).ToListAsync(cancellationToken);
+        await using Volume later = await volumes.Snapshots.OpenAsync(since.Volume, $"{until.Id}", cancellationToken);
+        return await ListChangesSinceAsync(later, since, cancellationToken);
     }
+
+    private static async Task<IReadOnlyList<VolumeExtent>> ListChangesSinceAsync(
+        Volume volume,
+        VolumeSnapshot since,
+        CancellationToken cancellationToken
+    ) => await volume.MapChangesAsync(since.Id, 0, volume.Size, cancellationToken).ToListAsync(cancellationToken);
 
     /// <summary>
     /// Exports a volume or snapshot to a file, device or stream. A file is replaced only when the export is complete.
@@ -453,7 +475,7 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>Returns the reason why I/O to a pool is blocked, or null if it is not.</summary>
-    private static string? GetPoolProblem(OsdMap map, string name)
+    private static string? GetBlockedIoReason(OsdMap map, string name)
     {
         if (map.Flags.HasFlag(OsdMapFlags.Pause))
         {
@@ -502,30 +524,15 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>
-    /// Returns the room in a pool, limited by its free space and by its quota. The cluster reports the free space as 0
-    /// while it is unknown, so 0 counts as no limit. A pool that is really full makes the move wait.
+    /// Returns the room in a pool, limited by its free space and by its quota. A pool whose usage is unknown counts as
+    /// empty, with unlimited free space.
     /// </summary>
     /// <param name="quota">The pool's quota in bytes, or 0 if it has none.</param>
     private async Task<long> GetAvailableBytesAsync(string pool, ulong quota, CancellationToken cancellationToken)
     {
-        // These values apply if the usage cannot be determined: nothing is used, and the free space is unlimited.
-        ulong used = 0;
-        ulong available = long.MaxValue;
-        try
-        {
-            SpaceUsage space = await new ClusterAdmin(_monitors).GetSpaceUsageAsync(cancellationToken);
-            Status.PoolUsage? usage = space.Pools.FirstOrDefault(p => p.Name == pool);
-            if (usage is not null && usage.AvailableBytes > 0)
-            {
-                used = usage.Bytes;
-                available = usage.AvailableBytes;
-            }
-        }
-        catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
-        {
-            _monitors.Notify($"cannot check the free space of pool '{pool}': {e.Message}");
-        }
-
+        Status.PoolUsage? usage = await TryGetPoolUsageAsync(pool, cancellationToken);
+        ulong used = usage?.Bytes ?? 0;
+        ulong available = usage?.AvailableBytes ?? (ulong)long.MaxValue;
         if (quota == 0)
         {
             return (long)available;
@@ -533,6 +540,24 @@ public sealed class VolumeAdmin
 
         ulong remainingQuota = used < quota ? quota - used : 0;
         return (long)Math.Min(available, remainingQuota);
+    }
+
+    /// <returns>Null if the pool's free space is unknown, or if this client is not allowed to read it.</returns>
+    private async Task<Status.PoolUsage?> TryGetPoolUsageAsync(string pool, CancellationToken cancellationToken)
+    {
+        try
+        {
+            SpaceUsage space = await new ClusterAdmin(_monitors).GetSpaceUsageAsync(cancellationToken);
+            Status.PoolUsage? usage = space.Pools.FirstOrDefault(p => p.Name == pool);
+
+            // The cluster reports the free space as 0 while it is unknown. If the pool is really full, a move waits.
+            return usage is { AvailableBytes: > 0 } ? usage : null;
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
+        {
+            _monitors.Notify($"cannot check the free space of pool '{pool}': {e.Message}");
+            return null;
+        }
     }
 
     /// <summary>
@@ -567,7 +592,7 @@ public sealed class VolumeAdmin
     /// <param name="problem">
     /// Why I/O to the pool is blocked, or null if it is not. It is evaluated only if the read is slow.
     /// </param>
-    private async Task<T> LimitDuringOutageAsync<T>(
+    private async Task<T> WaitUnlessPoolIsBlockedAsync<T>(
         string pool,
         Lazy<string?> problem,
         Task<T> reading,
@@ -592,6 +617,9 @@ public sealed class VolumeAdmin
             return await reading.WaitAsync(token);
         }
     }
+
+    /// <summary>The space that a volume uses. A count is null if it was not requested or has failed.</summary>
+    private sealed record SpaceCounts(IReadOnlyList<SnapshotUsage>? SnapshotUsage, long? AllocatedBytes);
 
     private sealed class NoticeForwarder(MonitorConnection monitors) : IProgress<string>
     {

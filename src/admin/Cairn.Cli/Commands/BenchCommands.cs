@@ -217,7 +217,7 @@ internal static class BenchCommands
         return Options(objects, pattern: null);
     }
 
-    /// <summary>Creates the options of a pool benchmark.</summary>
+    /// <summary>Declares the command-line options of a pool benchmark, and combines their values into one.</summary>
     /// <param name="objects">
     /// The option for the number of objects, or null for a benchmark of objects that exist.
     /// </param>
@@ -226,37 +226,16 @@ internal static class BenchCommands
     {
         // Only a benchmark that creates its objects can choose their size and namespaces.
         bool createsObjects = objects is not null;
-        Parameter<long>? size = null;
-        Parameter<int>? namespaces = null;
-        if (createsObjects)
-        {
-            size = Bytes("--size", "Object size.", "4MiB", MaxObjectSize);
-            namespaces = Integer(
-                "--namespaces",
-                "Number of namespaces to spread the objects over.",
-                defaultValue: 1,
-                min: 1,
-                max: 10_000
-            );
-        }
+        Parameter<long>? size = createsObjects ? CreateObjectSizeOption() : null;
+        Parameter<int>? namespaces = createsObjects ? CreateNamespacesOption() : null;
 
         var opSize = Value(
             "--op-size BYTES",
             "Size of each operation; must divide the object size. Default: the object size.",
             ParseOpSize
         );
-        var threads = Integer(
-            "--threads",
-            "Number of client instances that issue the operations. Each client has its own connections.",
-            defaultValue: 1,
-            min: 1,
-            max: 1024
-        );
-        var duration = Duration(
-            "--duration",
-            "Duration of the run; 0s makes a single pass over the data. Default: 10s.",
-            "10s"
-        );
+        var threads = CreateThreadsOption();
+        var duration = CreatePoolDurationOption();
         var inFlight = InFlight(MaxInFlightForPool);
         var warmUp = WarmUp;
         var name = Name;
@@ -278,6 +257,23 @@ internal static class BenchCommands
             Namespaces = namespaces?.Get(cli) ?? 1,
         });
     }
+
+    private static Parameter<long> CreateObjectSizeOption() => Bytes("--size", "Object size.", "4MiB", MaxObjectSize);
+
+    private static Parameter<int> CreateNamespacesOption() =>
+        Integer("--namespaces", "Number of namespaces to spread the objects over.", defaultValue: 1, min: 1, max: 10_000);
+
+    private static Parameter<int> CreateThreadsOption() =>
+        Integer(
+            "--threads",
+            "Number of client instances that issue the operations. Each client has its own connections.",
+            defaultValue: 1,
+            min: 1,
+            max: 1024
+        );
+
+    private static Parameter<TimeSpan> CreatePoolDurationOption() =>
+        Duration("--duration", "Duration of the run; 0s makes a single pass over the data. Default: 10s.", "10s");
 
     /// <summary>Returns -1 for an invalid size, which the benchmark rejects when it validates its options.</summary>
     private static int ParseOpSize(string text)

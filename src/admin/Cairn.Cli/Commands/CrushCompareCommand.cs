@@ -34,6 +34,7 @@ internal static class CrushCompareCommand
             Compare
         );
 
+    /// <summary>Declares the options that select what is mapped with both CRUSH maps, and combines them.</summary>
     private static Parameter<MappingOptions> Mapping()
     {
         var rule = Value<int>("--rule ID", "ID of the rule, which must exist in both maps. Default: 0.");

@@ -7,6 +7,7 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn crush test`, the equivalent of `crushtool --test`.</summary>
 internal static class CrushTestCommand
 {
+    /// <summary>Defines the command that runs the placement rules of a CRUSH map file, and prints results.</summary>
     public static Command Create()
     {
         Parameter<string> file = LocalPath("-i --input FILE", CrushFileCommands.MapDescription).Required();

@@ -97,20 +97,8 @@ internal static class ObjectCommands
         PoolSelection selection
     )
     {
-        if (recursive && name is not null)
-        {
-            throw Usage(
-                "an object name cannot be given with -r, because objects are named after their files; "
-                    + "use --prefix to add a prefix"
-            );
-        }
-
         bool isStandardInput = path == "-";
-        if (!recursive && name is null && isStandardInput)
-        {
-            throw Usage("an object name is required when reading from standard input");
-        }
-
+        ValidateUploadName(name, recursive, isStandardInput);
         name ??= GetLastComponent(path);
 
         if (recursive)
@@ -126,6 +114,22 @@ internal static class ObjectCommands
         await TransferAsync(cli, "uploaded", name, count =>
             files.UploadAsync(source, name, keepMode: !isStandardInput, count, cli.Token)
         );
+    }
+
+    private static void ValidateUploadName(string? name, bool recursive, bool isStandardInput)
+    {
+        if (recursive && name is not null)
+        {
+            throw Usage(
+                "an object name cannot be given with -r, because objects are named after their files; "
+                    + "use --prefix to add a prefix"
+            );
+        }
+
+        if (!recursive && name is null && isStandardInput)
+        {
+            throw Usage("an object name is required when reading from standard input");
+        }
     }
 
     private static async Task<FileTransfer> OpenForUploadAsync(Invocation cli, PoolSelection selection, bool striped)

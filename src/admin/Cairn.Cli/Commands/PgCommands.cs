@@ -147,6 +147,7 @@ internal static class PgCommands
         await cli.Show(reports, FormatReports);
     }
 
+    /// <summary>Formats a table of placement groups. A title that starts with '>' is right-aligned.</summary>
     private static IEnumerable<string> FormatReports(IReadOnlyList<PgReport> reports)
     {
         const string Header =

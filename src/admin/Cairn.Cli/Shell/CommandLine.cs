@@ -21,7 +21,8 @@ internal static class CommandLine
     /// </param>
     public static async Task<int> RunAsync(string[] args, TextWriter output, TextWriter error, CairnAdmin? admin = null)
     {
-        // A command in Ceph's syntax is translated, unless it only has a hint that names the Cairn command.
+        // Users may type commands of Ceph, a similar system. Some of those get only a hint that names the Cairn
+        // command, and the others are translated.
         string? cephHint = CephAliases.FindHint(args);
         if (cephHint is null)
         {
@@ -47,13 +48,7 @@ internal static class CommandLine
 
         try
         {
-            Invocation.Configuration configuration = new(admin)
-            {
-                Output = output,
-                Error = error,
-                EnableDefaultExceptionHandler = false,
-                ProcessTerminationTimeout = TerminationTimeout,
-            };
+            Invocation.Configuration configuration = CreateConfiguration(admin, output, error);
             return await parsed.InvokeAsync(configuration);
         }
         catch (IOException e) when (StandardOutput.IsBrokenPipe(e))
@@ -62,6 +57,15 @@ internal static class CommandLine
             return ExitCode.BrokenPipe;
         }
     }
+
+    private static Invocation.Configuration CreateConfiguration(CairnAdmin? admin, TextWriter output, TextWriter error) =>
+        new(admin)
+        {
+            Output = output,
+            Error = error,
+            EnableDefaultExceptionHandler = false,
+            ProcessTerminationTimeout = TerminationTimeout,
+        };
 
     public static RootCommand CreateRootCommand()
     {

@@ -29,8 +29,14 @@ internal static class CommandSuggester
         }
 
         string typed = string.Join(' ', [.. path, unknown]);
-        string message = $"unknown command '{typed}'";
+        string suggestion = FormatSuggestion(root, group, path, unknown);
+        string groupPath = string.Join(' ', ["cairn", .. path]);
+        return new UsageError([$"unknown command '{typed}'{suggestion}"], groupPath);
+    }
 
+    /// <summary>Returns "; did you mean ...?" for an unknown word, or nothing if no command resembles it.</summary>
+    private static string FormatSuggestion(Command root, Command group, List<string> path, string unknown)
+    {
         // The word is probably a typo. If no command of this group resembles it, it may belong to another group.
         string[] candidates = FindSimilarSubcommands(group, path, unknown);
         if (candidates.Length == 0)
@@ -38,14 +44,13 @@ internal static class CommandSuggester
             candidates = FindInOtherGroups(root, unknown);
         }
 
-        if (candidates.Length > 0)
+        if (candidates.Length == 0)
         {
-            string alternatives = string.Join(" or ", candidates.Select(static candidate => $"'cairn {candidate}'"));
-            message += $"; did you mean {alternatives}?";
+            return "";
         }
 
-        string groupPath = string.Join(' ', ["cairn", .. path]);
-        return new UsageError([message], groupPath);
+        string alternatives = string.Join(" or ", candidates.Select(static candidate => $"'cairn {candidate}'"));
+        return $"; did you mean {alternatives}?";
     }
 
     /// <summary>

@@ -44,7 +44,8 @@ internal static class CompleteCommand
     }
 
     /// <summary>
-    /// Lists the names that the parameter at the cursor accepts, or nothing if the cluster does not respond promptly.
+    /// Lists the shell completions for the word that is being typed at the end of a command line, such as pool names.
+    /// There are none if the cluster does not respond promptly.
     /// </summary>
     internal static async Task<IEnumerable<string>> GetNamesAsync(
         RootCommand root,

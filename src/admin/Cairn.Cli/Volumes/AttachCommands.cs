@@ -85,12 +85,7 @@ internal static class AttachCommands
         VolumeAttachOptions vmOptions
     )
     {
-        using ITimer slowAttachNotice = cli.Time.CreateTimer(
-            _ => cli.Notify("cairn-nbd is waiting for the cluster; see its log for details"),
-            state: null,
-            dueTime: NoticeDelay,
-            period: Timeout.InfiniteTimeSpan
-        );
+        using ITimer slowAttachNotice = ScheduleSlowAttachNotice(cli);
 
         byte[]? key = keyFile is null ? null : EncryptionCommands.ReadKey(keyFile);
         if (key is not null && vmOptions.VirtualMachine is not null)
@@ -120,6 +115,15 @@ internal static class AttachCommands
 
         await cli.Show(AttachedVolumeView.From(attachment), static view => [view.Path]);
     }
+
+    /// <summary>Explains the wait to the user, unless the timer is disposed before the delay has passed.</summary>
+    private static ITimer ScheduleSlowAttachNotice(Invocation cli) =>
+        cli.Time.CreateTimer(
+            _ => cli.Notify("cairn-nbd is waiting for the cluster; see its log for details"),
+            state: null,
+            dueTime: NoticeDelay,
+            period: Timeout.InfiniteTimeSpan
+        );
 
     private static VolumeAttachOptions CreateGuestOptions(string? virtualMachine, bool isIncoming)
     {

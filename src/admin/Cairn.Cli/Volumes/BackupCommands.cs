@@ -536,7 +536,8 @@ internal static class BackupCommands
     }
 
     /// <summary>
-    /// Formats the plan of an adoption: the backups that are kept, the data that is deleted, and how to confirm it.
+    /// Formats the plan for adopting existing backups: those that are kept, the data that is deleted, and how to
+    /// confirm the plan.
     /// </summary>
     private static IEnumerable<string> FormatAdoption(BackupAdoption adoption)
     {
@@ -549,12 +550,7 @@ internal static class BackupCommands
             $"the records of backup {id} are missing, so it will be removed with its data"
         );
 
-        // A chain is the prefix that the IDs of one volume's backups share.
-        bool HasBackups(string chain) =>
-            adoption.Backups.Any(backup => backup.Id.StartsWith(chain, StringComparison.Ordinal));
-
-        IEnumerable<string> emptyChains = adoption.Chains.Where(chain => !HasBackups(chain));
-        IEnumerable<string> emptyChainWarnings = emptyChains.Select(static chain =>
+        IEnumerable<string> emptyChainWarnings = FindChainsWithoutBackups(adoption).Select(static chain =>
             $"no backup's ID starts with {chain}, so all of data/{chain} will be deleted"
         );
 
@@ -566,6 +562,15 @@ internal static class BackupCommands
             "a backup of these volumes that is not listed will lose its data",
             $"if none is missing, repeat the command with --confirm {adoption.Code}",
         ];
+    }
+
+    /// <remarks>A chain is the prefix that the IDs of one volume's backups share.</remarks>
+    private static IEnumerable<string> FindChainsWithoutBackups(BackupAdoption adoption)
+    {
+        bool HasBackups(string chain) =>
+            adoption.Backups.Any(backup => backup.Id.StartsWith(chain, StringComparison.Ordinal));
+
+        return adoption.Chains.Where(chain => !HasBackups(chain));
     }
 
     private static Task<BackupCatalog> OpenAsync(Invocation cli) =>

@@ -221,6 +221,8 @@ internal static class SnapshotCommands
     }
 
     /// <summary>Reports a completed restore, and how to undo it if that is possible.</summary>
+    /// <param name="target">The snapshot that the volume was restored to.</param>
+    /// <param name="undo">A snapshot of the contents before the restore, or null if there is none.</param>
     private static async Task ShowRestoreAsync(
         Invocation cli,
         VolumePool pool,
