@@ -85,14 +85,21 @@ public static class ObjectHash
             key = key[BlockBytes..];
         }
 
-        // The remaining bytes form a partial block: bytes 0 to 3 go into a, 4 to 7 into b, and the rest into c.
         c += totalLength;
-        for (int i = key.Length - 1; i >= 0; i--)
+        AddPartialBlock(key, ref a, ref b, ref c);
+        Mix(ref a, ref b, ref c);
+        return c;
+    }
+
+    /// <summary>Adds the last bytes of a key to the state: bytes 0 to 3 to a, 4 to 7 to b, and the rest to c.</summary>
+    private static void AddPartialBlock(ReadOnlySpan<byte> tail, ref uint a, ref uint b, ref uint c)
+    {
+        for (int i = tail.Length - 1; i >= 0; i--)
         {
-            // Byte 8 of the tail goes into the second byte of c, because the first byte holds the length.
-            uint value = key[i];
+            uint value = tail[i];
             if (i >= 8)
             {
+                // Byte 8 goes into the second byte of c, because the first byte holds the length.
                 c += value << ((i - 7) * 8);
             }
             else if (i >= 4)
@@ -104,9 +111,6 @@ public static class ObjectHash
                 a += value << (i * 8);
             }
         }
-
-        Mix(ref a, ref b, ref c);
-        return c;
     }
 
     /// <summary>

@@ -63,31 +63,44 @@ public sealed partial record OsdMap
         return pool <= MaxPoolId && !Pools.ContainsKey(pool);
     }
 
-    /// <summary>Returns this map as the successor of another, with that map's digest as its parent.</summary>
+    /// <summary>
+    /// Returns this map as the next epoch after another. It records two digests (hashes) of its history: that of its
+    /// parent, and that of the latest milestone, which is a map at a multiple of <see cref="MilestoneInterval"/>.
+    /// </summary>
     public OsdMap AsSuccessorOf(OsdMap previous)
     {
         IdRangeSet removed = RemovedPools;
         bool previousListsRemovedPools = previous.Parent != 0;
         if (!previousListsRemovedPools)
         {
-            // This is the first map to list removed pools explicitly. Older maps only omit them.
-            for (long id = 1; id <= previous.MaxPoolId; id++)
-            {
-                if (!previous.Pools.ContainsKey(id))
-                {
-                    removed = removed.Add(id);
-                }
-            }
+            removed = AddAbsentPools(removed, previous);
         }
 
-        bool followsMilestone = previous.Epoch.Value % MilestoneInterval == 0;
+        bool isPreviousMilestone = previous.Epoch.Value % MilestoneInterval == 0;
         return this with
         {
             Epoch = previous.Epoch.Next,
             Parent = previous.Digest,
-            Milestone = followsMilestone ? previous.Digest : previous.Milestone,
+            Milestone = isPreviousMilestone ? previous.Digest : previous.Milestone,
             RemovedPools = removed,
         };
+    }
+
+    /// <summary>
+    /// Adds the pool IDs that a map has assigned but no longer contains. That is the only trace of a removed pool in a
+    /// map without a parent.
+    /// </summary>
+    private static IdRangeSet AddAbsentPools(IdRangeSet removed, OsdMap map)
+    {
+        for (long id = 1; id <= map.MaxPoolId; id++)
+        {
+            if (!map.Pools.ContainsKey(id))
+            {
+                removed = removed.Add(id);
+            }
+        }
+
+        return removed;
     }
 
     /// <summary>

@@ -45,7 +45,7 @@ public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Pool}.{Seed:x}{Shard}");
 
-    /// <summary>Parses an ID that may have a shard.</summary>
+    /// <summary>Parses an ID such as "1.2f", or "1.2fs3" for shard 3 of an erasure-coded PG.</summary>
     public static bool TryParseWithShard(string text, out PgId pg)
     {
         string[] parts = text.Split('s', 2);
@@ -70,7 +70,7 @@ public readonly record struct PgId(long Pool, uint Seed, ShardId Shard = default
         return true;
     }
 
-    /// <summary>Parses an ID without a shard.</summary>
+    /// <summary>Parses an ID such as "1.2f": the pool in decimal, a dot, and the seed in hexadecimal.</summary>
     public static bool TryParse(string? text, out PgId pg)
     {
         pg = default;

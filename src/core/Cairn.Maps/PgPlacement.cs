@@ -138,8 +138,8 @@ public static class PgPlacement
     }
 
     /// <summary>
-    /// Applies a PG's upmaps to its set, in place. <c>pg_upmap</c> replaces the whole set, and then
-    /// <c>pg_upmap_items</c> replaces individual OSDs.
+    /// Applies the upmaps, which are explicit overrides of a PG's placement, to the first <paramref name="count"/> OSD
+    /// IDs in the set. <c>pg_upmap</c> replaces all of them, and then <c>pg_upmap_items</c> replaces single OSDs.
     /// </summary>
     /// <returns>The new length of the set.</returns>
     public static int ApplyUpmap(this OsdMap map, PgId pg, Span<int> set, int count)
@@ -160,19 +160,24 @@ public static class PgPlacement
 
         if (map.PgUpmapItems.TryGetValue(pg, out ImmutableArray<(OsdId From, OsdId To)> items))
         {
-            foreach ((OsdId from, OsdId to) in items)
-            {
-                // A pair is ignored if its source is not in the set, or if its target is out or already a member.
-                Span<int> members = set[..count];
-                int position = members.IndexOf(from.Value);
-                if (position >= 0 && !map.IsOut(to) && !members.Contains(to.Value))
-                {
-                    members[position] = to.Value;
-                }
-            }
+            ApplyUpmapItems(map, items, set[..count]);
         }
 
         return count;
+    }
+
+    /// <summary>Replaces the source OSD of each pair by its target, in place.</summary>
+    private static void ApplyUpmapItems(OsdMap map, ImmutableArray<(OsdId From, OsdId To)> items, Span<int> members)
+    {
+        foreach ((OsdId from, OsdId to) in items)
+        {
+            // A pair is ignored if its source is not in the set, or if its target is out or already a member.
+            int position = members.IndexOf(from.Value);
+            if (position >= 0 && !map.IsOut(to) && !members.Contains(to.Value))
+            {
+                members[position] = to.Value;
+            }
+        }
     }
 
     private static bool IsAnyOut(this OsdMap map, ImmutableArray<OsdId> osds)
@@ -232,15 +237,7 @@ public static class PgPlacement
                 continue;
             }
 
-            uint affinity = map.Osds[set[i]]!.PrimaryAffinity;
-            if (affinity >= OsdState.FullWeight)
-            {
-                return i;
-            }
-
-            // The upper half of the hash is a fraction in 16.16 fixed point, like the affinity.
-            uint draw = CrushHash.Hash(crushInput, (uint)set[i]) >> 16;
-            if (draw < affinity)
+            if (IsAcceptedAsPrimary(map, set[i], crushInput))
             {
                 return i;
             }
@@ -252,6 +249,22 @@ public static class PgPlacement
         }
 
         return firstRejected;
+    }
+
+    /// <summary>
+    /// Makes a pseudorandom decision that succeeds with the probability of the OSD's primary affinity.
+    /// </summary>
+    private static bool IsAcceptedAsPrimary(OsdMap map, int osd, uint crushInput)
+    {
+        uint affinity = map.Osds[osd]!.PrimaryAffinity;
+        if (affinity >= OsdState.FullWeight)
+        {
+            return true;
+        }
+
+        // The upper half of the hash is a fraction in 16.16 fixed point, like the affinity.
+        uint draw = CrushHash.Hash(crushInput, (uint)osd) >> 16;
+        return draw < affinity;
     }
 
     private static bool HasNonDefaultAffinity(this OsdMap map, ReadOnlySpan<int> set)

@@ -135,14 +135,17 @@ public sealed class PoolMapping
         return new PoolMapping(map, pool, crush, counts, mustBeUp) { RecomputedCount = inputs.Length };
     }
 
-    /// <summary>Returns the mapping for a later map, recomputing only what may have changed.</summary>
+    /// <summary>
+    /// Returns the mapping for a later map, recomputing only what may have changed. A mapping has two stages: CRUSH
+    /// chooses each PG's OSDs, which is expensive, and the up set then applies overrides and omits OSDs that are down.
+    /// </summary>
     /// <param name="next">A map that still has the pool.</param>
     public PoolMapping Update(OsdMap next)
     {
         Pool pool = next.Pools[Pool.Id];
         if (HasSameUpSetInputs(next, pool))
         {
-            // This case is common, because most snapshots create their own epoch.
+            // Both stages are reused. This case is common, because most snapshots create their own epoch.
             return new PoolMapping(this, next);
         }
 
@@ -180,31 +183,40 @@ public sealed class PoolMapping
         && pool.Type == Pool.Type
         && pool.Flags == Pool.Flags;
 
-    /// <summary>Runs CRUSH for the PGs with the given seeds, and keeps the results of all other PGs.</summary>
-    private PoolMapping RerunCrush(OsdMap next, Pool pool, List<int> affected)
+    /// <summary>
+    /// Runs CRUSH for the PGs with the given seeds (their numbers within the pool), and keeps the results of all other
+    /// PGs. A result is a row of pool.Size OSD IDs in a flat array, and its count is the number of IDs in use.
+    /// </summary>
+    private PoolMapping RerunCrush(OsdMap next, Pool pool, List<int> seeds)
     {
-        var inputs = new uint[affected.Count];
+        uint[] inputs = GetCrushInputs(pool, seeds);
+        var newResults = new int[inputs.Length * pool.Size];
+        var newCounts = new int[inputs.Length];
+        next.Crush.Mapper.MapMany(pool.CrushRule, inputs, pool.Size, newResults, newCounts, next.Weights, pool.Id);
+
+        // The arrays are shared with earlier epochs, so the new results go into copies.
+        int[] allResults = [.. _crush];
+        int[] allCounts = [.. _crushCounts];
         for (int i = 0; i < inputs.Length; i++)
         {
-            inputs[i] = PgPlacement.GetCrushInput(pool, new PgId(pool.Id, (uint)affected[i]));
+            int seed = seeds[i];
+            Span<int> result = newResults.AsSpan(i * pool.Size, pool.Size);
+            result.CopyTo(allResults.AsSpan(seed * pool.Size));
+            allCounts[seed] = newCounts[i];
         }
 
-        var results = new int[inputs.Length * pool.Size];
-        var resultCounts = new int[inputs.Length];
-        next.Crush.Mapper.MapMany(pool.CrushRule, inputs, pool.Size, results, resultCounts, next.Weights, pool.Id);
+        return new PoolMapping(next, pool, allResults, allCounts) { RecomputedCount = inputs.Length };
+    }
 
-        // The arrays are shared with earlier epochs, so the new results go into copies. Each PG has pool.Size slots.
-        int[] crush = [.. _crush];
-        int[] counts = [.. _crushCounts];
+    private static uint[] GetCrushInputs(Pool pool, List<int> seeds)
+    {
+        var inputs = new uint[seeds.Count];
         for (int i = 0; i < inputs.Length; i++)
         {
-            int seed = affected[i];
-            Span<int> result = results.AsSpan(i * pool.Size, pool.Size);
-            result.CopyTo(crush.AsSpan(seed * pool.Size));
-            counts[seed] = resultCounts[i];
+            inputs[i] = PgPlacement.GetCrushInput(pool, new PgId(pool.Id, (uint)seeds[i]));
         }
 
-        return new PoolMapping(next, pool, crush, counts) { RecomputedCount = inputs.Length };
+        return inputs;
     }
 
     /// <summary>Finds the OSDs whose override weight is lower in the next map.</summary>

@@ -25,8 +25,8 @@ public sealed class RedundantPgTempFinder
     public IReadOnlyList<PgId> Redundant { get; }
 
     /// <summary>
-    /// Returns a finder whose <see cref="Redundant"/> lists the <c>pg_temp</c> entries of a map that equal their up
-    /// sets. All entries must refer to existing PGs.
+    /// Returns a finder whose <see cref="Redundant"/> lists the PGs whose temporary OSD list (<c>pg_temp</c>) equals
+    /// their regular one (the up set). All entries must refer to existing PGs.
     /// </summary>
     public RedundantPgTempFinder Update(OsdMap map)
     {
@@ -35,15 +35,11 @@ public sealed class RedundantPgTempFinder
             return None;
         }
 
-        // Each PG's raw CRUSH result is reused from the previous check, unless the inputs of CRUSH have changed.
-        bool isCacheValid = _map is not null && map.HasSameCrushInputs(_map);
-        ImmutableDictionary<PgId, int[]> reusable = isCacheValid ? _rawSets : None._rawSets;
-        ImmutableDictionary<PgId, int[]>.Builder rawSets = reusable.ToBuilder();
-
+        ImmutableDictionary<PgId, int[]>.Builder crushResults = GetReusableCrushResults(map).ToBuilder();
         List<PgId> redundant = [];
         Pool? pool = null;
         int[] buffer = [];
-        foreach ((PgId pg, ImmutableArray<OsdId> acting) in map.PgTemp)
+        foreach ((PgId pg, ImmutableArray<OsdId> tempOsds) in map.PgTemp)
         {
             // The entries are sorted by pool, so one lookup and one buffer serve all PGs of a pool.
             if (pool is null || pool.Id != pg.Pool)
@@ -52,22 +48,39 @@ public sealed class RedundantPgTempFinder
                 buffer = new int[map.GetMaxSetSize(pool)];
             }
 
-            if (!rawSets.TryGetValue(pg, out int[]? raw))
-            {
-                int rawCount = map.ComputeRawSet(pool, pg, buffer);
-                raw = buffer[..rawCount];
-                rawSets[pg] = raw;
-            }
-
-            // The up set is computed in place, so the cached raw set is copied first.
-            raw.CopyTo(buffer, 0);
-            int upCount = map.ConvertRawToUp(pool, pg, buffer, raw.Length, out _);
-            if (PgPlacement.AreSameSet(acting, buffer.AsSpan(0, upCount)))
+            ReadOnlySpan<int> up = ComputeUpSet(map, pool, pg, crushResults, buffer);
+            if (PgPlacement.AreSameSet(tempOsds, up))
             {
                 redundant.Add(pg);
             }
         }
 
-        return new RedundantPgTempFinder(map, rawSets.ToImmutable(), redundant);
+        return new RedundantPgTempFinder(map, crushResults.ToImmutable(), redundant);
+    }
+
+    /// <summary>Returns the CRUSH results of the previous check, or none if the inputs of CRUSH have changed.</summary>
+    private ImmutableDictionary<PgId, int[]> GetReusableCrushResults(OsdMap map)
+    {
+        bool isCacheValid = _map is not null && map.HasSameCrushInputs(_map);
+        return isCacheValid ? _rawSets : None._rawSets;
+    }
+
+    /// <summary>
+    /// Computes a PG's up set in the buffer. CRUSH runs only if its result is not cached, and that result is then added
+    /// to the cache.
+    /// </summary>
+    private static ReadOnlySpan<int> ComputeUpSet(OsdMap map, Pool pool, PgId pg, ImmutableDictionary<PgId, int[]>.Builder crushResults, int[] buffer)
+    {
+        if (!crushResults.TryGetValue(pg, out int[]? raw))
+        {
+            int rawCount = map.ComputeRawSet(pool, pg, buffer);
+            raw = buffer[..rawCount];
+            crushResults[pg] = raw;
+        }
+
+        // The up set is computed in place, so the cached raw set is copied first.
+        raw.CopyTo(buffer, 0);
+        int upCount = map.ConvertRawToUp(pool, pg, buffer, raw.Length, out _);
+        return buffer.AsSpan(0, upCount);
     }
 }

@@ -25,8 +25,8 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
     public static CancellationToken GetToken(ServerCallContext call) => (CancellationToken)call.UserState[TokenKey];
 
     /// <summary>
-    /// Runs a call with a time limit, and turns its expected failures into gRPC errors. If the call changes something,
-    /// no other call may change the same subject until it has ended.
+    /// Runs a call with a time limit, and turns its expected failures into gRPC errors. The volume, snapshot or path
+    /// that the call changes (its subject) is locked against other calls until it has ended.
     /// </summary>
     public override async Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
         TRequest request,
@@ -39,24 +39,24 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         bool changesSomething = subject.Length > 0;
         if (changesSomething)
         {
-            await ClaimSubjectAsync(subject, method, request, context.CancellationToken);
+            await LockSubjectAsync(subject, method, request, context.CancellationToken);
         }
 
         using TimeoutSource timeout = new(limit, time, context.CancellationToken);
-        context.UserState[TokenKey] = timeout.Token;
+        context.UserState[TokenKey] = timeout.Token; // The handler reads this through GetToken.
         try
         {
-            // Cleaning up after a cancellation may wait for the cluster too, which must not delay the reply.
+            // WaitAsync ends the call at the time limit, even if the canceled handler is still cleaning up.
             return await continuation(request, context).WaitAsync(timeout.Token);
         }
-        catch (Exception e) when (Translate(e) is { } status)
+        catch (Exception e) when (GetStatusUnlessBug(e) is { } status)
         {
             logger.CallFailed($"{method} {subject}".TrimEnd(), status.StatusCode, status.Detail);
             throw new RpcException(status);
         }
         finally
         {
-            _methodBySubject.TryRemove(subject, out _);
+            UnlockSubject(subject);
         }
     }
 
@@ -122,7 +122,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
     /// <exception cref="RpcException">
     /// Another call is changing the subject, and this one cannot wait for it.
     /// </exception>
-    private async Task ClaimSubjectAsync(string subject, string method, object request, CancellationToken token)
+    private async Task LockSubjectAsync(string subject, string method, object request, CancellationToken token)
     {
         while (!_methodBySubject.TryAdd(subject, method))
         {
@@ -139,8 +139,10 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         }
     }
 
+    private void UnlockSubject(string subject) => _methodBySubject.TryRemove(subject, out _);
+
     /// <summary>Returns the status to reply with, or null if the exception is a bug.</summary>
-    private Status? Translate(Exception e)
+    private Status? GetStatusUnlessBug(Exception e)
     {
         if (e is RpcException rpc)
         {

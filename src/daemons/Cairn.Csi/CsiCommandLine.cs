@@ -149,6 +149,21 @@ internal static class CsiCommandLine
         bool enrollsNodes = nodeAccount is not null;
         using KubernetesApi? api = enrollsNodes ? new() : null;
 
+        await using WebApplication server = await ListenAsControllerAsync(parsed, monitors, logger);
+
+        if (enrollsNodes)
+        {
+            await CreateEnrollment(parsed, api!).ServeAsync(monitors, nodeAccount!, logger, stopping);
+        }
+        else
+        {
+            await WaitUntilStoppedAsync(stopping);
+        }
+    }
+
+    /// <summary>Starts the server for the controller's CSI services.</summary>
+    private static Task<WebApplication> ListenAsControllerAsync(ParseResult parsed, ServiceClient monitors, ILogger logger)
+    {
         ClusterVolumes cluster = new(monitors);
         string[] pools = [.. parsed.GetRequiredValue(Pools).Distinct()];
         ControllerOptions options = new(pools, parsed.GetValue(Retention));
@@ -156,7 +171,7 @@ internal static class CsiCommandLine
         ControllerService controller = new(cluster, snapshots, options);
         GroupControllerService groupController = new(cluster, snapshots);
 
-        await using WebApplication server = await ListenAsync(
+        return ListenAsync(
             parsed,
             parsed.GetRequiredValue(Socket),
             logger,
@@ -167,15 +182,6 @@ internal static class CsiCommandLine
                 app.MapGrpcService<GroupControllerService>();
             }
         );
-
-        if (enrollsNodes)
-        {
-            await CreateEnrollment(parsed, api!).ServeAsync(monitors, nodeAccount!, logger, stopping);
-        }
-        else
-        {
-            await WaitUntilStoppedAsync(stopping);
-        }
     }
 
     /// <summary>Serves the node's CSI calls until it is stopped.</summary>
@@ -278,7 +284,7 @@ internal static class CsiCommandLine
     {
         socket = Path.GetFullPath(socket);
         Directory.CreateDirectory(Path.GetDirectoryName(socket)!);
-        File.Delete(socket);
+        File.Delete(socket); // An earlier process may have left its socket behind.
 
         WebApplicationBuilder builder = DaemonHost.CreateLocalBuilder(socket, TimeProvider.System);
         builder.Services.AddSingleton(new CallInterceptor(parsed.GetValue(Timeout), TimeProvider.System, logger));

@@ -39,6 +39,7 @@ internal sealed record VolumeAccessMode(string? FileSystem, bool IsReadOnly, boo
         );
     }
 
+    /// <summary>Checks whether the driver supports a requested combination of file system and access mode.</summary>
     /// <returns>Why the capability is not supported, or null if it is.</returns>
     public static string? GetProblem(VolumeCapability? capability)
     {

@@ -147,8 +147,8 @@ internal sealed class BootManager(
         }
         finally
         {
-            // The exchange is a full fence. Either a concurrent OnMap sees that this loop has ended, or the recheck
-            // below sees the map of that call.
+            // OnMap cannot start a new loop while this flag is set, so the newest map is checked again below. The
+            // exchange is a full memory barrier, so that either OnMap sees the cleared flag or that check sees its map.
             Interlocked.Exchange(ref _isBooting, 0);
         }
 
@@ -175,13 +175,9 @@ internal sealed class BootManager(
         // An OSD that was marked down because its peers cannot reach it would only be marked down again.
         if (HasBooted)
         {
-            bool isReachable = await heartbeats.IsReachableAsync(cancellationToken);
+            bool isReachable = await CheckReachabilityAsync(cancellationToken);
             if (!isReachable)
             {
-                string addresses = clusterAddress is null
-                    ? $"{dataAddress}"
-                    : $"both {dataAddress} and {clusterAddress}";
-                logger.UnreachableByPeers(addresses);
                 return false;
             }
         }
@@ -209,6 +205,19 @@ internal sealed class BootManager(
 
             return false;
         }
+    }
+
+    /// <summary>Returns whether the peers can reach this OSD, and logs its addresses if they cannot.</summary>
+    private async Task<bool> CheckReachabilityAsync(CancellationToken cancellationToken)
+    {
+        bool isReachable = await heartbeats.IsReachableAsync(cancellationToken);
+        if (!isReachable)
+        {
+            string addresses = clusterAddress is null ? $"{dataAddress}" : $"both {dataAddress} and {clusterAddress}";
+            logger.UnreachableByPeers(addresses);
+        }
+
+        return isReachable;
     }
 
     /// <summary>Describes this OSD to the monitors: its identity, addresses, disk and CRUSH location.</summary>

@@ -212,21 +212,10 @@ internal sealed class OsdDaemon : IAsyncDisposable
     {
         _metricsTask = _supervisor.SuperviseAsync(_metrics.RunAsync(_stopping.Token));
 
-        var loader = new PgLoader(
-            _store,
-            _fetcher,
-            checkWithLeader: stopping => _statsReporter.VerifyMapHistoryAsync(_storedMap, stopping),
-            Time,
-            _logger
-        );
-        PgLoader.LoadResult loaded = await loader.LoadPgsAndMapsAsync(_storedMap, cancellationToken);
-
+        PgLoader.LoadResult loaded = await LoadPgsAndMapsAsync(cancellationToken);
         OsdMap newest = loaded.Maps[^1];
         ValidateOwnMapEntry(newest);
-        _mapStore.Save(newest);
-        _maps.Initialize(loaded.Maps);
-        _network.Peers.SetMap(newest);
-        PostStoredPgsToShards(loaded.Stored, newest);
+        InstallMapsAndPgs(loaded, newest);
         _logger.Started(
             Id.Value,
             loaded.Stored.Count,
@@ -372,13 +361,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _network.OnMap(view);
 
         OsdMap map = view.Map;
-
-        // The addresses are saved so that the next start finds monitors that are not in the configuration file.
-        if (map.Monitors.Version > _savedMonitorsVersion)
-        {
-            _savedMonitorsVersion = map.Monitors.Version;
-            MonitorAddressFile.Write(Options.DataDirectory, map.Monitors);
-        }
+        SaveMonitorAddressesIfChanged(map);
 
         OsdState? self = map.GetOsd(Id);
         if (self is null || self.Uuid != _store.Identity.OsdUuid)
@@ -401,6 +384,40 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _boot.OnMap(map, self);
     }
 
+    /// <summary>
+    /// Saves the addresses, so that the next start finds monitors that are not in the configuration file.
+    /// </summary>
+    private void SaveMonitorAddressesIfChanged(OsdMap map)
+    {
+        if (map.Monitors.Version > _savedMonitorsVersion)
+        {
+            _savedMonitorsVersion = map.Monitors.Version;
+            MonitorAddressFile.Write(Options.DataDirectory, map.Monitors);
+        }
+    }
+
+    /// <summary>Finds the stored PGs, and fetches the maps that they need from the monitors.</summary>
+    private Task<PgLoader.LoadResult> LoadPgsAndMapsAsync(CancellationToken cancellationToken)
+    {
+        var loader = new PgLoader(
+            _store,
+            _fetcher,
+            checkWithLeader: stopping => _statsReporter.VerifyMapHistoryAsync(_storedMap, stopping),
+            Time,
+            _logger
+        );
+        return loader.LoadPgsAndMapsAsync(_storedMap, cancellationToken);
+    }
+
+    /// <summary>Passes the loaded maps to the components that use them, and the stored PGs to their shards.</summary>
+    private void InstallMapsAndPgs(PgLoader.LoadResult loaded, OsdMap newest)
+    {
+        _mapStore.Save(newest);
+        _maps.Initialize(loaded.Maps);
+        _network.Peers.SetMap(newest);
+        PostStoredPgsToShards(loaded.Stored, newest);
+    }
+
     /// <summary>Throws unless the map lists this OSD, and its entry matches the store.</summary>
     private void ValidateOwnMapEntry(OsdMap map)
     {
@@ -412,7 +429,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
         }
 
         // An attacker could have replaced the LUKS header with a plain store that has the same identity.
-        if (map.Encryption.EncryptedOsds.Contains(id) && EncryptedDisks.GetDevices(Config.Config).Length == 0)
+        bool mustBeEncrypted = map.Encryption.EncryptedOsds.Contains(id);
+        if (mustBeEncrypted && EncryptedDisks.GetDevices(Config.Config).Length == 0)
         {
             throw new OsdStartException(
                 ErrorCode.StoreMismatch,

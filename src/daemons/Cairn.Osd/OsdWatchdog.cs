@@ -45,18 +45,23 @@ internal sealed class OsdWatchdog(
             int shardStallSeconds = CheckShards(shardTimers);
             _stalledSeconds = Math.Max(diskStallSeconds, shardStallSeconds);
 
-            double timeoutSeconds = options.Current.DiskTimeout.TotalSeconds;
-            if (diskStallSeconds >= timeoutSeconds)
-            {
-                KillProcess(
-                    $"the disk containing {options.Current.DataDirectory} has not completed a write "
-                        + $"for {diskStallSeconds} s"
-                );
-            }
-            else if (shardStallSeconds >= Math.Max(timeoutSeconds, StuckSeconds))
-            {
-                KillProcess($"a shard has been stuck for {shardStallSeconds} s");
-            }
+            KillProcessIfTimedOut(diskStallSeconds, shardStallSeconds);
+        }
+    }
+
+    private void KillProcessIfTimedOut(int diskStallSeconds, int shardStallSeconds)
+    {
+        double timeoutSeconds = options.Current.DiskTimeout.TotalSeconds;
+        if (diskStallSeconds >= timeoutSeconds)
+        {
+            KillProcess(
+                $"the disk containing {options.Current.DataDirectory} has not completed a write "
+                    + $"for {diskStallSeconds} s"
+            );
+        }
+        else if (shardStallSeconds >= Math.Max(timeoutSeconds, StuckSeconds))
+        {
+            KillProcess($"a shard has been stuck for {shardStallSeconds} s");
         }
     }
 

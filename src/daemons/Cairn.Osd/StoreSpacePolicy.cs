@@ -32,7 +32,7 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     private const long AccountingDelayMs = 500;
 
     /// <summary>The last time at which the usage was at or above the full ratio.</summary>
-    private long _fullAtMs;
+    private long _lastOverLimitMs;
     private long _windowStartMs;
     private long _currentWindowBytes;
     private long _previousWindowBytes;
@@ -116,21 +116,15 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
     /// <summary>Returns whether the store is full, and records the result for the next check.</summary>
     private bool UpdateIsFull(StoreUsage usage, double fullRatio, long headroom)
     {
-        // Recent writes estimate the data that is still on its way, so they count as used space.
-        double limitBytes = usage.TotalBytes * fullRatio;
-        long expectedBytes = usage.UsedBytes + Math.Min(PendingBytes, headroom);
-        double bytesOverLimit = expectedBytes - limitBytes;
-        long now = time.GetMonotonicMs();
+        double bytesOverLimit = EstimateBytesOverLimit(usage, fullRatio, headroom);
+        long nowMs = time.GetMonotonicMs();
         if (bytesOverLimit >= 0)
         {
-            Interlocked.Exchange(ref _fullAtMs, now);
+            Interlocked.Exchange(ref _lastOverLimitMs, nowMs);
         }
 
-        // A full store stays full briefly unless there is space for more than the next write. Otherwise the state
-        // would flap, and all PGs would have to be notified each time.
-        bool wasRecentlyFull = _wasFull && now - Interlocked.Read(ref _fullAtMs) < AccountingDelayMs;
-        long requiredFreeBytes = wasRecentlyFull ? headroom / 16 : 0;
-        bool isFull = bytesOverLimit >= -requiredFreeBytes;
+        long marginBytes = GetHysteresisBytes(headroom, nowMs);
+        bool isFull = bytesOverLimit >= -marginBytes;
         if (isFull && !_wasFull)
         {
             logger.StoreFull((int)(usage.UsedRatio * 100));
@@ -138,6 +132,27 @@ internal sealed class StoreSpacePolicy(IObjectStore store, SharedMapCache maps, 
 
         _wasFull = isFull;
         return isFull;
+    }
+
+    /// <summary>
+    /// Returns the expected usage minus the limit, which is negative while there is space. Recent writes estimate the
+    /// data that is still on its way, so they count as used.
+    /// </summary>
+    private double EstimateBytesOverLimit(StoreUsage usage, double fullRatio, long headroom)
+    {
+        double limitBytes = usage.TotalBytes * fullRatio;
+        long expectedBytes = usage.UsedBytes + Math.Min(PendingBytes, headroom);
+        return expectedBytes - limitBytes;
+    }
+
+    /// <summary>
+    /// Returns how far below the limit a store must be to count as not full. It is nonzero briefly after the store was
+    /// full. Otherwise the state would flap, and all PGs would have to be notified each time.
+    /// </summary>
+    private long GetHysteresisBytes(long headroom, long nowMs)
+    {
+        bool wasRecentlyFull = _wasFull && nowMs - Interlocked.Read(ref _lastOverLimitMs) < AccountingDelayMs;
+        return wasRecentlyFull ? headroom / 16 : 0;
     }
 
     /// <summary>Starts a new accounting window for pending bytes if the current one has ended.</summary>

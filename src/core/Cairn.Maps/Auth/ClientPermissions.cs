@@ -104,13 +104,8 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
     private CacheEntry CreateCacheEntry(OsdMap map)
     {
         string certificateOwner = gateway ?? Entity;
-        string? revocation = map.Revocations.GetRevocationMessage(certificateOwner, generation, keyId, map.Epoch);
-        if (revocation is null && gateway is not null)
-        {
-            revocation = MonCaps.GetActAsDenial(map, gateway, Entity);
-        }
-
-        OsdCaps caps = revocation is null ? GetGrantedCaps(map) : OsdCaps.Parse("");
+        string? revocation = FindDenialReason(map, certificateOwner);
+        OsdCaps caps = revocation is null ? GetGrantedCaps(map) : OsdCaps.Parse(""); // Empty text grants nothing.
         bool isBlocklisted = map.Blocklist.ContainsKey(Entity) || map.Blocklist.ContainsKey(certificateOwner);
         return new CacheEntry(
             map.Auth,
@@ -121,6 +116,20 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
             isBlocklisted,
             FindBlocklistedIncarnations(map)
         );
+    }
+
+    /// <summary>
+    /// Returns why the certificate is revoked or the gateway may not act for the entity, or null if neither applies.
+    /// </summary>
+    private string? FindDenialReason(OsdMap map, string certificateOwner)
+    {
+        string? revocation = map.Revocations.GetRevocationMessage(certificateOwner, generation, keyId, map.Epoch);
+        if (revocation is null && gateway is not null)
+        {
+            return MonCaps.GetActAsDenial(map, gateway, Entity);
+        }
+
+        return revocation;
     }
 
     private OsdCaps GetGrantedCaps(OsdMap map) =>

@@ -15,6 +15,12 @@ internal static class GrantParser
 {
     private const string RestrictionSyntax = "pool=NAME, namespace=NAME, object_prefix=TEXT";
 
+    private const string ProfileSyntax =
+        "'profile volumes pool=NAME [volume=NAME]' "
+        + "(or volumes-read-only, volumes-backup or volumes-admin) "
+        + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, "
+        + "volume-host and volume-host-issuer";
+
     /// <summary>
     /// Parses a list of clauses. An empty text is valid. If any clause is invalid, there are no grants.
     /// </summary>
@@ -68,9 +74,9 @@ internal static class GrantParser
     }
 
     private static bool IsRoleProfile(string profile) =>
-        profile is "osd-host" or "viewer" or "operator" or "pool-owner" or "volume-host" || IsUserProfile(profile);
+        profile is "osd-host" or "viewer" or "operator" or "pool-owner" or "volume-host" || TakesUserArgument(profile);
 
-    private static bool IsUserProfile(string profile) => profile is "gateway" or "volume-host-issuer";
+    private static bool TakesUserArgument(string profile) => profile is "gateway" or "volume-host-issuer";
 
     /// <summary>Parses <c>allow PERMISSIONS [RESTRICTION...]</c>.</summary>
     private static Grant? ParseAllow(ReadOnlySpan<string> words, bool allowRestrictions, ref string error)
@@ -102,6 +108,7 @@ internal static class GrantParser
     {
         for (int i = 0; i < words.Length; i++)
         {
+            // If the restriction has two words, this also advances the index to the second.
             (string key, string value) = ReadRestriction(words, ref i);
             if (!allowRestrictions)
             {
@@ -155,13 +162,14 @@ internal static class GrantParser
             return ParsePoolOwnerProfile(words, isMonitor, ref error);
         }
 
-        if (!isMonitor && profile != "volume-host")
+        bool isOnlyForMonitors = profile != "volume-host";
+        if (isOnlyForMonitors && !isMonitor)
         {
             error = $"profile {profile} is a mon capability";
             return null;
         }
 
-        if (IsUserProfile(profile))
+        if (TakesUserArgument(profile))
         {
             return ParseUserProfile(words, ref error);
         }
@@ -234,13 +242,7 @@ internal static class GrantParser
     private static Grant? ParseVolumeProfile(ReadOnlySpan<string> words, ref string error)
     {
         string profile = words.Length > 1 ? words[1] : "";
-        VolumeAccess volumeAccess = profile switch
-        {
-            "volumes-read-only" or "volumes-backup" => VolumeAccess.Read,
-            "volumes" => VolumeAccess.Use,
-            "volumes-admin" => VolumeAccess.Manage,
-            _ => VolumeAccess.None,
-        };
+        bool isKnownProfile = GetVolumeAccess(profile) != VolumeAccess.None;
 
         // The arguments follow the two words "profile NAME" in a fixed order, and only the first is required.
         string? pool = GetValue(words, index: 2, "pool");
@@ -254,16 +256,19 @@ internal static class GrantParser
             _ => false,
         };
 
-        if (volumeAccess == VolumeAccess.None || !hasValidArguments)
+        if (!isKnownProfile || !hasValidArguments)
         {
-            error =
-                "expected 'profile volumes pool=NAME [volume=NAME]' "
-                + "(or volumes-read-only, volumes-backup or volumes-admin) "
-                + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, "
-                + "volume-host and volume-host-issuer, "
-                + $"found '{string.Join(' ', words!)}'";
+            error = $"expected {ProfileSyntax}, found '{string.Join(' ', words!)}'";
             return null;
         }
+
+        return CreateVolumeGrant(profile, pool, volume, id);
+    }
+
+    /// <summary>Creates the grant for one volume, or for all volumes of the pool if none is named.</summary>
+    private static Grant CreateVolumeGrant(string profile, string? pool, string? volume, string? id)
+    {
+        VolumeAccess volumeAccess = GetVolumeAccess(profile);
 
         // The monitors add the ID when they store the capability. Without it, the grant covers no volume.
         string? ns = volume is null ? null : VolumeNamespace.GetName(id ?? "unresolved");
@@ -274,6 +279,15 @@ internal static class GrantParser
             Role = profile == "volumes-backup" ? Role.VolumeBackup : Role.None,
         };
     }
+
+    /// <summary>Returns the access that a volume profile gives, which is none for an unknown name.</summary>
+    private static VolumeAccess GetVolumeAccess(string profile) => profile switch
+        {
+            "volumes-read-only" or "volumes-backup" => VolumeAccess.Read,
+            "volumes" => VolumeAccess.Use,
+            "volumes-admin" => VolumeAccess.Manage,
+            _ => VolumeAccess.None,
+        };
 
     /// <summary>
     /// Returns the value of the word <c>KEY=VALUE</c> at an index. Returns null if there is no such word, or if its

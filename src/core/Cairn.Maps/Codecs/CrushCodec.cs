@@ -54,6 +54,8 @@ public static class CrushCodec
         wire.Types_.AddRange(map.Types.Select(t => new Wire.CrushName { Id = t.Key, Name = t.Value }));
         wire.Classes.AddRange(map.Classes.Select(c => new Wire.CrushName { Id = c.Key, Name = c.Value }));
         wire.Buckets.AddRange(map.Buckets.Values.Select(ToWire));
+
+        // A shadow is the copy of a bucket for one device class. It is stored as three numbers: bucket, class, shadow.
         wire.Shadows.AddRange(map.Shadows.SelectMany(s => new[] { s.Key.Bucket, s.Key.Class, s.Value }));
         wire.Rules.AddRange(map.Rules.Values.Select(ToWire));
         wire.ChooseArgs.AddRange(map.ChooseArgs.Select(ToWire));
@@ -111,29 +113,12 @@ public static class CrushCodec
         return wire;
     }
 
-    /// <summary>Decodes and validates a CRUSH map. The tunables are stored as a list in a fixed order.</summary>
+    /// <summary>Decodes and validates a CRUSH map.</summary>
     private static CrushMap FromWire(Wire.CrushMap wire)
     {
-        if (wire.Tunables.Count != TunableCount)
-        {
-            throw new MapFormatException(
-                $"expected {TunableCount} tunables in the CRUSH map, found {wire.Tunables.Count}"
-            );
-        }
-
         var map = new CrushMap
         {
-            Tunables = new CrushTunables
-            {
-                ChooseLocalTries = (int)wire.Tunables[0],
-                ChooseLocalFallbackTries = (int)wire.Tunables[1],
-                ChooseTotalTries = (int)wire.Tunables[2],
-                ChooseLeafDescendOnce = (int)wire.Tunables[3],
-                ChooseLeafVaryR = (int)wire.Tunables[4],
-                ChooseLeafStable = (int)wire.Tunables[5],
-                StrawCalcVersion = (int)wire.Tunables[6],
-                AllowedBucketAlgorithms = (int)wire.Tunables[7],
-            },
+            Tunables = DecodeTunables(wire),
             Devices = wire.Devices.ToImmutableSortedDictionary(d => (int)d.Id, FromWire),
             Types = wire.Types_.ToImmutableSortedDictionary(t => t.Id, t => t.Name),
             Classes = wire.Classes.ToImmutableSortedDictionary(c => c.Id, c => c.Name),
@@ -145,6 +130,29 @@ public static class CrushCodec
 
         map.Validate();
         return map;
+    }
+
+    /// <summary>Decodes the tunables, which are stored as a list in a fixed order.</summary>
+    private static CrushTunables DecodeTunables(Wire.CrushMap wire)
+    {
+        if (wire.Tunables.Count != TunableCount)
+        {
+            throw new MapFormatException(
+                $"expected {TunableCount} tunables in the CRUSH map, found {wire.Tunables.Count}"
+            );
+        }
+
+        return new CrushTunables
+        {
+            ChooseLocalTries = (int)wire.Tunables[0],
+            ChooseLocalFallbackTries = (int)wire.Tunables[1],
+            ChooseTotalTries = (int)wire.Tunables[2],
+            ChooseLeafDescendOnce = (int)wire.Tunables[3],
+            ChooseLeafVaryR = (int)wire.Tunables[4],
+            ChooseLeafStable = (int)wire.Tunables[5],
+            StrawCalcVersion = (int)wire.Tunables[6],
+            AllowedBucketAlgorithms = (int)wire.Tunables[7],
+        };
     }
 
     private static ImmutableSortedDictionary<ShadowKey, int> DecodeShadows(IEnumerable<int> numbers)

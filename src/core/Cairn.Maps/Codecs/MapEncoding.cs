@@ -27,8 +27,11 @@ internal sealed class MapEncoding
     private readonly MapEncoding? _previous;
 
     // The CRC covers the segments before this index.
-    private readonly int _firstHistorySegment;
+    private readonly int _crcSegmentCount;
 
+    /// <summary>
+    /// Encodes a map as a list of segments, each of which holds the protobuf bytes of a few of its fields.
+    /// </summary>
     /// <param name="previous">The encoding of any other map. Unchanged segments are reused from it.</param>
     public MapEncoding(OsdMap map, MapEncoding? previous)
     {
@@ -41,7 +44,8 @@ internal sealed class MapEncoding
         AddPlacement(map);
         AddSettings(map);
 
-        _firstHistorySegment = _segments.Count;
+        // The CRC covers only the segments up to here.
+        _crcSegmentCount = _segments.Count;
         AddHistoryAndMonitors(map);
         AddNamespaces(map);
         AddSnapshots(map);
@@ -49,6 +53,7 @@ internal sealed class MapEncoding
         AddVolumeFences(map);
         AddRevocations(map);
 
+        // The Add methods have finished reading the previous encoding, which must not be kept alive.
         _previous = null;
     }
 
@@ -62,7 +67,7 @@ internal sealed class MapEncoding
     public uint ComputeCrc()
     {
         uint crc = 0;
-        for (int i = 0; i < _firstHistorySegment; i++)
+        for (int i = 0; i < _crcSegmentCount; i++)
         {
             crc = Crc32C.Append(crc, _segments[i]);
         }
@@ -84,6 +89,7 @@ internal sealed class MapEncoding
     /// <summary>Computes the digest of a map that was already encoded by its sender.</summary>
     public static ulong ComputeDigest(ReadOnlySpan<byte> encoded) => Math.Max(XxHash3.HashToUInt64(encoded), MinDigest);
 
+    /// <summary>Whether two maps have the same encoded bytes.</summary>
     public bool IsSameAs(MapEncoding other)
     {
         // Maps with the same number of OSD slots are split into the same segments. Other maps differ in at least one
@@ -114,8 +120,8 @@ internal sealed class MapEncoding
     }
 
     /// <summary>
-    /// Encodes pg_temp. A backfill has tens of thousands of entries and changes a few in each epoch, so one message
-    /// object is reused for all of them.
+    /// Encodes pg_temp, the temporary OSD lists of PGs that are being backfilled. There can be tens of thousands of
+    /// entries, so one message object is reused for all of them.
     /// </summary>
     private static byte[] EncodePgTemp(ImmutableSortedDictionary<PgId, ImmutableArray<OsdId>> temps)
     {

@@ -10,21 +10,20 @@ namespace Cairn.Maps.Codecs;
 /// <summary>Builds a map from its wire form. <see cref="MapEncoding"/> is the inverse.</summary>
 internal static class OsdMapDecoder
 {
+    /// <summary>
+    /// Converts a full map from its protobuf message, field by field. Some parts are encoded as lists of changes, and
+    /// are decoded by applying those to an empty collection.
+    /// </summary>
     public static OsdMap FromWire(Wire.OsdMapFull wire)
     {
-        var osds = new OsdState?[MapLimits.ValidateMaxOsd(wire.MaxOsd)];
-        foreach (Wire.OsdState osd in wire.Osds)
-        {
-            osds[osd.Id] = OsdStateCodec.Decode(osd, from: null);
-        }
-
+        ImmutableArray<OsdState?> osds = DecodeOsds(wire);
         return new OsdMap
         {
             Fsid = new Guid(wire.Fsid.Span, bigEndian: true),
             Epoch = new Epoch(wire.Epoch),
             ModifiedUnixMs = wire.ModifiedUnixMs,
             Flags = (OsdMapFlags)wire.Flags,
-            Osds = ImmutableArray.Create(osds),
+            Osds = osds,
             Pools = wire.Pools.ToImmutableSortedDictionary(p => p.Id, PoolCodec.FromWire),
             PoolIdentities = wire.PoolIdentities.ToImmutableSortedDictionary(
                 static p => p.Pool,
@@ -77,8 +76,20 @@ internal static class OsdMapDecoder
                 ImmutableSortedDictionary<NamespaceId, SnapshotSchedule>.Empty,
                 wire.SnapshotSchedules
             ),
-            VolumeFences = Volumes.VolumeFences.Apply(null, wire.VolumeFences),
+            VolumeFences = Volumes.VolumeFences.Apply(old: null, wire.VolumeFences),
             Revocations = RevocationList.FromWire(wire.Keys),
         };
+    }
+
+    /// <summary>Returns the OSD states, indexed by ID. An unused ID has a null entry.</summary>
+    private static ImmutableArray<OsdState?> DecodeOsds(Wire.OsdMapFull wire)
+    {
+        var osds = new OsdState?[MapLimits.ValidateMaxOsd(wire.MaxOsd)];
+        foreach (Wire.OsdState osd in wire.Osds)
+        {
+            osds[osd.Id] = OsdStateCodec.Decode(osd, from: null);
+        }
+
+        return ImmutableArray.Create(osds);
     }
 }

@@ -9,6 +9,7 @@ namespace Cairn.Maps.Codecs;
 /// <summary>Computes the changes between two maps. Parts that are the same instance are not compared.</summary>
 internal static class OsdMapDiff
 {
+    /// <summary>Returns the changes that turn the old map into the current one.</summary>
     public static Wire.OsdMapDelta Compute(OsdMap old, OsdMap current)
     {
         var delta = new Wire.OsdMapDelta
@@ -97,6 +98,7 @@ internal static class OsdMapDiff
         }
     }
 
+    /// <summary>Adds the single-valued fields that have changed.</summary>
     private static void AddScalars(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
     {
         if (old.Flags != current.Flags)
@@ -186,6 +188,7 @@ internal static class OsdMapDiff
         }
     }
 
+    /// <summary>Adds the new and changed pools, and the IDs of the removed ones.</summary>
     private static void AddPools(
         Wire.OsdMapDelta delta,
         ImmutableSortedDictionary<long, Pool> old,
@@ -223,53 +226,54 @@ internal static class OsdMapDiff
 
         // Both dictionaries are sorted, so they are merged in one pass. A backfill has tens of thousands of entries and
         // changes a few in each epoch.
-        using IEnumerator<KeyValuePair<PgId, T>> before = old.GetEnumerator();
-        using IEnumerator<KeyValuePair<PgId, T>> after = current.GetEnumerator();
-        bool hasBefore = before.MoveNext();
-        bool hasAfter = after.MoveNext();
-        while (hasBefore && hasAfter)
+        using IEnumerator<KeyValuePair<PgId, T>> oldEntries = old.GetEnumerator();
+        using IEnumerator<KeyValuePair<PgId, T>> newEntries = current.GetEnumerator();
+        bool hasOld = oldEntries.MoveNext();
+        bool hasNew = newEntries.MoveNext();
+        while (hasOld && hasNew)
         {
-            int order = before.Current.Key.CompareTo(after.Current.Key);
+            int order = oldEntries.Current.Key.CompareTo(newEntries.Current.Key);
             if (order < 0)
             {
                 // Only the old dictionary has this PG.
-                yield return CreateRemovalEntry(before.Current.Key);
-                hasBefore = before.MoveNext();
+                yield return CreateRemovalEntry(oldEntries.Current.Key);
+                hasOld = oldEntries.MoveNext();
             }
             else if (order > 0)
             {
                 // Only the current dictionary has this PG.
-                yield return encode(after.Current.Key, after.Current.Value);
-                hasAfter = after.MoveNext();
+                yield return encode(newEntries.Current.Key, newEntries.Current.Value);
+                hasNew = newEntries.MoveNext();
             }
             else
             {
-                if (!areEqual(before.Current.Value, after.Current.Value))
+                if (!areEqual(oldEntries.Current.Value, newEntries.Current.Value))
                 {
-                    yield return encode(after.Current.Key, after.Current.Value);
+                    yield return encode(newEntries.Current.Key, newEntries.Current.Value);
                 }
 
-                hasBefore = before.MoveNext();
-                hasAfter = after.MoveNext();
+                hasOld = oldEntries.MoveNext();
+                hasNew = newEntries.MoveNext();
             }
         }
 
         // One dictionary is exhausted, so the remaining entries of the other were all removed or are all new.
-        while (hasBefore)
+        while (hasOld)
         {
-            yield return CreateRemovalEntry(before.Current.Key);
-            hasBefore = before.MoveNext();
+            yield return CreateRemovalEntry(oldEntries.Current.Key);
+            hasOld = oldEntries.MoveNext();
         }
 
-        while (hasAfter)
+        while (hasNew)
         {
-            yield return encode(after.Current.Key, after.Current.Value);
-            hasAfter = after.MoveNext();
+            yield return encode(newEntries.Current.Key, newEntries.Current.Value);
+            hasNew = newEntries.MoveNext();
         }
     }
 
     private static Wire.PgOsds CreateRemovalEntry(PgId pg) => new() { Pool = pg.Pool, Seed = pg.Seed };
 
+    /// <summary>Adds the entries that are new or have another expiry time, and the names of the removed ones.</summary>
     private static void AddBlocklist(
         Wire.OsdMapDelta delta,
         ImmutableSortedDictionary<string, long> old,
@@ -292,6 +296,7 @@ internal static class OsdMapDiff
         delta.RemovedBlocklist.AddRange(old.Keys.Where(entity => !current.ContainsKey(entity)));
     }
 
+    /// <summary>Adds the clients that are new or have other capabilities, and the names of the removed ones.</summary>
     private static void AddAuth(
         Wire.OsdMapDelta delta,
         ImmutableSortedDictionary<string, ClientCaps> old,
@@ -314,6 +319,9 @@ internal static class OsdMapDiff
         delta.RemovedAuth.AddRange(old.Keys.Where(entity => !current.ContainsKey(entity)));
     }
 
+    /// <summary>
+    /// Adds the new, changed and removed namespaces. States are immutable, so they are compared by reference.
+    /// </summary>
     private static void AddNamespaces(
         Wire.OsdMapDelta delta,
         ImmutableSortedDictionary<NamespaceId, NamespaceState> old,

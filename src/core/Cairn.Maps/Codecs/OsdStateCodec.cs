@@ -42,6 +42,7 @@ internal static class OsdStateCodec
         return wire;
     }
 
+    /// <summary>Sets the epoch fields that differ from the old state, and leaves the others absent.</summary>
     private static void EncodeEpochs(OsdState state, OsdState old, Wire.OsdState wire)
     {
         if (state.UpFrom != old.UpFrom)

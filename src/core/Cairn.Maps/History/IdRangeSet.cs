@@ -37,13 +37,8 @@ public sealed class IdRangeSet
             return this;
         }
 
-        // The new range belongs at this index, after all ranges that end below the ID.
         ImmutableArray<(long First, long Last)> ranges = All;
-        int index = 0;
-        while (index < ranges.Length && ranges[index].Last < id)
-        {
-            index++;
-        }
+        int index = CountRangesBelow(id);
 
         // Adjacent ranges are removed, and the new range is extended to cover them.
         long last = id;
@@ -66,6 +61,19 @@ public sealed class IdRangeSet
         return new IdRangeSet(ranges.Insert(index, (first, last)));
     }
 
+    /// <summary>Counts the ranges that end below an ID, which is the index at which a range for it belongs.</summary>
+    private int CountRangesBelow(long id)
+    {
+        ImmutableArray<(long First, long Last)> ranges = All;
+        int count = 0;
+        while (count < ranges.Length && ranges[count].Last < id)
+        {
+            count++;
+        }
+
+        return count;
+    }
+
     internal IEnumerable<long> ToWire() => All.SelectMany(static r => new[] { r.First, r.Last });
 
     /// <summary>Decodes a flat list that has the first and the last ID of each range.</summary>
@@ -77,19 +85,19 @@ public sealed class IdRangeSet
             return None;
         }
 
-        var all = ImmutableArray.CreateBuilder<(long First, long Last)>(bounds.Count / 2);
+        var ranges = ImmutableArray.CreateBuilder<(long First, long Last)>(bounds.Count / 2);
         for (int i = 0; i < bounds.Count; i += 2)
         {
-            bool isRange = i + 1 < bounds.Count && bounds[i] <= bounds[i + 1];
-            bool followsGap = i == 0 || bounds[i - 1] < bounds[i] - 1;
-            if (!isRange || !followsGap)
+            bool isOrderedPair = i + 1 < bounds.Count && bounds[i] <= bounds[i + 1];
+            bool hasGapAfterPrevious = i == 0 || bounds[i - 1] < bounds[i] - 1;
+            if (!isOrderedPair || !hasGapAfterPrevious)
             {
                 throw new MapFormatException($"invalid pool ID ranges: {string.Join(", ", bounds)}");
             }
 
-            all.Add((bounds[i], bounds[i + 1]));
+            ranges.Add((bounds[i], bounds[i + 1]));
         }
 
-        return new IdRangeSet(all.MoveToImmutable());
+        return new IdRangeSet(ranges.MoveToImmutable());
     }
 }

@@ -94,7 +94,8 @@ public sealed record NamespaceState(NamespaceId Id)
     }
 
     /// <summary>
-    /// Returns the reason why a client process is fenced from writing this namespace, or null if it can write.
+    /// Returns why a client process must not write to this namespace, or null if it may. The namespace's writers are
+    /// the processes that hold its lock, and the incarnation distinguishes the processes of one client.
     /// </summary>
     /// <param name="startedIn">The epoch of the map with which the client started the write.</param>
     public string? GetFenceReason(string entity, ulong incarnation, Epoch startedIn)

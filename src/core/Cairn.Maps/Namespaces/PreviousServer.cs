@@ -20,7 +20,10 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
     /// </summary>
     private const int MaxEntries = 32;
 
-    /// <summary>Returns a namespace's previous servers after a writer has acquired it, newest first.</summary>
+    /// <summary>
+    /// Returns a namespace's previous servers, newest first, after a writer has acquired its lock. These are the former
+    /// lock holders whose clients may reconnect. One is taken over once those clients' caches may be stale.
+    /// </summary>
     /// <param name="state">The namespace's state before the takeover.</param>
     /// <param name="writer">The writer that acquires the namespace.</param>
     /// <param name="others">The writers that continue to write alongside it.</param>
@@ -44,10 +47,11 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
             servers.Add(server with { IsTakenOver = server.IsTakenOver || !canShare });
         }
 
-        // An endpoint that a current writer serves has no previous server.
-        servers.RemoveAll(server => server.Name == writer.Endpoint);
-        servers.RemoveAll(server => others.Any(other => other.HasEndpoint(server.Name)));
-        return Trim(servers);
+        servers.RemoveAll(IsServedByCurrentWriter);
+        return KeepNewestPerEndpoint(servers);
+
+        bool IsServedByCurrentWriter(PreviousServer candidate) =>
+            candidate.Name == writer.Endpoint || others.Any(other => other.HasEndpoint(candidate.Name));
     }
 
     /// <summary>Returns a namespace's previous servers after a writer has stopped writing, newest first.</summary>
@@ -60,13 +64,13 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
     )
     {
         var released = new PreviousServer(writer.Endpoint, writer.IsShared, IsTakenOver: isForced);
-        return Trim(state.PreviousServers.Insert(0, released));
+        return KeepNewestPerEndpoint(state.PreviousServers.Insert(0, released));
     }
 
     /// <summary>
     /// Keeps the newest entry for each endpoint, up to the limit. Writers that were not servers are dropped.
     /// </summary>
-    private static ImmutableArray<PreviousServer> Trim(IEnumerable<PreviousServer> newestFirst)
+    private static ImmutableArray<PreviousServer> KeepNewestPerEndpoint(IEnumerable<PreviousServer> newestFirst)
     {
         IEnumerable<PreviousServer> servers = newestFirst.Where(static server => server.Name.Length > 0);
         return [.. servers.DistinctBy(static server => server.Name).Take(MaxEntries)];

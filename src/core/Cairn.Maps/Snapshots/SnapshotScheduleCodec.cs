@@ -30,6 +30,7 @@ public static class SnapshotScheduleCodec
         return wire;
     }
 
+    /// <summary>Returns the new and changed schedules. A removed one is returned with only its pool and name.</summary>
     public static IEnumerable<Wire.SnapshotSchedule> Diff(
         ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> old,
         ImmutableSortedDictionary<NamespaceId, SnapshotSchedule> current

@@ -97,19 +97,31 @@ internal static class SnapshotSetCodec
             return kept;
         }
 
-        // The new snapshots follow the kept ones. Each ID and each time is stored as the difference from the previous
-        // one.
         ulong[] ids = [.. kept.Ids, .. DecodeDeltas(change.Ids)];
-        long[] createdUnixS = new long[ids.Length];
-        kept.CreatedUnixS.CopyTo(createdUnixS);
+        long[] createdUnixS = [.. kept.CreatedUnixS, .. DecodeCreationTimes(change)];
+        ThrowIfNotAscending(ids, change);
+        return new SnapshotSet(ids, createdUnixS);
+    }
+
+    /// <summary>
+    /// Decodes the times of the added snapshots. Each is stored as the difference from the previous one.
+    /// </summary>
+    private static long[] DecodeCreationTimes(Wire.NamespaceSnapshots change)
+    {
+        long[] createdUnixS = new long[change.Ids.Count];
         long unixS = 0;
-        for (int i = 0; i < change.Ids.Count; i++)
+        for (int i = 0; i < createdUnixS.Length; i++)
         {
-            // The message is invalid if the two lists differ in length. A list that is too short throws here.
+            // This throws if the message has fewer times than IDs, which makes it invalid.
             unixS += change.CreatedUnixS[i];
-            createdUnixS[kept.Count + i] = unixS;
+            createdUnixS[i] = unixS;
         }
 
+        return createdUnixS;
+    }
+
+    private static void ThrowIfNotAscending(ulong[] ids, Wire.NamespaceSnapshots change)
+    {
         for (int i = 1; i < ids.Length; i++)
         {
             if (ids[i] <= ids[i - 1])
@@ -119,8 +131,6 @@ internal static class SnapshotSetCodec
                 );
             }
         }
-
-        return new SnapshotSet(ids, createdUnixS);
     }
 
     private static void AppendSnapshots(

@@ -41,23 +41,7 @@ public static class SizeHistory
     /// <summary>Drops entries that no snapshot uses any more, and the parent if nothing needs it.</summary>
     public static void Prune(VolumeRecord record, SnapshotSet snapshots)
     {
-        // An entry gives the sizes at the snapshots after the preceding entry, up to its own UpTo. Without it, they
-        // would get the next newer sizes, so it is needed only if those differ. The entries are visited newest first.
-        List<SizeHistoryEntry> kept = [];
-        SizeHistoryEntry newerSizes = GetCurrent(record);
-        for (int i = record.SizeHistory.Count - 1; i >= 0; i--)
-        {
-            SizeHistoryEntry entry = record.SizeHistory[i];
-            ulong since = i > 0 ? record.SizeHistory[i - 1].UpTo : 0;
-            bool coversSnapshot = snapshots.HasAnyInRange(since, entry.UpTo);
-            if (coversSnapshot && !HaveSameSizes(entry, newerSizes))
-            {
-                kept.Add(entry);
-                newerSizes = entry;
-            }
-        }
-
-        kept.Reverse();
+        List<SizeHistoryEntry> kept = FindNeededEntries(record, snapshots);
         record.SizeHistory.Clear();
         record.SizeHistory.AddRange(kept);
 
@@ -66,6 +50,37 @@ public static class SizeHistory
         {
             record.Parent = null;
         }
+    }
+
+    /// <summary>
+    /// Returns the entries without which some snapshot would get wrong sizes, oldest first. An entry gives the sizes
+    /// for a range of snapshot IDs. If it is dropped, the next newer entry or the volume's current sizes apply.
+    /// </summary>
+    private static List<SizeHistoryEntry> FindNeededEntries(VolumeRecord record, SnapshotSet snapshots)
+    {
+        List<SizeHistoryEntry> needed = [];
+        SizeHistoryEntry newerSizes = GetCurrent(record);
+        for (int i = record.SizeHistory.Count - 1; i >= 0; i--)
+        {
+            SizeHistoryEntry entry = record.SizeHistory[i];
+            if (CoversAnySnapshot(record, i, snapshots) && !HaveSameSizes(entry, newerSizes))
+            {
+                needed.Add(entry);
+                newerSizes = entry;
+            }
+        }
+
+        needed.Reverse();
+        return needed;
+    }
+
+    /// <summary>
+    /// Whether a snapshot exists after the previous entry's last ID, up to and including this entry's.
+    /// </summary>
+    private static bool CoversAnySnapshot(VolumeRecord record, int index, SnapshotSet snapshots)
+    {
+        ulong previousUpTo = index > 0 ? record.SizeHistory[index - 1].UpTo : 0;
+        return snapshots.HasAnyInRange(previousUpTo, record.SizeHistory[index].UpTo);
     }
 
     private static SizeHistoryEntry GetCurrent(VolumeRecord record) =>

@@ -65,9 +65,8 @@ public static class VolumeDirectory
             }
             else if (parts is ["snapshot", string volumeId, _])
             {
-                // A snapshot is ignored if it cannot be parsed, or if its record does not match its key.
-                SnapshotRecord? snapshot = TryParse(SnapshotRecord.Parser, value);
-                if (snapshot is not null && key == GetSnapshotKey(volumeId, snapshot.Snapshot))
+                SnapshotRecord? snapshot = DecodeSnapshot(key, volumeId, value);
+                if (snapshot is not null)
                 {
                     snapshots.Add(new SnapshotEntry(volumeId, snapshot));
                 }
@@ -96,9 +95,8 @@ public static class VolumeDirectory
     private static void AttachSnapshots(SortedDictionary<string, VolumeState> volumes, List<SnapshotEntry> snapshots)
     {
         HashSet<(string VolumeId, string Name)> usedNames = [];
-        foreach (
-            (string volumeId, SnapshotRecord snapshot) in snapshots.OrderByDescending(static s => s.Record.Snapshot)
-        )
+        IEnumerable<SnapshotEntry> newestFirst = snapshots.OrderByDescending(static s => s.Record.Snapshot);
+        foreach ((string volumeId, SnapshotRecord snapshot) in newestFirst)
         {
             bool isValidName = VolumeNames.ValidateSnapshot(snapshot.Name) is null;
             if (isValidName && !usedNames.Contains((volumeId, snapshot.Name)))
@@ -117,6 +115,14 @@ public static class VolumeDirectory
         }
     }
 
+    /// <summary>Decodes a snapshot's record. Returns null if it cannot be parsed or does not match its key.</summary>
+    private static SnapshotRecord? DecodeSnapshot(string key, string volumeId, byte[] value)
+    {
+        SnapshotRecord? snapshot = TryParse(SnapshotRecord.Parser, value);
+        bool matchesKey = snapshot is not null && key == GetSnapshotKey(volumeId, snapshot.Snapshot);
+        return matchesKey ? snapshot : null;
+    }
+
     /// <summary>Decodes a volume's record. An invalid record is replaced by that of a damaged volume.</summary>
     private static VolumeRecord DecodeRecord(long pool, string id, byte[] bytes)
     {
@@ -129,14 +135,7 @@ public static class VolumeDirectory
         string? error = Validate(pool, id, record);
         if (error is not null)
         {
-            // The damaged volume keeps its name if at least that is valid.
-            VolumeRecord damaged = ReplaceCorruptRecord(id, error);
-            if (VolumeNames.Validate(record.Name) is null)
-            {
-                damaged.Name = record.Name;
-            }
-
-            return damaged;
+            return ReplaceInvalidRecord(id, record, error);
         }
 
         // A larger previous size means that a shrink is unfinished, so the volume needs a job to finish it.
@@ -150,6 +149,18 @@ public static class VolumeDirectory
         }
 
         return record;
+    }
+
+    /// <summary>Returns the record of a damaged volume, which keeps its name if at least that is valid.</summary>
+    private static VolumeRecord ReplaceInvalidRecord(string id, VolumeRecord invalid, string error)
+    {
+        VolumeRecord damaged = ReplaceCorruptRecord(id, error);
+        if (VolumeNames.Validate(invalid.Name) is null)
+        {
+            damaged.Name = invalid.Name;
+        }
+
+        return damaged;
     }
 
     private static VolumeRecord ReplaceCorruptRecord(string id, string error) =>

@@ -25,7 +25,10 @@ public sealed record VolumeFences(Epoch Floor, ImmutableArray<(Epoch Epoch, Name
     /// <summary>No read that started in this epoch or later is fenced.</summary>
     public Epoch Newest => Entries.IsEmpty ? Floor : Entries[^1].Epoch;
 
-    /// <summary>Whether a read of a namespace that started in the given epoch must be rejected.</summary>
+    /// <summary>
+    /// Whether a read must be rejected because its volume was fenced (for example, removed or restored) after the epoch
+    /// in which the read started.
+    /// </summary>
     public bool IsFenced(long pool, string ns, Epoch startedIn)
     {
         if (!VolumeNamespace.IsVolume(ns))
@@ -33,6 +36,7 @@ public sealed record VolumeFences(Epoch Floor, ImmutableArray<(Epoch Epoch, Name
             return false;
         }
 
+        // The fences up to the floor have been dropped, so a read that is older may have missed one.
         if (startedIn < Floor)
         {
             return true;

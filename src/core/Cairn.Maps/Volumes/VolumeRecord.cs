@@ -17,7 +17,10 @@ public sealed partial class VolumeRecord
     /// <summary>Whether the volume is a copy of a mirrored volume that is not the primary one.</summary>
     public bool IsSecondary => Mirror is { Role: not VolumeMirrorRole.Primary };
 
-    /// <summary>Returns why a handle on the current content is invalid, or null if it is valid.</summary>
+    /// <summary>
+    /// Returns why an open handle can no longer be used, or null if it can. The handle was opened at the given version
+    /// of this record. A fence revokes the earlier handles of one host or client.
+    /// </summary>
     public string? GetInvalidationReason(ulong openedVersion, string entity, string host)
     {
         if (Trash is not null)

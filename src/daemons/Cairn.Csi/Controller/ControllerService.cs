@@ -71,27 +71,12 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         VolumeInfo? volume = await FindVolumeAsync(pool, name, token);
         if (volume is null)
         {
-            int headerBytes = GetEncryptionHeaderBytes(labels);
-            (VolumeSource? source, long sourceBytes) = await FindSourceAsync(
-                request.VolumeContentSource,
-                headerBytes,
-                token
-            );
-            long capacity = VolumeParameters.GetSize(request.CapacityRange, Math.Max(minBytes, sourceBytes));
             VolumeSettings settings = limits with { HasStrictLock = true, Labels = labels };
-            volume = await CreateOrGetVolumeAsync(pool, name, capacity + headerBytes, settings, source, token);
+            int headerBytes = GetEncryptionHeaderBytes(labels);
+            volume = await ProvisionAsync(request, pool, name, settings, minBytes, headerBytes, token);
         }
 
-        // A volume that already existed may come from a different request with the same name.
-        bool isSameRequest = volume.Labels.GetValueOrDefault(RequestLabel) == labels[RequestLabel];
-        if (!isSameRequest || !VolumeParameters.Contains(request.CapacityRange, GetCapacity(volume)))
-        {
-            throw Error(
-                StatusCode.AlreadyExists,
-                $"volume {volume} already exists with another size, source or parameters"
-            );
-        }
-
+        RequireCreatedByRequest(volume, request, labels[RequestLabel]);
         return new() { Volume = ToWire(volume) };
     }
 
@@ -124,10 +109,11 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
 
         (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
         VolumePublication publication = new(node, IsReadOnly: request.Readonly || mode.IsReadOnly, mode.IsShared);
-        if (publication.HasSeveralWriters && volume.IsClone && volume.Publications.Count == 0)
+        bool isFirstPublication = volume.Publications.Count == 0;
+        if (publication.HasSeveralWriters && volume.IsClone && isFirstPublication)
         {
-            // Several writers cannot coordinate their copy-ups, so the clone is flattened first. If this call times
-            // out, its retry resumes the flattening.
+            // A clone copies data from its parent on the first write, which several writers cannot coordinate.
+            // Flattening copies all of it in advance. If this call times out, its retry resumes the flattening.
             await pool.Clones.FlattenAsync(volume, progress: null, token);
         }
 
@@ -180,6 +166,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         return new() { Confirmed = new() { VolumeCapabilities = { request.VolumeCapabilities } } };
     }
 
+    /// <summary>Lists one page of the driver's volumes, each with its health and the nodes that may use it.</summary>
     public override async Task<ListVolumesResponse> ListVolumes(ListVolumesRequest request, ServerCallContext context)
     {
         List<VolumeInfo> all = await ListDriverVolumesAsync(GetToken(context));
@@ -250,13 +237,14 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
 
         (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
-        if (range.RequiredBytes != 0)
+        bool hasRequiredSize = range.RequiredBytes != 0;
+        if (hasRequiredSize)
         {
-            long capacity = VolumeParameters.GetSize(range, minBytes: GetCapacity(volume));
-            long size = capacity + GetEncryptionHeaderBytes(volume.Labels);
-            if (size > volume.Size)
+            long usableBytes = VolumeParameters.GetSize(range, minBytes: GetCapacity(volume));
+            long sizeWithHeader = usableBytes + GetEncryptionHeaderBytes(volume.Labels);
+            if (sizeWithHeader > volume.Size)
             {
-                volume = await pool.ResizeAsync(volume, size, cancellationToken: token);
+                volume = await pool.ResizeAsync(volume, sizeWithHeader, cancellationToken: token);
             }
         }
 
@@ -323,6 +311,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         return new();
     }
 
+    /// <summary>Lists one page of the snapshots that match the request's filters.</summary>
     public override async Task<ListSnapshotsResponse> ListSnapshots(
         ListSnapshotsRequest request,
         ServerCallContext context
@@ -388,6 +377,19 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         ];
         string[] parts = [.. parameters.Select(static p => $"{p.Key}={p.Value}"), sourceId];
         return CsiId.Hash(string.Join('\0', parts));
+    }
+
+    /// <summary>Throws if the volume is the result of a different request with the same name.</summary>
+    private static void RequireCreatedByRequest(VolumeInfo volume, CreateVolumeRequest request, string requestHash)
+    {
+        bool isSameRequest = volume.Labels.GetValueOrDefault(RequestLabel) == requestHash;
+        if (!isSameRequest || !VolumeParameters.Contains(request.CapacityRange, GetCapacity(volume)))
+        {
+            throw Error(
+                StatusCode.AlreadyExists,
+                $"volume {volume} already exists with another size, source or parameters"
+            );
+        }
     }
 
     private static string GetClaimName(CreateVolumeRequest request)
@@ -469,6 +471,16 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         }
     }
 
+    /// <summary>Creates the requested volume, either empty or as a clone of the source in the request.</summary>
+    /// <param name="minBytes">The smallest capacity that the requested file system allows.</param>
+    /// <param name="headerBytes">The size of the encryption header, which is added to the capacity.</param>
+    private async Task<VolumeInfo> ProvisionAsync(CreateVolumeRequest request, VolumePool pool, string name, VolumeSettings settings, long minBytes, int headerBytes, CancellationToken token)
+    {
+        (VolumeSource? source, long sourceBytes) = await FindSourceAsync(request.VolumeContentSource, headerBytes, token);
+        long capacity = VolumeParameters.GetSize(request.CapacityRange, Math.Max(minBytes, sourceBytes));
+        return await CreateOrGetVolumeAsync(pool, name, capacity + headerBytes, settings, source, token);
+    }
+
     /// <summary>
     /// Finds the volume or snapshot to clone, and checks that it is encrypted if and only if the clone is.
     /// </summary>
@@ -489,25 +501,33 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         string? snapshotId = isSnapshot ? $"{id.Snapshot}" : null;
 
         VolumePool pool = await cluster.OpenPoolAsync(id, token);
-        VolumeInfo found;
+        VolumeInfo sourceInfo = await GetVolumeOrSnapshotAsync(pool, id, snapshotId, token);
+
+        RequireSameEncryption(sourceInfo, cloneHeaderBytes);
+        return (new VolumeSource(pool, id.Reference, snapshotId), GetCapacity(sourceInfo));
+    }
+
+    /// <summary>Describes a volume as it was at a snapshot, or as it is now if the snapshot ID is null.</summary>
+    private static async Task<VolumeInfo> GetVolumeOrSnapshotAsync(VolumePool pool, CsiId id, string? snapshotId, CancellationToken token)
+    {
         if (snapshotId is null)
         {
-            found = await pool.GetAsync(id.Reference, token);
-        }
-        else
-        {
-            VolumeSnapshot snapshot = await pool.Snapshots.GetAsync(id.Reference, snapshotId, token);
-            found = snapshot.Volume;
+            return await pool.GetAsync(id.Reference, token);
         }
 
-        // Only an encrypted volume has a header, so the sizes differ if just one of the two is encrypted.
-        if (GetEncryptionHeaderBytes(found.Labels) != cloneHeaderBytes)
+        VolumeSnapshot snapshot = await pool.Snapshots.GetAsync(id.Reference, snapshotId, token);
+        return snapshot.Volume;
+    }
+
+    /// <summary>Throws if only one of a source and its clone is encrypted.</summary>
+    private static void RequireSameEncryption(VolumeInfo source, int cloneHeaderBytes)
+    {
+        // Only an encrypted volume has a header.
+        if (GetEncryptionHeaderBytes(source.Labels) != cloneHeaderBytes)
         {
             string sourceState = cloneHeaderBytes > 0 ? "not encrypted" : "encrypted";
-            throw Invalid($"{found} is {sourceState}, and the storage class of a clone must match its source");
+            throw Invalid($"{source} is {sourceState}, and the storage class of a clone must match its source");
         }
-
-        return (new VolumeSource(pool, id.Reference, snapshotId), GetCapacity(found));
     }
 
     /// <summary>Lists the volumes in the driver's pools that the driver has created or that are published.</summary>
@@ -573,10 +593,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         Func<T, VolumeInfo> getInfo
     )
     {
-        if (startingToken.Length > 0 && CsiId.Parse(startingToken, isSnapshot) is null)
-        {
-            throw Error(StatusCode.Aborted, $"invalid starting_token '{startingToken}'");
-        }
+        ValidateStartingToken(startingToken, isSnapshot);
 
         T[] remaining = [.. all.Where(IsAfterToken).OrderBy(GetId, StringComparer.Ordinal)];
         if (maxEntries < 0)
@@ -597,6 +614,15 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         string GetId(T item) => cluster.GetId(getInfo(item)).ToString();
 
         bool IsAfterToken(T item) => string.CompareOrdinal(GetId(item), startingToken) > 0;
+    }
+
+    /// <summary>Throws unless the token is empty, or is an ID of the kind that is being listed.</summary>
+    private static void ValidateStartingToken(string startingToken, bool isSnapshot)
+    {
+        if (startingToken.Length > 0 && CsiId.Parse(startingToken, isSnapshot) is null)
+        {
+            throw Error(StatusCode.Aborted, $"invalid starting_token '{startingToken}'");
+        }
     }
 
     private Wire.Volume ToWire(VolumeInfo volume) =>

@@ -24,15 +24,8 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         CancellationToken token
     )
     {
-        // An empty list becomes one empty ID, which is rejected as missing.
-        IEnumerable<string> sourceIds = volumes.DefaultIfEmpty("");
-        CsiId[] sources = [.. sourceIds.Select(static id => ClusterVolumes.Parse(id, "a source volume ID")).Distinct()];
-
-        string? unknownParameter = VolumeParameters.GetOwn(parameters).Select(static p => p.Key).FirstOrDefault();
-        if (unknownParameter is not null)
-        {
-            throw Invalid($"unknown parameter '{unknownParameter}': snapshots have none");
-        }
+        CsiId[] sources = ParseSourceIds(volumes);
+        RequireNoParameters(parameters);
 
         // If the name is in use, this call is a retry only if it names the same volumes.
         VolumeSnapshot[] existing = await FindAsync(name, token);
@@ -48,6 +41,23 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         }
 
         return await CreateNewAsync(name, sources, token);
+    }
+
+    /// <summary>Parses the IDs of the volumes to snapshot, and drops duplicates.</summary>
+    private static CsiId[] ParseSourceIds(IEnumerable<string> volumes)
+    {
+        // An empty list becomes one empty ID, which is rejected as missing.
+        IEnumerable<string> sourceIds = volumes.DefaultIfEmpty("");
+        return [.. sourceIds.Select(static id => ClusterVolumes.Parse(id, "a source volume ID")).Distinct()];
+    }
+
+    private static void RequireNoParameters(IDictionary<string, string> parameters)
+    {
+        string? unknownParameter = VolumeParameters.GetOwn(parameters).Select(static p => p.Key).FirstOrDefault();
+        if (unknownParameter is not null)
+        {
+            throw Invalid($"unknown parameter '{unknownParameter}': snapshots have none");
+        }
     }
 
     /// <summary>Finds snapshots by name in all of the driver's pools.</summary>

@@ -80,16 +80,7 @@ internal sealed class GroupControllerService(ClusterVolumes cluster, CsiSnapshot
     {
         Require(id, "group_snapshot_id");
 
-        // A group snapshot's ID has the form FSID/NAME.
-        if (id.Split('/') is not [string fsidText, string name])
-        {
-            return [];
-        }
-
-        if (
-            !Guid.TryParse(fsidText, out Guid fsid)
-            || !name.StartsWith(CsiSnapshots.GroupPrefix, StringComparison.Ordinal)
-        )
+        if (!TryParseGroupId(id, out Guid fsid, out string name))
         {
             return [];
         }
@@ -101,12 +92,27 @@ internal sealed class GroupControllerService(ClusterVolumes cluster, CsiSnapshot
 
         VolumeSnapshot[] members = await snapshots.FindAsync(name, token);
         IEnumerable<string> memberIds = members.Select(member => cluster.GetId(member.Volume).ToString());
-        if (expected.Count > 0 && !memberIds.All(expected.Contains))
+        bool hasUnexpectedMember = expected.Count > 0 && !memberIds.All(expected.Contains);
+        if (hasUnexpectedMember)
         {
             throw Invalid($"snapshot_ids does not list all members of group snapshot '{id}'");
         }
 
         return members;
+    }
+
+    /// <summary>Parses a group snapshot's ID, which has the form FSID/NAME.</summary>
+    private static bool TryParseGroupId(string id, out Guid fsid, out string name)
+    {
+        fsid = Guid.Empty;
+        name = "";
+        if (id.Split('/') is not [string fsidText, string nameText])
+        {
+            return false;
+        }
+
+        name = nameText;
+        return Guid.TryParse(fsidText, out fsid) && name.StartsWith(CsiSnapshots.GroupPrefix, StringComparison.Ordinal);
     }
 
     private VolumeGroupSnapshot ToWire(VolumeSnapshot[] members) =>

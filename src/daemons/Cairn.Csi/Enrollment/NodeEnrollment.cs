@@ -151,9 +151,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
                 return Decode(certificates);
             }
 
-            // Any condition other than "Approved" means that the request was denied or has failed.
-            JsonArray? conditions = status?["conditions"]?.AsArray();
-            JsonNode? denial = conditions?.FirstOrDefault(static c => (string?)c!["type"] != "Approved");
+            JsonNode? denial = FindDenial(status);
             if (denial is not null)
             {
                 throw new IOException($"the certificate signing request {name} was denied: {denial["message"]}");
@@ -163,6 +161,15 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         throw new IOException(
             $"the certificate signing request {name} was not answered; check the log of the cairn-csi controller"
         );
+    }
+
+    /// <summary>
+    /// Returns the condition that says why a request was denied or has failed, or null if there is none.
+    /// </summary>
+    private static JsonNode? FindDenial(JsonNode? status)
+    {
+        JsonArray? conditions = status?["conditions"]?.AsArray();
+        return conditions?.FirstOrDefault(static condition => (string?)condition!["type"] != "Approved");
     }
 
     /// <summary>Lists the newest request of each node, unless it has already been answered.</summary>
@@ -183,7 +190,10 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
         return [.. newestPerNode.Where(IsUnanswered)];
     }
 
-    /// <summary>Approves or denies a request, and issues the certificate for an approved one.</summary>
+    /// <summary>
+    /// Approves or denies a Kubernetes certificate signing request, and issues the certificate for an approved one.
+    /// Each step edits the request's JSON and then writes it back to the API.
+    /// </summary>
     private async Task AnswerAsync(
         ServiceClient monitors,
         JsonNode request,

@@ -18,9 +18,7 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
 
     /// <summary>Creates a file system if the volume holds no data.</summary>
     /// <remarks>
-    /// A probe that finds no file system proves nothing: a read may have failed, or the superblock may be damaged. Only
-    /// the cluster can prove that the volume is empty. From then on it is flagged until mkfs has completed, so that an
-    /// interrupted mkfs can be repeated.
+    /// The cluster flags the volume as formatting while mkfs runs, so that an interrupted mkfs can be repeated.
     /// </remarks>
     /// <param name="wantedType">The type of the file system, or an empty string for any.</param>
     /// <returns>The type of the file system on the device.</returns>
@@ -32,17 +30,10 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         CancellationToken token
     )
     {
-        // Unlike blkid, od fails if the block with the superblocks cannot be read, so it runs for any type.
-        string xfsInProgressByte = await ReadByteAsync(device, XfsInProgressOffset, token);
-        string? type = await ProbeTypeAsync(device, token);
-
-        // An interrupted mkfs.xfs leaves a superblock that the probe recognizes, but that is still marked as in
-        // progress.
-        bool isHalfCreatedXfs = type == "xfs" && xfsInProgressByte != "0" && volume.IsFormatting;
-        bool acceptsAnyType = wantedType.Length == 0;
-        if (type is null || isHalfCreatedXfs)
+        string? type = await FindCompleteFileSystemAsync(volume, device, token);
+        if (type is null)
         {
-            type = acceptsAnyType ? defaultType : wantedType;
+            type = wantedType.Length == 0 ? defaultType : wantedType;
             await FormatAsync(pool, volume, device, type, token);
         }
         else if (volume.IsFormatting && !device.IsReadOnly)
@@ -51,14 +42,7 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
             await pool.Provisioning.SetFormattingAsync(volume, isFormatting: false, token);
         }
 
-        bool isSupported = type is "ext4" or "xfs";
-        bool isWanted = acceptsAnyType || wantedType == type;
-        if (!isSupported || !isWanted)
-        {
-            string expected = acceptsAnyType ? "ext4 or xfs" : wantedType;
-            throw Refused($"volume {volume} contains '{type}' instead of {expected}");
-        }
-
+        RequireAcceptableType(volume, type, wantedType);
         return type;
     }
 
@@ -90,6 +74,34 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
                 $"{e.Message} If volume {device.Volume} was not unmounted cleanly, its journal must be replayed: "
                     + "mount it read-write once, or add the mount option norecovery, which may hide its latest changes"
             );
+        }
+    }
+
+    /// <summary>
+    /// Returns the type of the device's contents, or null if none is recognized or mkfs was interrupted.
+    /// </summary>
+    private static async Task<string?> FindCompleteFileSystemAsync(VolumeInfo volume, VolumeAttachment device, CancellationToken token)
+    {
+        // This byte is read for any type, because the read fails on an unreadable superblock and the probe does not.
+        string xfsInProgressByte = await ReadByteAsync(device, XfsInProgressOffset, token);
+        string? type = await ProbeTypeAsync(device, token);
+
+        // An interrupted mkfs.xfs leaves a superblock that the probe recognizes, but that is still marked as in
+        // progress.
+        bool isHalfCreatedXfs = type == "xfs" && xfsInProgressByte != "0" && volume.IsFormatting;
+        return isHalfCreatedXfs ? null : type;
+    }
+
+    /// <summary>Throws unless the type is supported, and is the wanted one if there is one.</summary>
+    private static void RequireAcceptableType(VolumeInfo volume, string type, string wantedType)
+    {
+        bool acceptsAnyType = wantedType.Length == 0;
+        bool isSupported = type is "ext4" or "xfs";
+        bool isWanted = acceptsAnyType || wantedType == type;
+        if (!isSupported || !isWanted)
+        {
+            string expected = acceptsAnyType ? "ext4 or xfs" : wantedType;
+            throw Refused($"volume {volume} contains '{type}' instead of {expected}");
         }
     }
 
@@ -134,7 +146,10 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         }
     }
 
-    /// <summary>Runs mkfs on a volume that is empty, or that is still flagged by an interrupted mkfs.</summary>
+    /// <summary>
+    /// Runs mkfs on a volume that is empty, or that is still flagged by an interrupted mkfs. Only the cluster can prove
+    /// that it is empty: a probe also finds nothing if a read fails or the superblock is damaged.
+    /// </summary>
     private async Task FormatAsync(
         VolumePool pool,
         VolumeInfo volume,

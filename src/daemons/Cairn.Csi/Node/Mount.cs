@@ -18,21 +18,13 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
     /// <returns>Null if nothing is mounted there.</returns>
     public static async Task<Mount?> FindAsync(string path, CancellationToken token)
     {
-        string[] command =
-        [
-            "findmnt",
-            "--raw",
-            "--noheadings",
-            "--output=MAJ:MIN,FSTYPE,VFS-OPTIONS,FS-OPTIONS",
-            "--mountpoint",
-            path,
-        ];
-        string? output = await Tool.TryRunAsync(command, notFound: NotMountedExitCode, token);
+        string? output = await ListMountsAtAsync(path, token);
         if (output is null)
         {
             return null;
         }
 
+        // The columns are the device number, the file system's type, the mount's options and the file system's options.
         string topmostMount = output.Split('\n')[^1];
         string[] columns = topmostMount.Split(' ');
         if (columns is not [string device, string type, ..])
@@ -44,7 +36,7 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
         string fileSystemOptions = columns[^1];
         bool isReadOnly = HasReadOnlyOption(mountOptions);
 
-        // A bound device node appears as a mount of the file system that contains the node.
+        // A bind mount of a device node shows the file system of /dev, so the device is read from the node itself.
         if (type is "devtmpfs" or "tmpfs")
         {
             string boundDevice = await GetDeviceNumberAsync(path, token);
@@ -58,11 +50,8 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
     /// <param name="node">The path of the device node, such as /dev/nbd0.</param>
     public static async Task<int> CountAsync(string node, CancellationToken token)
     {
-        string device = await GetDeviceNumberAsync(node, token);
-
-        // The name does not identify a bound device node, because a pod can bind a directory named "nbd0" of its own
-        // volume. The mount must also come from the file system that contains the node.
-        string containingDevice = await Tool.RunAsync(["stat", "--dereference", "--format=%Hd:%Ld", node], token);
+        string deviceNumber = await GetDeviceNumberAsync(node, token);
+        string devFileSystemNumber = await GetContainingDeviceNumberAsync(node, token);
         string mountTable = await Tool.RunAsync(
             ["findmnt", "--raw", "--noheadings", "--output=MAJ:MIN,FSROOT,TARGET"],
             token
@@ -76,8 +65,11 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
                 continue;
             }
 
-            bool isFileSystemMount = mountedDevice == device;
-            bool isBoundNode = mountedDevice == containingDevice && $"/dev{root}" == node;
+            bool isFileSystemMount = mountedDevice == deviceNumber;
+
+            // A bind mount of /dev/nbd0 is listed as the path /nbd0 in the file system of /dev. The path alone is not
+            // enough, because a pod can bind a directory named "nbd0" of its own volume.
+            bool isBoundNode = mountedDevice == devFileSystemNumber && $"/dev{root}" == node;
             if (isFileSystemMount || isBoundNode)
             {
                 count++;
@@ -101,6 +93,24 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
             await Tool.RunAsync(["umount", path], token);
         }
     }
+
+    /// <summary>Returns a line for each mount at a path, with the topmost last, or null if there is none.</summary>
+    private static Task<string?> ListMountsAtAsync(string path, CancellationToken token)
+    {
+        string[] command =
+        [
+            "findmnt",
+            "--raw",
+            "--noheadings",
+            "--output=MAJ:MIN,FSTYPE,VFS-OPTIONS,FS-OPTIONS",
+            "--mountpoint",
+            path,
+        ];
+        return Tool.TryRunAsync(command, notFound: NotMountedExitCode, token);
+    }
+
+    /// <summary>Returns the device number of the file system that contains a path, as MAJOR:MINOR.</summary>
+    private static Task<string> GetContainingDeviceNumberAsync(string path, CancellationToken token) => Tool.RunAsync(["stat", "--dereference", "--format=%Hd:%Ld", path], token);
 
     private static async Task<bool> IsMountPointAsync(string path, CancellationToken token)
     {

@@ -27,8 +27,8 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
     }
 
     /// <summary>
-    /// Returns a device for the volume in the mode of its publication. An existing device is replaced if it has been
-    /// fenced or has another mode.
+    /// Returns a block device for the volume, unlocked if the volume is encrypted. The publication is the controller's
+    /// grant to this node, and determines whether the device is read-only or shared.
     /// </summary>
     public async Task<VolumeAttachment> AttachAsync(
         CsiId id,
@@ -39,12 +39,7 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
         CancellationToken token
     )
     {
-        VolumeAttachment? existing = await FindSettledAsync(id, token);
-        if (existing is not null && !IsReusable(existing, publication))
-        {
-            await UnstageAsync(id, request.StagingTargetPath, token);
-            existing = null;
-        }
+        VolumeAttachment? existing = await KeepOrDetachExistingAsync(id, publication, request.StagingTargetPath, token);
 
         // A passphrase alone also means encryption. Ignoring it would store plaintext for a tenant who expects
         // otherwise.
@@ -54,12 +49,7 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
         if (isEncrypted && !isAlreadyUnlocked)
         {
             passphrase = GetPassphrase(request, volume);
-            if (!publication.IsReadOnly)
-            {
-                // A new volume gets its LUKS header here. One that already has a header is left as it is.
-                await using Volumes.Volume content = await OpenForWritingAsync(pool, volume, publication, token);
-                await content.FormatLuksAsync(passphrase, token);
-            }
+            await EnsureLuksHeaderAsync(pool, volume, publication, passphrase, token);
         }
 
         VolumeAttachOptions options = new()
@@ -90,14 +80,7 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
         VolumeAttachment? device = await FindAsync(id, token);
         if (device is not null && NeedsRemoval(device))
         {
-            // A bind mount of a device node does not keep the device open, and would give its pod the next volume with
-            // that number. The kubelet keeps it open with a loop device, but only while it knows of the pod.
-            int mountCount = await Mount.CountAsync(device.Device, token);
-            if (mountCount > 0)
-            {
-                throw Refused($"volume {device.Volume} is still used by a pod on this node");
-            }
-
+            await RequireNotMountedAsync(device, token);
             await attacher.RemoveAsync(device, token);
         }
 
@@ -161,6 +144,30 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
         return Encoding.UTF8.GetBytes(passphrase);
     }
 
+    /// <summary>Throws if the device is still mounted anywhere on this node.</summary>
+    private static async Task RequireNotMountedAsync(VolumeAttachment device, CancellationToken token)
+    {
+        // A bind mount of a device node does not keep the device open, and would give its pod the next volume with
+        // that number. The kubelet keeps it open with a loop device, but only while it knows of the pod.
+        int mountCount = await Mount.CountAsync(device.Device, token);
+        if (mountCount > 0)
+        {
+            throw Refused($"volume {device.Volume} is still used by a pod on this node");
+        }
+    }
+
+    /// <summary>Writes a LUKS header to a new volume. One that has a header or is read-only is left as it is.</summary>
+    private static async Task EnsureLuksHeaderAsync(VolumePool pool, VolumeInfo volume, VolumePublication publication, byte[] passphrase, CancellationToken token)
+    {
+        if (publication.IsReadOnly)
+        {
+            return;
+        }
+
+        await using Volumes.Volume content = await OpenForWritingAsync(pool, volume, publication, token);
+        await content.FormatLuksAsync(passphrase, token);
+    }
+
     private static Task<Volumes.Volume> OpenForWritingAsync(
         VolumePool pool,
         VolumeInfo volume,
@@ -174,6 +181,22 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
         }
 
         return pool.OpenAsync(volume, readOnly: false, token);
+    }
+
+    /// <summary>
+    /// Returns the volume's existing device if it can be reused. One that has been fenced or has another mode is
+    /// detached, and the result is then null.
+    /// </summary>
+    private async Task<VolumeAttachment?> KeepOrDetachExistingAsync(CsiId id, VolumePublication publication, string stagingPath, CancellationToken token)
+    {
+        VolumeAttachment? existing = await FindSettledAsync(id, token);
+        if (existing is null || IsReusable(existing, publication))
+        {
+            return existing;
+        }
+
+        await UnstageAsync(id, stagingPath, token);
+        return null;
     }
 
     /// <summary>

@@ -58,7 +58,7 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         VolumeAttachment device = await devices.AttachAsync(id, pool, volume, publication, request, token);
         if (mode.IsRawBlock)
         {
-            // What the pod writes to a raw block device must not be taken for the remains of an interrupted mkfs.
+            // An interrupted mkfs leaves a flag that allows formatting again, which would destroy the pod's raw data.
             if (volume.IsFormatting && !device.IsReadOnly)
             {
                 await pool.Provisioning.SetFormattingAsync(volume, isFormatting: false, token);
@@ -67,35 +67,8 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
             return new();
         }
 
-        string wantedType = mode.FileSystem!;
-        bool wasMounted = await Mount.FindAsync(path, token) is not null;
-        try
-        {
-            if (!wasMounted)
-            {
-                string type = await fileSystems.EnsureFormattedAsync(pool, volume, device, wantedType, token);
-                Directory.CreateDirectory(path);
-                await FileSystems.MountAsync(device, type, path, request.VolumeCapability.Mount.MountFlags, token);
-            }
-
-            Mount mount = await GetStagedMountAsync(device, path, wantedType, token);
-
-            // A clone may be larger than its source, and Kubernetes does not ask for an expansion then.
-            bool isClone = volume.Labels.ContainsKey(ControllerService.SourceLabel);
-            if (isClone && !mount.IsReadOnly)
-            {
-                await FileSystems.GrowAsync(device, mount, path, token);
-            }
-
-            return new();
-        }
-        catch (Exception) when (!wasMounted && !token.IsCancellationRequested)
-        {
-            // The kubelet does not unstage a volume after a definite failure. If the cleanup fails too, the original
-            // error is the more useful one.
-            await devices.UnstageAsync(id, path, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            throw;
-        }
+        await StageFileSystemAsync(id, pool, volume, device, path, wantedType: mode.FileSystem!, request.VolumeCapability.Mount.MountFlags, token);
+        return new();
     }
 
     public override async Task<NodeUnstageVolumeResponse> NodeUnstageVolume(
@@ -111,8 +84,8 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
     }
 
     /// <summary>
-    /// Binds a staged volume's file system, or its raw device, to a pod's path. It is not an error if an earlier call
-    /// has already done so.
+    /// Makes a volume available at a pod's path, after staging it: attaching it to this node and mounting any file
+    /// system at the staging path. The call can be repeated.
     /// </summary>
     public override async Task<NodePublishVolumeResponse> NodePublishVolume(
         NodePublishVolumeRequest request,
@@ -135,37 +108,12 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         (VolumeAttachment device, Mount? stagedMount) = await FindStagedAsync(id, mode, stagingPath, token);
 
         bool isReadOnly = request.Readonly || mode.IsReadOnly || stagedMount?.IsReadOnly == true;
-        if (mode.IsRawBlock && isReadOnly && !device.IsReadOnly)
+        if (mode.IsRawBlock && isReadOnly)
         {
-            // The kernel allows writes through a device node even on a read-only mount.
-            throw Refused(
-                "a writable raw block volume cannot be made read-only for one pod; use the access mode ReadOnlyMany"
-            );
+            RequireReadOnlyDevice(device);
         }
 
-        bool isTargetMounted = await Mount.FindAsync(target, token) is not null;
-        if (isTargetMounted)
-        {
-            await RequireAlreadyPublishedAsync(device, target, isReadOnly, token);
-            return new();
-        }
-
-        if (mode.IsForOnePod)
-        {
-            await RequireNoOtherPodAsync(device, mode, token);
-        }
-
-        if (mode.IsRawBlock)
-        {
-            CreateFileIfMissing(target);
-            BindMount.Create(device.Device, target, isReadOnly);
-        }
-        else
-        {
-            Directory.CreateDirectory(target);
-            BindMount.Create(stagingPath, target, isReadOnly);
-        }
-
+        await BindToPodAsync(device, mode, stagingPath, target, isReadOnly, token);
         return new();
     }
 
@@ -196,16 +144,8 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         string problem = GetProblem(device, mount);
         try
         {
-            bool isRawBlock = mount.FileSystem is null;
-            if (isRawBlock)
-            {
-                stats.Usage.Add(new VolumeUsage { Unit = Unit.Bytes, Total = device.Size });
-            }
-            else
-            {
-                VolumeUsage[] usage = await GetUsageAsync(request.VolumePath, token);
-                stats.Usage.AddRange(usage);
-            }
+            VolumeUsage[] usage = await GetVolumeUsageAsync(device, mount, request.VolumePath, token);
+            stats.Usage.AddRange(usage);
         }
         catch (IOException e)
         {
@@ -273,6 +213,49 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         }
     }
 
+    /// <summary>
+    /// Throws if the device is writable. The kernel allows writes through a device node even on a read-only mount.
+    /// </summary>
+    private static void RequireReadOnlyDevice(VolumeAttachment device)
+    {
+        if (!device.IsReadOnly)
+        {
+            throw Refused(
+                "a writable raw block volume cannot be made read-only for one pod; use the access mode ReadOnlyMany"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Binds the raw device, or the file system at the staging path, to a pod's path, unless an earlier call has done
+    /// so.
+    /// </summary>
+    private static async Task BindToPodAsync(VolumeAttachment device, VolumeAccessMode mode, string stagingPath, string target, bool isReadOnly, CancellationToken token)
+    {
+        bool isTargetMounted = await Mount.FindAsync(target, token) is not null;
+        if (isTargetMounted)
+        {
+            await RequireAlreadyPublishedAsync(device, target, isReadOnly, token);
+            return;
+        }
+
+        if (mode.IsForOnePod)
+        {
+            await RequireNoOtherPodAsync(device, mode, token);
+        }
+
+        if (mode.IsRawBlock)
+        {
+            CreateFileIfMissing(target);
+            BindMount.Create(device.Device, target, isReadOnly);
+        }
+        else
+        {
+            Directory.CreateDirectory(target);
+            BindMount.Create(stagingPath, target, isReadOnly);
+        }
+    }
+
     /// <summary>Describes what is wrong with a published volume, or returns an empty string.</summary>
     private static string GetProblem(VolumeAttachment device, Mount mount)
     {
@@ -289,8 +272,19 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         return "";
     }
 
+    private static async Task<VolumeUsage[]> GetVolumeUsageAsync(VolumeAttachment device, Mount mount, string path, CancellationToken token)
+    {
+        bool isRawBlock = mount.FileSystem is null;
+        if (isRawBlock)
+        {
+            return [new VolumeUsage { Unit = Unit.Bytes, Total = device.Size }];
+        }
+
+        return await GetFileSystemUsageAsync(path, token);
+    }
+
     /// <summary>Returns the usage of the file system at a path, in bytes and in inodes.</summary>
-    private static async Task<VolumeUsage[]> GetUsageAsync(string path, CancellationToken token)
+    private static async Task<VolumeUsage[]> GetFileSystemUsageAsync(string path, CancellationToken token)
     {
         string output = await Tool.RunAsync(["stat", "--file-system", "--format=%S %b %f %a %c %d", path], token);
         long[] fields = [.. output.Split(' ').Select(static text => long.Parse(text, CultureInfo.InvariantCulture))];
@@ -351,6 +345,19 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         return mount;
     }
 
+    /// <summary>
+    /// Grows a clone's file system to the size of its device. A clone may be larger than its source, and Kubernetes
+    /// does not ask for an expansion then.
+    /// </summary>
+    private static async Task GrowIfCloneAsync(VolumeInfo volume, VolumeAttachment device, Mount mount, string path, CancellationToken token)
+    {
+        bool isClone = volume.Labels.ContainsKey(ControllerService.SourceLabel);
+        if (isClone && !mount.IsReadOnly)
+        {
+            await FileSystems.GrowAsync(device, mount, path, token);
+        }
+    }
+
     /// <summary>Throws unless the mount at the target is the one that the publish call would have created.</summary>
     private static async Task RequireAlreadyPublishedAsync(
         VolumeAttachment device,
@@ -400,6 +407,34 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         }
 
         return publication;
+    }
+
+    /// <summary>
+    /// Mounts the file system at the staging path unless it is already mounted, and creates it first if the volume is
+    /// empty. If a new mount fails, the volume is detached again.
+    /// </summary>
+    private async Task StageFileSystemAsync(CsiId id, VolumePool pool, VolumeInfo volume, VolumeAttachment device, string path, string wantedType, IEnumerable<string> mountFlags, CancellationToken token)
+    {
+        bool wasMounted = await Mount.FindAsync(path, token) is not null;
+        try
+        {
+            if (!wasMounted)
+            {
+                string type = await fileSystems.EnsureFormattedAsync(pool, volume, device, wantedType, token);
+                Directory.CreateDirectory(path);
+                await FileSystems.MountAsync(device, type, path, mountFlags, token);
+            }
+
+            Mount mount = await GetStagedMountAsync(device, path, wantedType, token);
+            await GrowIfCloneAsync(volume, device, mount, path, token);
+        }
+        catch (Exception) when (!wasMounted && !token.IsCancellationRequested)
+        {
+            // The kubelet does not unstage a volume after a definite failure. If the cleanup fails too, the original
+            // error is the more useful one.
+            await devices.UnstageAsync(id, path, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
     }
 
     /// <summary>Returns a staged volume's device and mount. The mount is null for a raw block device.</summary>

@@ -291,20 +291,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     /// </summary>
     private async Task PostCommandAsync(PgId pg, AdminCommand command)
     {
-        OsdMap map = daemon.Maps.Newest;
-        if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
-        {
-            throw CreateError(StatusCode.NotFound, ErrorCode.PgNotFound, $"pg {pg} does not exist");
-        }
-
-        if (map.MapPg(pg).ActingPrimary != daemon.Id)
-        {
-            throw CreateError(
-                StatusCode.FailedPrecondition,
-                ErrorCode.PgUnavailable,
-                $"osd.{daemon.Id.Value} is not the primary for pg {pg} in map epoch {map.Epoch}"
-            );
-        }
+        Pool pool = RequirePrimaryAndGetPool(pg);
 
         bool revertsUnfoundObjects = command is MarkUnfoundLost { Delete: false };
         if (revertsUnfoundObjects && pool.Type == PoolType.Erasure)
@@ -327,6 +314,27 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         }
 
         daemon.Shards.GetShard(pg).Post(new PgInputWorkItem(pg, command));
+    }
+
+    /// <summary>Throws unless the PG exists and this OSD is its primary, and returns the PG's pool.</summary>
+    private Pool RequirePrimaryAndGetPool(PgId pg)
+    {
+        OsdMap map = daemon.Maps.Newest;
+        if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
+        {
+            throw CreateError(StatusCode.NotFound, ErrorCode.PgNotFound, $"pg {pg} does not exist");
+        }
+
+        if (map.MapPg(pg).ActingPrimary != daemon.Id)
+        {
+            throw CreateError(
+                StatusCode.FailedPrecondition,
+                ErrorCode.PgUnavailable,
+                $"osd.{daemon.Id.Value} is not the primary for pg {pg} in map epoch {map.Epoch}"
+            );
+        }
+
+        return pool;
     }
 
     private static bool CanAccept(PlacementGroup? replica, AdminCommand command)

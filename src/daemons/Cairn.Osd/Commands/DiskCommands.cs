@@ -32,8 +32,9 @@ internal static class DiskCommands
         }
     }
 
-    /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
-    public static Command CreateListCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
+    /// <summary>Creates the command that lists the disks of this host in one of four formats.</summary>
+    /// <param name="runWithErrorHandling">Runs a command, and turns exceptions into a message and an exit code.</param>
+    public static Command CreateListCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> runWithErrorHandling)
     {
         Option<bool> free = new("--free") { Description = "Print only the paths of disks available for new OSDs." };
         Option<bool> json = new("--json") { Description = "Print the list as JSON, for scripts." };
@@ -44,7 +45,7 @@ internal static class DiskCommands
         };
 
         Command list = new("disks", "List the disks on this host and their contents.") { conf, free, json, encoded };
-        list.SetAction((parsed, _) => guard(() => RunAsync(parsed)));
+        list.SetAction((parsed, _) => runWithErrorHandling(() => RunAsync(parsed)));
         return list;
 
         Task<int> RunAsync(ParseResult parsed)
@@ -72,8 +73,9 @@ internal static class DiskCommands
         }
     }
 
+    /// <summary>Creates the command that prints the ID or UUID of a store's OSD.</summary>
     /// <inheritdoc cref="CreateListCommand"/>
-    public static Command CreateIdentifyCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
+    public static Command CreateIdentifyCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> runWithErrorHandling)
     {
         Argument<string> store = new("store")
         {
@@ -90,7 +92,7 @@ internal static class DiskCommands
             conf,
             uuid,
         };
-        identify.SetAction((parsed, _) => guard(() => RunAsync(parsed)));
+        identify.SetAction((parsed, _) => runWithErrorHandling(() => RunAsync(parsed)));
         return identify;
 
         Task<int> RunAsync(ParseResult parsed)
@@ -108,8 +110,9 @@ internal static class DiskCommands
         }
     }
 
+    /// <summary>Creates the command that wipes a disk, after checking that the cluster no longer needs it.</summary>
     /// <inheritdoc cref="CreateListCommand"/>
-    public static Command CreateZapCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> guard)
+    public static Command CreateZapCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> runWithErrorHandling)
     {
         Argument<string> diskArgument = new("disk") { Description = "Block device, or the data directory of an OSD." };
         Option<bool> confirm = new("--yes-i-really-mean-it")
@@ -126,7 +129,7 @@ internal static class DiskCommands
             conf,
             confirm,
         };
-        zap.SetAction((parsed, stopping) => guard(() => RunAsync(parsed, stopping)));
+        zap.SetAction((parsed, stopping) => runWithErrorHandling(() => RunAsync(parsed, stopping)));
         return zap;
 
         async Task<int> RunAsync(ParseResult parsed, CancellationToken stopping)

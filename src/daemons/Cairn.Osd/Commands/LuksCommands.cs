@@ -43,13 +43,14 @@ internal static class LuksCommands
 
     private delegate Task Handler(CairnConfig config, ParseResult parsed, CancellationToken stop);
 
+    /// <summary>Creates the commands that encrypt, unlock and lock an OSD's devices.</summary>
     /// <param name="options">The options that select the OSD.</param>
-    /// <param name="load">Returns the OSD's configuration for a parsed command line.</param>
-    /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
+    /// <param name="loadConfig">Returns the OSD's configuration for a parsed command line.</param>
+    /// <param name="runWithErrorHandling">Runs a command, and turns exceptions into a message and an exit code.</param>
     public static IEnumerable<Command> Create(
         Option[] options,
-        Func<ParseResult, CairnConfig> load,
-        Func<Func<Task<int>>, Task<int>> guard
+        Func<ParseResult, CairnConfig> loadConfig,
+        Func<Func<Task<int>>, Task<int>> runWithErrorHandling
     )
     {
         Command encrypt = new(
@@ -81,7 +82,7 @@ internal static class LuksCommands
                 command.Add(option);
             }
 
-            command.SetAction((parsed, stop) => guard(() => RunAsync(handler, load(parsed), parsed, stop)));
+            command.SetAction((parsed, stop) => runWithErrorHandling(() => RunAsync(handler, loadConfig(parsed), parsed, stop)));
         }
     }
 
@@ -99,7 +100,7 @@ internal static class LuksCommands
         }
         catch (OperationCanceledException)
         {
-            // The guard would report a cancellation as success, which is right only for the daemon.
+            // The error handler would report a cancellation as success, which is right only for the daemon.
             throw new OsdStartException(ErrorCode.Interrupted, "interrupted");
         }
     }
@@ -191,7 +192,10 @@ internal static class LuksCommands
         });
     }
 
-    /// <summary>Runs an action with the OSD's own certificate. If it fails, 'cairn health' shows the reason.</summary>
+    /// <summary>
+    /// Connects to the monitors with the OSD's own certificate, and runs an action. An I/O or startup error is also
+    /// reported to the monitors, so that 'cairn health' shows it.
+    /// </summary>
     private static async Task WithMonitorsAsync(CairnConfig config, Func<MonitorSession, Task> action)
     {
         using EntityIdentity identity = EntityIdentity.Load(

@@ -41,10 +41,8 @@ internal static class RunCommand
         {
             return await RunDaemonAsync(config, id, identity, ReportExitReasonAsync, stopping);
         }
-        catch (Exception e) when (e is not (OperationCanceledException or MonitorException or StoreInUseException))
+        catch (Exception e) when (ShouldReport(e))
         {
-            // Nothing is reported for a cancellation, if no monitor would receive the reason, or if another process is
-            // already running this OSD.
             await ReportExitReasonAsync(e.Message);
             if (!OsdCommandLine.IsOperationalError(e))
             {
@@ -57,6 +55,12 @@ internal static class RunCommand
         Task ReportExitReasonAsync(string reason) =>
             ExitReasonReporter.ReportAsync(GetMonitorAddresses(config), identity, reason);
     }
+
+    /// <summary>
+    /// Whether to report a failure to the monitors. Nothing is reported for a cancellation, if no monitor would receive
+    /// the reason, or if another process is already running this OSD.
+    /// </summary>
+    private static bool ShouldReport(Exception e) => e is not (OperationCanceledException or MonitorException or StoreInUseException);
 
     /// <summary>
     /// Starts the OSD, serves until it is asked to stop, and shuts it down. After a fatal error, or if the OSD must
@@ -73,13 +77,7 @@ internal static class RunCommand
         using ILoggerFactory startupLoggers = LoggerFactory.Create(logging =>
             DaemonHost.AddLogging(logging, identity.Time)
         );
-        var monitors = new MonitorSession(
-            GetMonitorAddresses(config),
-            identity,
-            config.Fsid,
-            config.GetDuration("rados_mon_op_timeout"),
-            startupLoggers.CreateLogger<MonitorSession>()
-        );
+        MonitorSession monitors = CreateMonitorSession(config, identity, startupLoggers);
 
         // The central configuration is fetched first, because it also applies to the store.
         var configTracker = new OsdConfigTracker(config, monitors, startupLoggers.CreateLogger("Cairn.Osd"));
@@ -87,10 +85,7 @@ internal static class RunCommand
         config = configTracker.Options.Config;
         OsdOptions options = OsdOptions.From(config, id);
 
-        PooledBuffer.MaxPooledBytes = options.MaxNetworkBytes;
-        DiskRing.IsIoUringAllowed = options.UsesIoUring;
-        ObjectStore store = await ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions(), stopping);
-        ValidateStoreIdentity(store.Identity, options);
+        ObjectStore store = await OpenStoreAsync(options, stopping);
         using CrashReporter crashes = CrashReporter.Start(options.DataDirectory, identity.Name, identity.Time);
 
         // The host creates the daemon, so that the gRPC services receive it through dependency injection.
@@ -98,22 +93,9 @@ internal static class RunCommand
         WebApplicationBuilder builder = CreateBuilder(config, options, identity, clientLimiter);
         builder.Services.AddSingleton(CreateDaemon);
         WebApplication host = builder.Build();
-        OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
-        MapGrpcServices(host, daemon, clientLimiter);
+        MapGrpcServices(host, host.Services.GetRequiredService<OsdDaemon>(), clientLimiter);
 
-        IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();
-        using var shutdown = CancellationTokenSource.CreateLinkedTokenSource(stopping, lifetime.ApplicationStopping);
-        await host.StartAsync(stopping);
-        AdminAddressFile.Write(options.DataDirectory, host.GetBoundAddress());
-
-        Task serving = ServeAsync(daemon, host.GetBoundAddress(), shutdown.Token);
-        Task sendingCrashReports = SendCrashReportsAsync(crashes, monitors, shutdown.Token);
-        await WaitForShutdownOrExitAsync(serving, daemon, crashes, reportExitReason, startupLoggers);
-
-        // WhenAny ignores a failure of the task. Unsent crash reports are sent after the next start.
-        await Task.WhenAny(sendingCrashReports);
-        await daemon.DisposeAsync();
-        await host.StopAsync(CancellationToken.None);
+        await RunHostAsync(host, options.DataDirectory, monitors, crashes, reportExitReason, startupLoggers, stopping);
         return 0;
 
         OsdDaemon CreateDaemon(IServiceProvider services)
@@ -136,6 +118,40 @@ internal static class RunCommand
                 loggers
             );
         }
+    }
+
+    private static MonitorSession CreateMonitorSession(CairnConfig config, EntityIdentity identity, ILoggerFactory loggers) => new(GetMonitorAddresses(config), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), loggers.CreateLogger<MonitorSession>());
+
+    /// <summary>Applies the process-wide I/O settings, opens the store, and checks that it is this OSD's.</summary>
+    private static async Task<ObjectStore> OpenStoreAsync(OsdOptions options, CancellationToken stopping)
+    {
+        PooledBuffer.MaxPooledBytes = options.MaxNetworkBytes;
+        DiskRing.IsIoUringAllowed = options.UsesIoUring;
+        ObjectStore store = await ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions(), stopping);
+        ValidateStoreIdentity(store.Identity, options);
+        return store;
+    }
+
+    /// <summary>
+    /// Starts the gRPC host and its OSD, waits until they are asked to stop, and stops both. Earlier crashes are
+    /// reported to the monitors in the meantime.
+    /// </summary>
+    private static async Task RunHostAsync(WebApplication host, string dataDirectory, MonitorSession monitors, CrashReporter crashes, Func<string, Task> reportExitReason, ILoggerFactory loggers, CancellationToken stopping)
+    {
+        OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
+        IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();
+        using var shutdown = CancellationTokenSource.CreateLinkedTokenSource(stopping, lifetime.ApplicationStopping);
+        await host.StartAsync(stopping);
+        AdminAddressFile.Write(dataDirectory, host.GetBoundAddress());
+
+        Task serving = ServeAsync(daemon, host.GetBoundAddress(), shutdown.Token);
+        Task sendingCrashReports = SendCrashReportsAsync(crashes, monitors, shutdown.Token);
+        await WaitForShutdownOrExitAsync(serving, daemon, crashes, reportExitReason, loggers);
+
+        // WhenAny ignores a failure of the task. Unsent crash reports are sent after the next start.
+        await Task.WhenAny(sendingCrashReports);
+        await daemon.DisposeAsync();
+        await host.StopAsync(CancellationToken.None);
     }
 
     /// <summary>

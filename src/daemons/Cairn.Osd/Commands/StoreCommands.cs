@@ -90,25 +90,47 @@ internal static class StoreCommands
     /// <summary>Runs a subcommand and returns its exit code.</summary>
     private delegate Task<int> Handler(CairnConfig config, ParseResult parsed, CancellationToken stopping);
 
+    /// <summary>Creates the "store" command with its subcommands.</summary>
     /// <param name="common">The options that select the OSD.</param>
     /// <param name="config">Returns the OSD's configuration for a parsed command line.</param>
-    /// <param name="guard">Runs a command, and converts its exceptions into an error message and an exit code.</param>
+    /// <param name="runWithErrorHandling">Runs a command, and turns exceptions into a message and an exit code.</param>
     public static Command Create(
         IEnumerable<Option> common,
         Func<ParseResult, CairnConfig> config,
-        Func<Func<Task<int>>, Task<int>> guard
+        Func<Func<Task<int>>, Task<int>> runWithErrorHandling
     )
     {
         var store = new Command("store", "Inspect and repair the store of a stopped OSD.");
 
+        foreach (Subcommand subcommand in CreateInspectionCommands().Concat(CreateMaintenanceCommands()))
+        {
+            Command command = subcommand.Command;
+            foreach (Option option in common)
+            {
+                command.Options.Add(option);
+            }
+
+            command.SetAction((parsed, stopping) => runWithErrorHandling(() => RunAsync(subcommand, parsed, stopping)));
+            store.Subcommands.Add(command);
+        }
+
+        return store;
+
+        Task<int> RunAsync(Subcommand selected, ParseResult parsed, CancellationToken stopping) =>
+            TranslateErrorsAsync(selected.Command, () => selected.Run(config(parsed), parsed, stopping));
+    }
+
+    /// <summary>Creates the subcommands that check the store or copy data out of it.</summary>
+    private static IEnumerable<Subcommand> CreateInspectionCommands()
+    {
         Command fsck = new(
             "fsck",
             "Check the store for errors. Makes no changes other than deleting orphaned files, as a normal startup does."
         );
-        Add(fsck, static (osdConfig, _, _) => Task.FromResult(RunFsck(osdConfig)));
+        yield return new Subcommand(fsck, static (osdConfig, _, _) => Task.FromResult(RunFsck(osdConfig)));
 
         Command listPgs = new("list-pgs", "List the PGs in the store.");
-        Add(listPgs, static (osdConfig, _, stopping) => ListPgsAsync(osdConfig, stopping));
+        yield return new Subcommand(listPgs, static (osdConfig, _, stopping) => ListPgsAsync(osdConfig, stopping));
 
         Command dump = new("dump", "Dump a PG and its log, an object, or the write-ahead log as JSON.")
         {
@@ -116,7 +138,7 @@ internal static class StoreCommands
             ObjectOption,
             WalOption,
         };
-        Add(dump, DumpAsync);
+        yield return new Subcommand(dump, DumpAsync);
 
         Command getOsdMap = new(
             "get-osdmap",
@@ -125,16 +147,20 @@ internal static class StoreCommands
         {
             FileArgument,
         };
-        Add(getOsdMap, ExportMapsAsync);
+        yield return new Subcommand(getOsdMap, ExportMapsAsync);
 
         Command export = new("export", "Export a PG to a file.") { PgArgument, FileArgument };
-        Add(export, ExportAsync);
+        yield return new Subcommand(export, ExportAsync);
+    }
 
+    /// <summary>Creates the subcommands that write to the store.</summary>
+    private static IEnumerable<Subcommand> CreateMaintenanceCommands()
+    {
         Command import = new("import", "Import a PG from an export file. The PG must not exist in the store.")
         {
             FileArgument,
         };
-        Add(import, ImportAsync);
+        yield return new Subcommand(import, ImportAsync);
 
         Command removePg = new(
             "remove-pg",
@@ -145,7 +171,7 @@ internal static class StoreCommands
             ConfirmOption,
             ForceOption,
         };
-        Add(removePg, RemovePgAsync);
+        yield return new Subcommand(removePg, RemovePgAsync);
 
         Command bench = new("bench", "Benchmark durable writes. Existing data is not modified.")
         {
@@ -153,7 +179,7 @@ internal static class StoreCommands
             WritersOption,
             SecondsOption,
         };
-        Add(bench, BenchAsync);
+        yield return new Subcommand(bench, BenchAsync);
 
         Command repair = new("repair", "Repair a store whose write-ahead log is corrupt.")
         {
@@ -161,23 +187,7 @@ internal static class StoreCommands
             ConfirmOption,
             ForceOption,
         };
-        Add(repair, RepairAsync);
-
-        return store;
-
-        void Add(Command command, Handler handler)
-        {
-            foreach (Option option in common)
-            {
-                command.Options.Add(option);
-            }
-
-            command.SetAction((parsed, stopping) => guard(() => RunAsync(parsed, stopping)));
-            store.Subcommands.Add(command);
-
-            Task<int> RunAsync(ParseResult parsed, CancellationToken stopping) =>
-                TranslateErrorsAsync(command, () => handler(config(parsed), parsed, stopping));
-        }
+        yield return new Subcommand(repair, RepairAsync);
     }
 
     private static async Task<int> TranslateErrorsAsync(Command command, Func<Task<int>> run)
@@ -188,7 +198,7 @@ internal static class StoreCommands
         }
         catch (OperationCanceledException)
         {
-            // The guard would report a cancellation as success, which is right only for the daemon.
+            // The error handler would report a cancellation as success, which is right only for the daemon.
             throw new OsdStartException(
                 ErrorCode.Interrupted,
                 $"'store {command.Name}' was interrupted before it completed"
@@ -309,6 +319,17 @@ internal static class StoreCommands
         PgId pg = ParsePg(parsed.GetRequiredValue(PgArgument));
         string file = GetFile(parsed);
 
+        await ThrowIfIncompleteAsync(directory, pg, stopping);
+
+        await using Stream output = CreateOutput(file);
+        Task<long> exporting = StoreTool.ExportPgAsync(directory, pg, output, stopping);
+        long objects = await TranslatePgErrorAsync(exporting, ErrorCode.PgNotFound);
+        await Console.Error.WriteLineAsync($"exported pg {pg} ({objects} object(s))");
+        return 0;
+    }
+
+    private static async Task ThrowIfIncompleteAsync(string directory, PgId pg, CancellationToken stopping)
+    {
         bool isIncomplete = await StoreTool.ReadDaemonMetadataAsync(
             directory,
             store => store.ListCollections().Contains(pg) && IsIncomplete(store, pg),
@@ -322,12 +343,6 @@ internal static class StoreCommands
                     + "after a split, its objects are still in its parent"
             );
         }
-
-        await using Stream output = CreateOutput(file);
-        Task<long> exporting = StoreTool.ExportPgAsync(directory, pg, output, stopping);
-        long objects = await TranslatePgErrorAsync(exporting, ErrorCode.PgNotFound);
-        await Console.Error.WriteLineAsync($"exported pg {pg} ({objects} object(s))");
-        return 0;
     }
 
     private static async Task<int> ImportAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
@@ -489,24 +504,10 @@ internal static class StoreCommands
     internal static async Task ThrowIfUnsafeToDiscardAsync(CairnConfig config, CancellationToken stopping)
     {
         const string ForceHint = "With --force, the other replicas may discard acknowledged writes too";
-        int id = int.Parse(config.Entity.Id, CultureInfo.InvariantCulture);
-        SafetyRequest request = new()
-        {
-            Kind = SafetyCheckKind.Destroy,
-            Discard = true,
-            Osds = { id },
-        };
-
         SafetyReply reply;
         try
         {
-            using EntityIdentity identity = EntityIdentity.Load(
-                config.TlsDirectory,
-                config.Entity,
-                GetDataDirectory(config)
-            );
-            await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
-            reply = await monitors.CallAsync((client, call) => client.AskSafetyAsync(request, call), stopping);
+            reply = await AskIfSafeToDiscardAsync(config, stopping);
         }
         catch (MonitorException e)
         {
@@ -524,6 +525,21 @@ internal static class StoreCommands
                     + $"If that is impossible, copy the disk first. {ForceHint}"
             );
         }
+    }
+
+    private static async Task<SafetyReply> AskIfSafeToDiscardAsync(CairnConfig config, CancellationToken stopping)
+    {
+        int id = int.Parse(config.Entity.Id, CultureInfo.InvariantCulture);
+        SafetyRequest request = new()
+        {
+            Kind = SafetyCheckKind.Destroy,
+            Discard = true,
+            Osds = { id },
+        };
+
+        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity, GetDataDirectory(config));
+        await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
+        return await monitors.CallAsync((client, call) => client.AskSafetyAsync(request, call), stopping);
     }
 
     /// <summary>
@@ -577,4 +593,6 @@ internal static class StoreCommands
 
         return new ObjectId(pool, text[..slash], text[(slash + 1)..]);
     }
+
+    private sealed record Subcommand(Command Command, Handler Run);
 }

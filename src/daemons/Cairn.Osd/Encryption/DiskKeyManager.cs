@@ -104,9 +104,9 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
     }
 
     /// <summary>
-    /// Makes one change toward the state in which the key of the policy's epoch is the only one: it updates a LUKS
-    /// header, removes an old key from the monitors, or creates the next key. The next change follows from the headers
-    /// and the monitors alone, so an interrupted rotation resumes.
+    /// Makes one step of a key rotation, which ends when the key of the policy's epoch (its key generation) is the only
+    /// one on the disks and in the monitors. The step follows from their current state, so an interrupted rotation
+    /// resumes.
     /// </summary>
     /// <returns>True if a change was made, or false if nothing is left to do for this policy.</returns>
     public async Task<bool> AdvanceRotationAsync(EncryptionPolicy policy, CancellationToken token)
@@ -117,13 +117,42 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
             return false; // The caller's map is outdated.
         }
 
+        // The goal is the newest stored key, even if the policy already asks for a later one. A rotation is finished
+        // before the next one starts, because a header has room for only 14 tokens.
+        Secret newestKey = keys.MaxBy(GetEpoch)!;
+        bool hasChangedHeader = await AdvanceFirstUnfinishedHeaderAsync(keys, newestKey, policy, token);
+        if (hasChangedHeader)
+        {
+            return true;
+        }
+
+        // Every header now has only the newest key, so the monitors no longer need the others.
+        Secret? oldKey = Array.Find(keys, key => key.Name != newestKey.Name);
+        if (oldKey is not null)
+        {
+            var removal = new Secret { Owner = Name, Name = oldKey.Name };
+            await store.ApplyAsync(new Command { SecretRemove = removal }, token);
+            return true;
+        }
+
+        // The previous rotation is complete. Storing a key for the policy's epoch starts the next one.
+        if (newestKey.Name != GetKeyName(policy))
+        {
+            await CreateKeyAsync(policy, token);
+            return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Makes one change to the first header that does not have only the wanted key yet.</summary>
+    /// <returns>False if no header needs a change.</returns>
+    private async Task<bool> AdvanceFirstUnfinishedHeaderAsync(Secret[] keys, Secret wanted, EncryptionPolicy policy, CancellationToken token)
+    {
         // If no key unlocks a device, the rotation must fail before it stores a new key. The monitors would otherwise
         // take an OSD that cannot be unlocked for a healthy one.
         Secret[] workingKeys = await Task.WhenAll(devices.Select(device => FindKeyAsync(device, keys, token)));
 
-        // The goal is the newest stored key, even if the policy already asks for a later one. A rotation is finished
-        // before the next one starts, because a header has room for only 14 tokens.
-        Secret wanted = keys.MaxBy(GetEpoch)!;
         foreach ((LuksDevice device, Secret workingKey) in devices.Zip(workingKeys))
         {
             bool hasChanged = await AdvanceHeaderAsync(device, workingKey, wanted, policy, token);
@@ -133,66 +162,51 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
             }
         }
 
-        // Every header now has only the wanted key, so the monitors no longer need the others.
-        Secret? oldKey = Array.Find(keys, key => key.Name != wanted.Name);
-        if (oldKey is not null)
-        {
-            var removal = new Secret { Owner = Name, Name = oldKey.Name };
-            await store.ApplyAsync(new Command { SecretRemove = removal }, token);
-            return true;
-        }
-
-        // The previous rotation is complete. Storing a key for the policy's epoch starts the next one.
-        if (wanted.Name != GetKeyName(policy))
-        {
-            await CreateKeyAsync(policy, token);
-            return true;
-        }
-
         return false;
     }
 
     /// <summary>
-    /// Makes the next change to a device's header. In order, it adds the wanted key's token, adds its keyslot, removes
-    /// the other keyslots, and removes the other tokens.
+    /// Makes the next change to a device's LUKS header. Each key has a keyslot, which lets it unlock the device, and a
+    /// token, which holds a sealed copy for recovery. The wanted key gets both before the other keys lose theirs.
     /// </summary>
+    /// <param name="workingKey">A key that unlocks the device now, which is needed to add another.</param>
     /// <returns>False if the header already has only the wanted key.</returns>
     private static async Task<bool> AdvanceHeaderAsync(
         LuksDevice device,
         Secret workingKey,
         Secret wanted,
         EncryptionPolicy policy,
-        CancellationToken token
+        CancellationToken cancellationToken
     )
     {
-        (int[] slots, (int Id, JsonNode Json)[] headerTokens) = await device.ReadHeaderAsync(token);
+        (int[] slots, (int Id, JsonNode Json)[] headerTokens) = await device.ReadHeaderAsync(cancellationToken);
         List<KeyToken> keyTokens = ParseTokens(headerTokens);
-        List<int> wantedSlots = await WhereAsync(slots, slot => device.TestAsync(wanted.Value.Memory, slot, token));
+        List<int> wantedSlots = await WhereAsync(slots, slot => device.TestAsync(wanted.Value.Memory, slot, cancellationToken));
 
         bool hasWantedToken = keyTokens.Exists(keyToken => keyToken.Name == wanted.Name);
         if (!hasWantedToken)
         {
-            await AddTokenAsync(device, wanted, policy, token);
+            await AddTokenAsync(device, wanted, policy, cancellationToken);
             return true;
         }
 
         if (wantedSlots.Count == 0)
         {
-            await device.AddKeyAsync(workingKey.Value.Memory, wanted.Value.Memory, token);
+            await device.AddKeyAsync(workingKey.Value.Memory, wanted.Value.Memory, cancellationToken);
             return true;
         }
 
         int[] oldSlots = [.. slots.Except(wantedSlots)];
         if (oldSlots.Length > 0)
         {
-            await device.KillSlotAsync(oldSlots[0], wanted.Value.Memory, token);
+            await device.KillSlotAsync(oldSlots[0], wanted.Value.Memory, cancellationToken);
             return true;
         }
 
         KeyToken? oldToken = keyTokens.Find(keyToken => keyToken.Name != wanted.Name);
         if (oldToken is not null)
         {
-            await device.RemoveTokenAsync(oldToken.Id, token);
+            await device.RemoveTokenAsync(oldToken.Id, cancellationToken);
             return true;
         }
 

@@ -16,7 +16,7 @@ internal sealed class EncryptedDisks
     private const string MappingPrefix = "/dev/mapper/" + NamePrefix;
 
     /// <summary>The data device, followed by the DB device if there is one.</summary>
-    private readonly List<MappedDevice> _all = [];
+    private readonly List<MappedDevice> _disks = [];
     private readonly CairnConfig _config;
 
     /// <summary>Reads the LUKS devices and the paths of their mappings from the configuration.</summary>
@@ -25,31 +25,16 @@ internal sealed class EncryptedDisks
     {
         _config = config;
 
-        string[] roles = ["block", "db"];
-        foreach (string role in roles)
+        _disks.Add(ReadDevice(config, role: "block"));
+
+        // The DB device is optional.
+        if (config.GetText("osd_luks_db").Length > 0 || config.GetText("osd_store_db").Length > 0)
         {
-            string device = config.GetText($"osd_luks_{role}");
-            string mapping = config.GetText($"osd_store_{role}");
-            bool isUnset = device.Length == 0 && mapping.Length == 0;
-            if (role == "db" && isUnset)
-            {
-                continue; // The DB device is optional.
-            }
-
-            if (device.Length == 0 || !mapping.StartsWith(MappingPrefix, StringComparison.Ordinal))
-            {
-                throw new ConfigException(
-                    ErrorCode.OptionMissing,
-                    $"{config.Entity} is not configured as an encrypted OSD: it needs osd_luks_{role}, "
-                        + $"and an osd_store_{role} that starts with {MappingPrefix}"
-                );
-            }
-
-            _all.Add(new MappedDevice(new LuksDevice(device), mapping));
+            _disks.Add(ReadDevice(config, role: "db"));
         }
     }
 
-    public bool IsUnlocked => _all.All(static disk => File.Exists(disk.Mapping));
+    public bool IsUnlocked => _disks.All(static disk => File.Exists(disk.Mapping));
 
     /// <summary>Returns the configured LUKS devices. There are none if the OSD is not encrypted.</summary>
     public static LuksDevice[] GetDevices(CairnConfig config)
@@ -66,8 +51,54 @@ internal sealed class EncryptedDisks
         CancellationToken token
     )
     {
-        // All devices are checked before any is formatted.
-        foreach ((LuksDevice device, _) in _all)
+        ThrowUnlessAllEmpty();
+
+        DiskKeyManager manager = new(owner, GetDevices(_config), store);
+        await manager.FormatAsync(policy, token);
+        Secret[] keys = await manager.FetchKeysAsync(token);
+        await UnlockAsync(manager, keys, token);
+
+        // The zeros of an empty disk decrypt to noise, which mkfs would take for data.
+        foreach (MappedDevice disk in _disks)
+        {
+            using LockedDisk decrypted = DiskTool.OpenExclusive(disk.Mapping);
+            decrypted.Wipe();
+        }
+    }
+
+    /// <summary>Checks that the devices are this OSD's, and returns the manager of their key.</summary>
+    public DiskKeyManager OpenKeys(int id, IDiskKeyStore store)
+    {
+        DiskContent[] contents = [.. _disks.Select(static disk => DiskTool.Inspect(disk.Device.Path))];
+        StoreIdentity? dataOwner = contents[0].Owner;
+        for (int index = 0; index < contents.Length; index++)
+        {
+            ValidateDevice(index, contents[index], id, dataOwner);
+        }
+
+        return new DiskKeyManager(dataOwner!, GetDevices(_config), store);
+    }
+
+    /// <summary>Reads the path of a LUKS device, and that of its decrypted mapping, from the configuration.</summary>
+    private static MappedDevice ReadDevice(CairnConfig config, string role)
+    {
+        string device = config.GetText($"osd_luks_{role}");
+        string mapping = config.GetText($"osd_store_{role}");
+        if (device.Length == 0 || !mapping.StartsWith(MappingPrefix, StringComparison.Ordinal))
+        {
+            throw new ConfigException(
+                ErrorCode.OptionMissing,
+                $"{config.Entity} is not configured as an encrypted OSD: it needs osd_luks_{role}, "
+                    + $"and an osd_store_{role} that starts with {MappingPrefix}"
+            );
+        }
+
+        return new MappedDevice(new LuksDevice(device), mapping);
+    }
+
+    private void ThrowUnlessAllEmpty()
+    {
+        foreach ((LuksDevice device, _) in _disks)
         {
             using LockedDisk disk = DiskTool.OpenExclusive(device.Path);
             if (disk.Content.Kind != DiskContentKind.Empty)
@@ -78,50 +109,34 @@ internal sealed class EncryptedDisks
                 );
             }
         }
-
-        DiskKeyManager manager = new(owner, GetDevices(_config), store);
-        await manager.FormatAsync(policy, token);
-        Secret[] keys = await manager.FetchKeysAsync(token);
-        await UnlockAsync(manager, keys, token);
-
-        // The zeros of an empty disk decrypt to noise, which mkfs would take for data.
-        foreach (MappedDevice disk in _all)
-        {
-            using LockedDisk decrypted = DiskTool.OpenExclusive(disk.Mapping);
-            decrypted.Wipe();
-        }
     }
 
-    /// <summary>Checks that the devices are this OSD's, and returns the manager of their key.</summary>
-    public DiskKeyManager OpenKeys(int id, IDiskKeyStore store)
+    /// <summary>
+    /// Throws unless a device holds the expected part of the encrypted store of this OSD. The first device holds the
+    /// data. The second, if there is one, holds the DB of the same store.
+    /// </summary>
+    private void ValidateDevice(int index, DiskContent content, int osdId, StoreIdentity? dataOwner)
     {
-        DiskContent[] contents = [.. _all.Select(static disk => DiskTool.Inspect(disk.Device.Path))];
-        StoreIdentity? dataOwner = contents[0].Owner;
-        foreach ((int index, DiskContent content) in contents.Index())
+        bool isDbDevice = index > 0;
+        bool containsDb = content.Kind == DiskContentKind.WalAndIndex;
+        bool hasExpectedRole = containsDb == isDbDevice;
+        if (IsEncryptedStoreOf(content, osdId) && content.Owner == dataOwner && hasExpectedRole)
         {
-            // The first device holds the data. The second, if there is one, holds the DB of the same store.
-            bool isDbDevice = index > 0;
-            bool containsDb = content.Kind == DiskContentKind.WalAndIndex;
-            bool hasExpectedRole = containsDb == isDbDevice;
-            bool isExpectedDevice = IsEncryptedStoreOf(content, id) && content.Owner == dataOwner && hasExpectedRole;
-            if (!isExpectedDevice)
-            {
-                string role = isDbDevice ? "DB" : "data";
-                string description = content.Owner is null ? $"{content}" : $"contains {content}";
-                throw new OsdStartException(
-                    ErrorCode.StoreMismatch,
-                    $"{_all[index].Device.Path} is not the encrypted {role} device of osd.{id}: it {description}"
-                );
-            }
+            return;
         }
 
-        return new DiskKeyManager(dataOwner!, GetDevices(_config), store);
+        string role = isDbDevice ? "DB" : "data";
+        string description = content.Owner is null ? $"{content}" : $"contains {content}";
+        throw new OsdStartException(
+            ErrorCode.StoreMismatch,
+            $"{_disks[index].Device.Path} is not the encrypted {role} device of osd.{osdId}: it {description}"
+        );
     }
 
     /// <summary>Unlocks the devices that are still locked.</summary>
     public async Task UnlockAsync(DiskKeyManager manager, Secret[] keys, CancellationToken token)
     {
-        foreach ((LuksDevice device, string mapping) in _all)
+        foreach ((LuksDevice device, string mapping) in _disks)
         {
             Secret key = await manager.FindKeyAsync(device, keys, token);
             if (File.Exists(mapping))
@@ -140,7 +155,7 @@ internal sealed class EncryptedDisks
     /// <summary>Locks the devices that are unlocked.</summary>
     public async Task LockAsync(CancellationToken token)
     {
-        foreach (MappedDevice disk in _all)
+        foreach (MappedDevice disk in _disks)
         {
             if (File.Exists(disk.Mapping))
             {

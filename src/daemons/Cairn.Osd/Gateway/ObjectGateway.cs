@@ -76,21 +76,12 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
             }
             else if (map.GetOsd(primary) is { Up: true } state)
             {
-                var redirect = new Redirect
-                {
-                    Osd = primary.Value,
-                    Address = state.AdminAddress,
-                    Epoch = map.Epoch.Value,
-                };
-                return new OperateReply { Redirect = redirect };
+                return CreateRedirect(primary, state, map);
             }
 
             await Task.Delay(MapPollInterval, daemon.Time, context.CancellationToken);
 
-            // The wait is added to the operation's age, rounded up. The client may have resent the operation to another
-            // OSD in the meantime, and an age that is too low could get it executed twice.
-            long waitedMs = daemon.Clock.MonotonicMs - arrivedMs;
-            request.Op.AgeMs = (uint)Math.Min(reportedAgeMs + waitedMs + 1, uint.MaxValue);
+            request.Op.AgeMs = AddWaitToAge(reportedAgeMs, waitedMs: daemon.Clock.MonotonicMs - arrivedMs);
         }
     }
 
@@ -233,6 +224,23 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         return step;
     }
 
+    private static OperateReply CreateRedirect(OsdId primary, OsdState state, OsdMap map)
+    {
+        var redirect = new Redirect
+        {
+            Osd = primary.Value,
+            Address = state.AdminAddress,
+            Epoch = map.Epoch.Value,
+        };
+        return new OperateReply { Redirect = redirect };
+    }
+
+    /// <summary>
+    /// Adds a wait to an operation's age, rounded up. The client may have resent the operation to another OSD in the
+    /// meantime, and an age that is too low could get it executed twice.
+    /// </summary>
+    private static uint AddWaitToAge(uint ageMs, long waitedMs) => (uint)Math.Min(ageMs + waitedMs + 1, uint.MaxValue);
+
     private static Pool GetPool(OsdMap map, long id)
     {
         Pool? pool = map.Pools.GetValueOrDefault(id);
@@ -259,8 +267,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         request.Op.PgSeed = pg.Seed;
         request.Op.MapEpoch = map.Epoch.Value;
 
-        // This value declares support for backoff, with none received yet. If the operation is rejected for lack of
-        // memory, this gateway retries it.
+        // This allows the shard to reject the operation when memory is low, in which case this gateway retries it.
         request.Op.Backoff = OsdOp.NoBackoff;
 
         // The copy of the payload and the expected reply both count against the client's memory budget.
@@ -269,11 +276,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         OsdOp op = DecodeOrDisposePayload(request.Op, payload);
         payload.ReserveForReply(ReplySizeEstimator.Estimate(op.Steps));
 
-        // The sink takes the place of a data-plane connection, and receives the shard's reply.
-        string host = context.GetHttpContext().Connection.RemoteIpAddress?.ToString() ?? "";
-        var replySink = new GrpcReplySink(context.GetPeerCredential(), host, context.CancellationToken);
-        context.GetHttpContext().Response.RegisterForDispose(replySink);
-
+        GrpcReplySink replySink = CreateReplySink(context);
         Shard shard = daemon.Shards.GetShard(pg);
         var clientRequest = new ClientRequest(op, replySink, payload, daemon.Clock.MonotonicUs);
         shard.Post(new ClientRequestWorkItem(clientRequest));
@@ -287,6 +290,15 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         }
 
         return result;
+    }
+
+    /// <summary>Creates the stand-in for a data-plane connection, which receives the shard's reply.</summary>
+    private static GrpcReplySink CreateReplySink(ServerCallContext context)
+    {
+        string host = context.GetHttpContext().Connection.RemoteIpAddress?.ToString() ?? "";
+        var replySink = new GrpcReplySink(context.GetPeerCredential(), host, context.CancellationToken);
+        context.GetHttpContext().Response.RegisterForDispose(replySink);
+        return replySink;
     }
 
     /// <summary>Decodes an operation. If it is malformed, its payload is disposed and the call fails.</summary>

@@ -83,37 +83,40 @@ internal sealed class HeartbeatConnection(
         {
             try
             {
-                DataConnection connection = await connector.ConnectAsync(
-                    address,
-                    EntityName.Osd(peer.Value),
-                    this,
-                    _stopping.Token
-                );
-                AdoptConnection(connection);
-                return;
-            }
-            catch (IOException e) when (IsConnectionRefused(e))
-            {
-                // The host is up but nothing listens on the port, so the peer's process has exited.
-                service.OnConnectionRefused(peer, upFrom, network);
-            }
-            catch (Exception e) when (e is IOException or TimeoutException)
-            {
-                // The peer may just be slow. If it has failed, the heartbeat grace period will expire.
-            }
-            catch (OperationCanceledException)
-            {
-                return;
-            }
+                bool isConnected = await TryConnectAsync();
+                if (isConnected)
+                {
+                    return;
+                }
 
-            try
-            {
                 await Task.Delay(RetryDelay, connector.Time, _stopping.Token);
             }
             catch (OperationCanceledException)
             {
                 return;
             }
+        }
+    }
+
+    /// <summary>Makes one attempt to connect. A refused connection is reported as a failure of the peer.</summary>
+    private async Task<bool> TryConnectAsync()
+    {
+        try
+        {
+            DataConnection connection = await connector.ConnectAsync(address, EntityName.Osd(peer.Value), this, _stopping.Token);
+            AdoptConnection(connection);
+            return true;
+        }
+        catch (IOException e) when (IsConnectionRefused(e))
+        {
+            // The host is up but nothing listens on the port, so the peer's process has exited.
+            service.OnConnectionRefused(peer, upFrom, network);
+            return false;
+        }
+        catch (Exception e) when (e is IOException or TimeoutException)
+        {
+            // The peer may just be slow. If it has failed, the heartbeat grace period will expire.
+            return false;
         }
     }
 

@@ -139,27 +139,39 @@ internal sealed class HeartbeatService(
 
         while (await timer.WaitForNextTickAsync(stopping))
         {
-            long msUntilFailure;
-            lock (_lock)
-            {
-                _table.RecordPing(clock.MonotonicMs);
-                msUntilFailure = _table.GetMsUntilNextFailure(clock.MonotonicMs);
-            }
-
-            if (msUntilFailure < interval.TotalMilliseconds)
-            {
-                // Clients are blocked until the failure is reported, so do not wait for the next ping.
-                failureTimer.Change(TimeSpan.FromMilliseconds(msUntilFailure), Timeout.InfiniteTimeSpan);
-            }
-
-            var ping = new PingFrame(whoami, maps.Newest.Epoch, CurrentStamp);
-            foreach (HeartbeatConnection link in _links.Values)
-            {
-                link.Send(ping);
-            }
+            RecordPingAndSetFailureTimer(failureTimer);
+            PingAllPeers();
 
             // A report after every ping also repeats the failures of OSDs that the monitors have not marked down yet.
             ScheduleFailureReport();
+        }
+    }
+
+    /// <summary>
+    /// Records the time of a ping, and sets the timer if a peer's grace period ends before the next one.
+    /// </summary>
+    private void RecordPingAndSetFailureTimer(ITimer failureTimer)
+    {
+        long msUntilFailure;
+        lock (_lock)
+        {
+            _table.RecordPing(clock.MonotonicMs);
+            msUntilFailure = _table.GetMsUntilNextFailure(clock.MonotonicMs);
+        }
+
+        if (msUntilFailure < interval.TotalMilliseconds)
+        {
+            // Clients are blocked until the failure is reported, so do not wait for the next ping.
+            failureTimer.Change(TimeSpan.FromMilliseconds(msUntilFailure), Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    private void PingAllPeers()
+    {
+        var ping = new PingFrame(whoami, maps.Newest.Epoch, CurrentStamp);
+        foreach (HeartbeatConnection link in _links.Values)
+        {
+            link.Send(ping);
         }
     }
 
@@ -271,16 +283,22 @@ internal sealed class HeartbeatService(
 
         if (shouldRetract)
         {
-            var retraction = new OsdFailureRequest.Types.Failure
-            {
-                Osd = osd.Value,
-                UpFrom = upFrom.Value,
-                Kind = FailureKind.StillAlive,
-            };
-
-            // The retraction is sent only once, so it has no timeout.
-            _ = ReportFailuresAsync([retraction], Timeout.InfiniteTimeSpan, CancellationToken.None);
+            RetractFailureReport(osd, upFrom);
         }
+    }
+
+    /// <summary>Notifies the monitors, in the background, that a peer is alive after all.</summary>
+    private void RetractFailureReport(OsdId osd, Epoch upFrom)
+    {
+        var retraction = new OsdFailureRequest.Types.Failure
+        {
+            Osd = osd.Value,
+            UpFrom = upFrom.Value,
+            Kind = FailureKind.StillAlive,
+        };
+
+        // The retraction is sent only once, so it has no timeout.
+        _ = ReportFailuresAsync([retraction], Timeout.InfiniteTimeSpan, CancellationToken.None);
     }
 
     internal void OnConnectionRefused(OsdId osd, Epoch upFrom, PeerNetwork network)

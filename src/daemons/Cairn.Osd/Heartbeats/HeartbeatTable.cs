@@ -30,7 +30,8 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     public IEnumerable<OsdId> Peers => _peers.Keys;
 
     /// <summary>
-    /// Sets the peers to monitor. A restarted peer, which has a new <c>up_from</c>, is treated as a new peer.
+    /// Sets the peers to monitor, each with the epoch in which it came up. A restarted peer has a new such epoch, and
+    /// is treated as a new peer.
     /// </summary>
     /// <param name="hasTwoNetworks">Whether a peer is also monitored over the cluster network.</param>
     public void SetPeers(
@@ -45,12 +46,7 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
             wanted[osd] = upFrom;
         }
 
-        // Peers that are no longer wanted or have restarted are removed.
-        List<OsdId> obsolete = [.. _peers.Keys.Where(osd => !IsWanted(osd))];
-        foreach (OsdId osd in obsolete)
-        {
-            _peers.Remove(osd);
-        }
+        RemoveUnwantedAndRestartedPeers(wanted);
 
         // A new peer counts as alive now on each of its networks. A known peer keeps its state.
         foreach ((OsdId osd, Epoch upFrom) in wanted)
@@ -59,14 +55,12 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
             PeerNetworkState[] paths = isOnClusterNetwork ? [new(nowMs), new(nowMs)] : [new(nowMs)];
             _peers.TryAdd(osd, new Peer(upFrom, paths));
         }
-
-        bool IsWanted(OsdId osd) => wanted.TryGetValue(osd, out Epoch upFrom) && upFrom == _peers[osd].UpFrom;
     }
 
     /// <summary>Records that a ping was sent to all peers.</summary>
     public void RecordPing(long nowMs)
     {
-        CompensateForPause(nowMs);
+        DiscountOwnPause(nowMs);
         _pingedMs = nowMs;
     }
 
@@ -157,12 +151,12 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     }
 
     /// <summary>
-    /// Lists the failed peers to report now, and marks them as reported. A peer is listed on every call until it
-    /// responds or the map marks it down.
+    /// Lists the peers that have failed on any network path, and marks them as reported. A peer is listed on every call
+    /// until it responds or the map marks it down.
     /// </summary>
     public IReadOnlyList<PeerFailure> GetFailures(long nowMs)
     {
-        CompensateForPause(nowMs);
+        DiscountOwnPause(nowMs);
 
         var failures = new List<PeerFailure>();
         foreach ((OsdId osd, Peer peer) in _peers)
@@ -186,6 +180,18 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         }
 
         return failures;
+    }
+
+    private void RemoveUnwantedAndRestartedPeers(Dictionary<OsdId, Epoch> wanted)
+    {
+        foreach ((OsdId osd, Peer peer) in _peers.ToList())
+        {
+            bool isWanted = wanted.TryGetValue(osd, out Epoch upFrom) && upFrom == peer.UpFrom;
+            if (!isWanted)
+            {
+                _peers.Remove(osd);
+            }
+        }
     }
 
     /// <summary>Records for each of a peer's networks whether the peer has failed on it.</summary>
@@ -219,7 +225,7 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
     /// pings. No pings were sent in that time, so no replies were missed. Without this, an OSD would report all its
     /// peers when it resumes, and hosts that were paused together would get each other marked down.
     /// </summary>
-    private void CompensateForPause(long nowMs)
+    private void DiscountOwnPause(long nowMs)
     {
         long sinceLastPingMs = nowMs - (_pingedMs ?? nowMs);
         long lateMs = sinceLastPingMs - intervalMs;

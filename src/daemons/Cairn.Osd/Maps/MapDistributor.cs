@@ -54,22 +54,23 @@ internal sealed class MapDistributor(
     {
         lock (_lock)
         {
-            OsdMap newest = mapCache.Newest;
-            if (map.Epoch <= newest.Epoch || !MapLineage.IsDescendant(newest, map, ancestor: null))
+            OsdMap current = mapCache.Newest;
+            if (map.Epoch <= current.Epoch || !MapLineage.IsDescendant(current, map, ancestor: null))
             {
                 return;
             }
 
-            if (map.Epoch != newest.Epoch.Next)
+            if (map.Epoch != current.Epoch.Next)
             {
-                onGap($"the monitors have trimmed the maps between {newest.Epoch} and {map.Epoch}");
+                // Running PGs cannot skip epochs, so this restarts the OSD.
+                onGap($"the monitors have trimmed the maps between {current.Epoch} and {map.Epoch}");
                 return;
             }
 
             mapStore.Save(map);
 
             // The cache may evict old maps only if no shard is still working through them.
-            mapCache.Add(map, areDelivered: shards.Progress.HaveAllShardsReached(newest.Epoch));
+            mapCache.Add(map, areDelivered: shards.Progress.HaveAllShardsReached(current.Epoch));
 
             // The OSD's other components receive the map before the PGs do.
             LocalPgMapping mapping = LocalPgMapping.Create(map, whoami, previous: _latestMapping);
@@ -124,17 +125,7 @@ internal sealed class MapDistributor(
         {
             try
             {
-                // The monitors are asked only if the cache does not have the entire range.
-                Epoch newest = mapCache.Newest.Epoch;
-                if (hasFirstEpoch)
-                {
-                    maps = mapCache.GetRange(from, newest);
-                }
-
-                if (maps is null)
-                {
-                    maps = await FetchCoalescedAsync(from, newest);
-                }
+                maps = await GetCachedOrFetchAsync(from);
             }
             catch (MonitorException e) when (e.Status == StatusCode.NotFound && hasFirstEpoch)
             {
@@ -149,6 +140,21 @@ internal sealed class MapDistributor(
         }
 
         shards.GetShard(pg).Post(new MapHistoryWorkItem(pg, maps));
+    }
+
+    /// <summary>
+    /// Returns the maps since an epoch. The monitors are asked only if the cache does not have all of them.
+    /// </summary>
+    private async Task<IReadOnlyList<OsdMap>> GetCachedOrFetchAsync(Epoch from)
+    {
+        Epoch newest = mapCache.Newest.Epoch;
+        IReadOnlyList<OsdMap>? cached = from > Epoch.None ? mapCache.GetRange(from, newest) : null;
+        if (cached is not null)
+        {
+            return cached;
+        }
+
+        return await FetchCoalescedAsync(from, newest);
     }
 
     /// <summary>
@@ -212,25 +218,33 @@ internal sealed class MapDistributor(
                 }
             }
 
-            try
-            {
-                IReadOnlyList<OsdMap> maps = await fetcher.FetchRangeAsync(
-                    first: newest.Epoch,
-                    last: _highestRequestedEpoch,
-                    local: newest,
-                    CancellationToken.None
-                );
-                foreach (OsdMap map in maps)
-                {
-                    OnMap(map);
-                }
+            await FetchAndDistributeAsync(newest);
+        }
+    }
 
-                CompleteMapRequest();
-            }
-            catch (Exception e) when (e is MonitorException or DivergentMapException)
+    /// <summary>
+    /// Fetches the maps up to the highest requested epoch, and distributes them. A failure is only logged.
+    /// </summary>
+    private async Task FetchAndDistributeAsync(OsdMap newest)
+    {
+        try
+        {
+            IReadOnlyList<OsdMap> maps = await fetcher.FetchRangeAsync(
+                first: newest.Epoch,
+                last: _highestRequestedEpoch,
+                local: newest,
+                CancellationToken.None
+            );
+            foreach (OsdMap map in maps)
             {
-                LogFetchFailure(e);
+                OnMap(map);
             }
+
+            CompleteMapRequest();
+        }
+        catch (Exception e) when (e is MonitorException or DivergentMapException)
+        {
+            LogFetchFailure(e);
         }
     }
 

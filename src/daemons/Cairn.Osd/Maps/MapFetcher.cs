@@ -29,6 +29,7 @@ internal sealed class MapFetcher(MonitorSession monitors)
     /// Fetches the existing maps in an inclusive range of epochs. A reply may hold only part of the range, so this can
     /// take several requests.
     /// </summary>
+    /// <param name="local">The newest map that this OSD has seen, if any. Later maps must descend from it.</param>
     /// <exception cref="MonitorException">The first map has been trimmed, or no monitor responded.</exception>
     /// <exception cref="DivergentMapException">The maps belong to a divergent history.</exception>
     public async Task<IReadOnlyList<OsdMap>> FetchRangeAsync(
@@ -87,20 +88,24 @@ internal sealed class MapFetcher(MonitorSession monitors)
 
         var collected = new FetchedMapCollector();
         MapUpdateApplier.Apply(baseMap, update, collected);
-        if (local is null)
+        if (local is not null)
         {
-            return (collected.Maps, update);
+            ValidateFetchedMaps(collected.Maps, update, baseMap, local);
         }
 
+        return (collected.Maps, update);
+    }
+
+    /// <summary>Throws if the maps of a reply do not descend from the local map.</summary>
+    private void ValidateFetchedMaps(List<OsdMap> maps, MapUpdate update, OsdMap? baseMap, OsdMap local)
+    {
         // Each later map identifies its parent, so it is enough to check the first map at or after the local epoch.
         bool wasCheckedEarlier = baseMap is not null && baseMap.Epoch >= local.Epoch;
-        OsdMap? mapToCheck = collected.Maps.Find(map => map.Epoch >= local.Epoch);
+        OsdMap? mapToCheck = maps.Find(map => map.Epoch >= local.Epoch);
         if (mapToCheck is not null && !wasCheckedEarlier)
         {
             ValidateAncestry(local, mapToCheck, update.Ancestor.ToMapVersion());
         }
-
-        return (collected.Maps, update);
     }
 
     /// <summary>Switches to another monitor and throws if a map does not descend from the local one.</summary>

@@ -38,8 +38,8 @@ internal sealed class CacheAutotuner
     private readonly Queue<NonCacheSample> _nonCacheSamples = [];
 
     /// <summary>The timestamp at which the last full collection was requested or noticed.</summary>
-    private long _collectedAt;
-    private int _fullCollections = -1;
+    private long _lastCollectionAt;
+    private int _seenFullCollections = -1;
 
     /// <param name="target">The memory target of the process, <c>osd_memory_target</c>.</param>
     /// <param name="time">The clock.</param>
@@ -51,7 +51,7 @@ internal sealed class CacheAutotuner
         _maxCache = target / 2;
         _minGarbage = target / 12;
         _nearTarget = target / 4 * 3;
-        _collectedAt = time.GetTimestamp();
+        _lastCollectionAt = time.GetTimestamp();
     }
 
     /// <summary>Records a sample of the memory use, and decides how to react to it.</summary>
@@ -63,25 +63,30 @@ internal sealed class CacheAutotuner
         RemoveExpiredSamples(timestamp);
         _nonCacheSamples.Enqueue(new NonCacheSample(timestamp, nonCacheBytes));
 
-        // The cache gets what the recent peak of all other memory use leaves of the target.
-        long peakNonCacheBytes = _nonCacheSamples.Max(static sample => sample.Bytes);
-        long cacheLimit = Math.Clamp(_targetBytes - peakNonCacheBytes, _minCache, _maxCache);
+        long cacheLimit = ComputeCacheLimit();
 
         // A full collection that the runtime started itself also postpones the next one.
-        if (now.FullCollections != _fullCollections)
+        if (now.FullCollections != _seenFullCollections)
         {
-            _fullCollections = now.FullCollections;
-            _collectedAt = timestamp;
+            _seenFullCollections = now.FullCollections;
+            _lastCollectionAt = timestamp;
         }
 
         bool shouldCollect = ShouldCollect(now, nonCacheBytes, cacheLimit, timestamp);
         if (shouldCollect)
         {
-            _collectedAt = timestamp;
+            _lastCollectionAt = timestamp;
             _nonCacheSamples.Clear(); // The samples from before the collection no longer apply.
         }
 
         return (cacheLimit, shouldCollect);
+    }
+
+    /// <summary>Gives the cache what the recent peak of all other memory use leaves of the target.</summary>
+    private long ComputeCacheLimit()
+    {
+        long peakNonCacheBytes = _nonCacheSamples.Max(static sample => sample.Bytes);
+        return Math.Clamp(_targetBytes - peakNonCacheBytes, _minCache, _maxCache);
     }
 
     private void RemoveExpiredSamples(long timestamp)
@@ -117,7 +122,7 @@ internal sealed class CacheAutotuner
         }
 
         int divisor = nonCacheBytes > _nearTarget ? GcTimeDivisorNearTarget : GcTimeDivisor;
-        TimeSpan sinceLastCollection = _time.GetElapsedTime(_collectedAt, timestamp);
+        TimeSpan sinceLastCollection = _time.GetElapsedTime(_lastCollectionAt, timestamp);
         return sinceLastCollection >= divisor * now.FullPause;
     }
 

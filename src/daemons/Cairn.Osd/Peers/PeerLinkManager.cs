@@ -22,39 +22,51 @@ internal sealed class PeerLinkManager(
     private Epoch _upFrom;
 
     /// <summary>
-    /// Closes the links to incarnations that are no longer up, and drops their queued messages. If this OSD itself was
-    /// marked down, all links are closed: the network may have failed, and TCP's exponential backoff on the old
-    /// connections would delay the first messages after it recovers.
+    /// Closes the links to peers that are down or have restarted, and drops their queued messages. If this OSD itself
+    /// was marked down or up, all links are closed: the network may have failed, and TCP's exponential backoff would
+    /// delay the old connections.
     /// </summary>
     public void SetMap(OsdMap map)
     {
-        var stale = new List<PeerLink>();
+        List<PeerLink> stale;
         lock (_lock)
         {
             _map = map;
-            Epoch ownUpFrom = GetUpFrom(map, whoami) ?? Epoch.None;
-            bool hasOwnIncarnationChanged = ownUpFrom != _upFrom;
-            _upFrom = ownUpFrom;
-
-            foreach ((OsdId peer, LinkEntry entry) in _links.ToList())
-            {
-                bool isPeerDownOrRestarted = GetUpFrom(map, peer) != entry.UpFrom;
-                if (hasOwnIncarnationChanged || isPeerDownOrRestarted)
-                {
-                    stale.Add(entry.Link);
-                    _links.Remove(peer);
-                }
-                else
-                {
-                    entry.Link.RetireIfOutdated();
-                }
-            }
+            stale = RemoveStaleLinks(map);
         }
 
         foreach (PeerLink link in stale)
         {
             link.Close();
         }
+    }
+
+    /// <summary>
+    /// Removes and returns the links for which either end has gone down or restarted, which changes its up_from epoch.
+    /// The caller holds the lock.
+    /// </summary>
+    private List<PeerLink> RemoveStaleLinks(OsdMap map)
+    {
+        Epoch ownUpFrom = GetUpFrom(map, whoami) ?? Epoch.None;
+        bool hasOwnIncarnationChanged = ownUpFrom != _upFrom;
+        _upFrom = ownUpFrom;
+
+        List<PeerLink> stale = [];
+        foreach ((OsdId peer, LinkEntry entry) in _links.ToList())
+        {
+            bool isPeerDownOrRestarted = GetUpFrom(map, peer) != entry.UpFrom;
+            if (hasOwnIncarnationChanged || isPeerDownOrRestarted)
+            {
+                stale.Add(entry.Link);
+                _links.Remove(peer);
+            }
+            else
+            {
+                entry.Link.RetireIfOutdated();
+            }
+        }
+
+        return stale;
     }
 
     /// <summary>

@@ -61,7 +61,10 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
         }
     }
 
-    /// <summary>Takes all pending requests, and sends them to the monitors: first up_thru, and then pg_temp.</summary>
+    /// <summary>
+    /// Takes all pending requests, and sends them to the monitors. The up_thru request records that this OSD was alive
+    /// through an epoch, and each pg_temp request sets the temporary OSD lists of PGs.
+    /// </summary>
     private async Task SendAsync(CancellationToken stopping)
     {
         Epoch upThru;

@@ -40,7 +40,7 @@ internal sealed class OsdStatsReporter(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite }
     );
     private ulong _leaderTerm;
-    private bool _resendAll = true;
+    private bool _mustReportAllPgs = true;
 
     /// <summary>How far this OSD's clock was ahead of the monitor's at the last report.</summary>
     private long _clockAheadMs;
@@ -98,7 +98,7 @@ internal sealed class OsdStatsReporter(
     private async Task ReportAsync(CancellationToken stopping)
     {
         OsdMap map = maps.Newest;
-        IReadOnlyList<PgStats> stats = pgStats.CollectForReport(all: _resendAll);
+        IReadOnlyList<PgStats> stats = pgStats.CollectForReport(all: _mustReportAllPgs);
         ReportStatsRequest request = CreateReport(map, stats);
         try
         {
@@ -110,7 +110,7 @@ internal sealed class OsdStatsReporter(
             await onConfigDigest(reply.ConfigDigest, stopping);
 
             // If the monitors ask for all PGs, the next report follows without waiting for the interval.
-            _resendAll = reply.ResendAll;
+            _mustReportAllPgs = reply.ResendAll;
             if (reply.ResendAll)
             {
                 ScheduleReport();

@@ -8,6 +8,7 @@ namespace Cairn.Osd.Reports;
 /// <summary>Converts PG statistics to the monitors' wire format.</summary>
 internal static class PgStatsExtensions
 {
+    /// <summary>Copies a PG's statistics into the message that reports them to the monitors.</summary>
     public static PgStat ToWire(this PgStats stats, int poolSize)
     {
         var wire = new PgStat

@@ -23,10 +23,10 @@ internal sealed class CommitDelayPolicy
     private const int MaxInterval = 1024;
 
     /// <summary>The number of transactions that were submitted in this iteration.</summary>
-    private int _submitted;
+    private int _transactionCount;
 
     /// <summary>The number of those transactions that are small client writes with replicas.</summary>
-    private int _delayable;
+    private int _smallWriteCount;
 
     /// <summary>The current number of eligible iterations from one delay to the next.</summary>
     private int _iterationsPerDelay = 1;
@@ -38,7 +38,7 @@ internal sealed class CommitDelayPolicy
     private bool _isCommitDelayed;
 
     /// <summary>Records that a transaction was submitted to the store.</summary>
-    public void OnSubmitted() => _submitted++;
+    public void OnSubmitted() => _transactionCount++;
 
     /// <summary>Records that the last transaction was a client write.</summary>
     /// <param name="replicas">The number of OSDs that must acknowledge the write, including this one.</param>
@@ -47,30 +47,30 @@ internal sealed class CommitDelayPolicy
     {
         if (replicas > 1 && bytes < IObjectStore.MinBorrowedBytes)
         {
-            _delayable++;
+            _smallWriteCount++;
         }
     }
 
     /// <summary>
-    /// Ends the shard's current iteration, and decides whether to delay its commit until the next one.
+    /// Ends the shard's current iteration, and decides whether its disk commit waits for the next iteration, so that
+    /// more transactions can share it.
     /// </summary>
     public bool ShouldDelay()
     {
-        int submitted = _submitted;
-        int delayable = _delayable;
-        _submitted = 0;
-        _delayable = 0;
+        bool hasTransactions = _transactionCount > 0;
+        bool hasOnlySmallWrites = _transactionCount == _smallWriteCount;
+        bool isEligible = _transactionCount >= MinWrites && hasOnlySmallWrites;
+        _transactionCount = 0;
+        _smallWriteCount = 0;
 
         if (_isCommitDelayed)
         {
             // The previous iteration delayed its commit, and a commit is never delayed twice. The delay was useful only
             // if more transactions have arrived to share the commit.
-            EndDelay(wasUseful: submitted > 0);
+            EndDelay(wasUseful: hasTransactions);
             return false;
         }
 
-        // An iteration is eligible if it submitted several transactions, and all were small client writes.
-        bool isEligible = submitted >= MinWrites && submitted == delayable;
         if (!isEligible)
         {
             return false;

@@ -144,24 +144,14 @@ internal sealed class WorkScheduler<T>
     /// <summary>Returns the time at which to retry if nothing may run now, or null if nothing is queued.</summary>
     public long? GetNextEligibleTimeUs(long nowUs)
     {
-        // A class with queued work may run as soon as either its reservation or its limit allows it.
-        double earliestUs = double.PositiveInfinity;
-        foreach (ClassQueue queue in _classes)
-        {
-            if (queue.Waiting.Count > 0)
-            {
-                double eligibleAtUs = Math.Min(queue.ReservationTag, queue.LimitTag);
-                earliestUs = Math.Min(earliestUs, eligibleAtUs);
-            }
-        }
-
+        double earliestUs = GetEarliestEligibleTimeUs();
         bool isNothingQueued = double.IsPositiveInfinity(earliestUs);
         if (isNothingQueued)
         {
             return null;
         }
 
-        // The limits no longer apply once the clients are idle, which may be sooner.
+        // Rate limits apply only while clients are busy, so work may run sooner if the clients become idle first.
         long clientsIdleAtUs = _lastClientUs + _clientIdleTimeoutUs;
         long retryAtUs = Math.Min((long)Math.Ceiling(earliestUs), clientsIdleAtUs);
         return Math.Max(nowUs, retryAtUs);
@@ -212,6 +202,25 @@ internal sealed class WorkScheduler<T>
         }
 
         return best;
+    }
+
+    /// <summary>
+    /// Returns the earliest time at which the reservation or the limit of a class lets its queued work run, or positive
+    /// infinity if nothing is queued.
+    /// </summary>
+    private double GetEarliestEligibleTimeUs()
+    {
+        double earliestUs = double.PositiveInfinity;
+        foreach (ClassQueue queue in _classes)
+        {
+            if (queue.Waiting.Count > 0)
+            {
+                double eligibleAtUs = Math.Min(queue.ReservationTag, queue.LimitTag);
+                earliestUs = Math.Min(earliestUs, eligibleAtUs);
+            }
+        }
+
+        return earliestUs;
     }
 
     /// <summary>

@@ -28,23 +28,12 @@ internal sealed class ClientReplySender(
     {
         if (!requestTable.TryRemove(token, out ClientRequest? request))
         {
-            // A parked request has already been released, and only its connection is left.
-            if (_parked.Remove(token, out ParkedRequest parked))
-            {
-                parked.Connection.Send(new OsdOpReplyFrame(reply));
-            }
-
+            ReplyToParkedRequest(token, reply);
             return;
         }
 
-        // The frame keeps the reply's buffers and the request's memory budget until it has been sent.
-        _replyData.Clear();
-        CollectReplyBuffers(reply, _replyData);
         long replyBytes = ReplySizeEstimator.GetActualSize(reply);
-        var frame = new OsdOpReplyFrame(reply);
-        IDisposable? dataOwners = buffers.Retain(_replyData);
-        IDisposable? budgetOwner = RetainBudgetUntilSent(request, replyBytes);
-        request.Connection.Send(frame, CombineOwners(dataOwners, budgetOwner));
+        SendRetainingBuffers(request, reply, replyBytes);
 
         long nowUs = services.Clock.MonotonicUs;
         RecordStats(request, replyBytes, latencyUs: nowUs - request.ArrivedUs);
@@ -111,6 +100,30 @@ internal sealed class ClientReplySender(
 
         IFrameSink client = request.Connection;
         opCounters.Clients.Add(client.Peer, client.Host, request.Op.Pg.Pool, isWrite, bytes, latencyUs);
+    }
+
+    /// <summary>
+    /// Answers a parked request, if there is one. It has already been released, and only its connection is left.
+    /// </summary>
+    private void ReplyToParkedRequest(long token, OsdOpReply reply)
+    {
+        if (_parked.Remove(token, out ParkedRequest parked))
+        {
+            parked.Connection.Send(new OsdOpReplyFrame(reply));
+        }
+    }
+
+    /// <summary>
+    /// Sends a reply in a frame that keeps the reply's buffers and the request's memory budget until it has been sent.
+    /// </summary>
+    private void SendRetainingBuffers(ClientRequest request, OsdOpReply reply, long replyBytes)
+    {
+        _replyData.Clear();
+        CollectReplyBuffers(reply, _replyData);
+        var frame = new OsdOpReplyFrame(reply);
+        IDisposable? dataOwners = buffers.Retain(_replyData);
+        IDisposable? budgetOwner = RetainBudgetUntilSent(request, replyBytes);
+        request.Connection.Send(frame, CombineOwners(dataOwners, budgetOwner));
     }
 
     /// <summary>

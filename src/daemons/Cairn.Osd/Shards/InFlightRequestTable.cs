@@ -78,7 +78,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
             return true;
         }
 
-        ExpireReservationsBefore(request);
+        EndTimedOutReservationsBefore(request);
 
         // The oldest reservation may exceed the limit, so that one request can always finish.
         bool isOldest = _reservingRequests.Count == 0 || _reservingRequests[0] == request;
@@ -87,15 +87,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
             return false;
         }
 
-        bool isNewReservation = request.ReservedBytes == 0;
-        if (isNewReservation)
-        {
-            request.ReservedAtMs = getNowMs();
-            _reservingRequests.Add(request);
-        }
-
-        _reservedBytes += additionalBytes;
-        request.ReservedBytes += additionalBytes;
+        AddToReservation(request, additionalBytes);
         return true;
     }
 
@@ -143,7 +135,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
         _requests.Values.Any(r => r.Op.IsWrite && r.Op.Pg == pg && id.Equals(r.Op.Object));
 
     /// <summary>Ends the reservations that have timed out and are older than that of the given request.</summary>
-    private void ExpireReservationsBefore(ClientRequest request)
+    private void EndTimedOutReservationsBefore(ClientRequest request)
     {
         while (_reservingRequests.Count > 0)
         {
@@ -155,6 +147,19 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
 
             EndReservation(oldest);
         }
+    }
+
+    private void AddToReservation(ClientRequest request, long additionalBytes)
+    {
+        bool isNewReservation = request.ReservedBytes == 0;
+        if (isNewReservation)
+        {
+            request.ReservedAtMs = getNowMs();
+            _reservingRequests.Add(request);
+        }
+
+        _reservedBytes += additionalBytes;
+        request.ReservedBytes += additionalBytes;
     }
 
     private void EndReservation(ClientRequest request)

@@ -102,19 +102,8 @@ internal sealed class MessageDispatcher(
         RefCountedBuffer? buffer = buffers.Register(work.Data, work.Payload);
         ulong commitTokenBefore = host.LastToken;
         shard.HandleInput(host, new MessageReceived(work.From, message));
-
-        // A client on the primary is waiting for this object, so its read must not wait behind other recovery.
-        if (message is Pull { IsUrgent: true } pull)
-        {
-            disk.PrioritizeRecovery(pull.Pg, pull.Object);
-        }
-
-        // After an object is removed, space may be available again. The primary must know this before it acknowledges
-        // the removal, because the client may write as soon as it gets the reply.
-        if (space.IsLowOnSpace && message is RepOp { Entry.Kind: LogEntryKind.Delete })
-        {
-            space.RefreshAndAnnounceFullness();
-        }
+        PrioritizeIfUrgentPull(message);
+        AnnounceSpaceIfRemoval(message);
 
         // The span of a traced write lasts until the transaction that the PG submitted for it is durable.
         bool hasSubmittedTransaction = host.LastToken != commitTokenBefore;
@@ -124,6 +113,29 @@ internal sealed class MessageDispatcher(
         }
 
         buffers.Unregister(buffer);
+    }
+
+    /// <summary>
+    /// Moves the read of an object ahead of other recovery if a client on the primary is waiting for it.
+    /// </summary>
+    private void PrioritizeIfUrgentPull(PgMessage message)
+    {
+        if (message is Pull { IsUrgent: true } pull)
+        {
+            disk.PrioritizeRecovery(pull.Pg, pull.Object);
+        }
+    }
+
+    /// <summary>
+    /// Announces the fullness after a replicated removal, which may have freed space. The primary must know that before
+    /// it acknowledges the removal, because the client may write as soon as it gets the reply.
+    /// </summary>
+    private void AnnounceSpaceIfRemoval(PgMessage message)
+    {
+        if (space.IsLowOnSpace && message is RepOp { Entry.Kind: LogEntryKind.Delete })
+        {
+            space.RefreshAndAnnounceFullness();
+        }
     }
 
     /// <summary>

@@ -22,9 +22,9 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     public bool WasBlockingClients { get; set; }
 
     /// <summary>
-    /// Issues a backoff, which makes the client hold the request and resend it later, if the request would block on its
-    /// PG or on an unfound object while half of the OSD's request memory is in use. If blocked requests used all of it,
-    /// requests for other PGs could not be received either.
+    /// Decides whether the client must back off, which means holding the request and resending it later. That applies
+    /// to a request that would block while half of the OSD's request memory is in use, so that blocked requests cannot
+    /// take it all.
     /// </summary>
     /// <returns>The backoff, or null if the request is admitted.</returns>
     public BackoffNotice? MaybeIssueBackoff(ClientRequest request, ReceiveBudget budget)

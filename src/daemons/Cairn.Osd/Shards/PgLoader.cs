@@ -46,34 +46,49 @@ internal sealed class PgLoader(
 
         while (true)
         {
-            try
+            LoadResult? loaded = await TryFetchMapsAsync(pgs, storedMap, newestSeenEpoch, stopping);
+            if (loaded is not null)
             {
-                await VerifyHistoryWithLeaderAsync(stopping);
-
-                (OsdMap newest, Epoch oldestAvailable) = await fetcher.FetchNewestAsync(storedMap, stopping);
-                if (newest.Epoch >= newestSeenEpoch)
-                {
-                    return await FetchRequiredMapsAsync(pgs, storedMap, newest, oldestAvailable, stopping);
-                }
-
-                // A monitor that has just started does not know yet how much of its log is committed. If it stays
-                // behind, it has lost data.
-                LogThrottled(() => logger.MonitorMapsOutdated(newest.Epoch, newestSeenEpoch));
-            }
-            catch (DivergentMapException e)
-            {
-                LogThrottled(() => logger.MapHistoryDiverged(e.Message));
-            }
-            catch (MonitorException e)
-                when (e.Status is StatusCode.Unavailable or StatusCode.NotFound or StatusCode.PermissionDenied)
-            {
-                // There is no leader, the maps were just trimmed, or the monitors do not know this OSD yet or any
-                // longer.
-                LogThrottled(() => logger.WaitingForMonitors(e.Message));
+                return loaded.Value;
             }
 
             await Task.Delay(RetryDelay, time, stopping);
         }
+    }
+
+    /// <summary>
+    /// Makes one attempt to fetch the maps. If the monitors are unavailable, are behind this OSD, or have a different
+    /// history, it logs the reason and returns null.
+    /// </summary>
+    private async Task<LoadResult?> TryFetchMapsAsync(StoredPgIndex pgs, OsdMap? storedMap, Epoch newestSeenEpoch, CancellationToken stopping)
+    {
+        try
+        {
+            await VerifyHistoryWithLeaderAsync(stopping);
+
+            (OsdMap newest, Epoch oldestAvailable) = await fetcher.FetchNewestAsync(storedMap, stopping);
+            if (newest.Epoch >= newestSeenEpoch)
+            {
+                return await FetchRequiredMapsAsync(pgs, storedMap, newest, oldestAvailable, stopping);
+            }
+
+            // A monitor that has just started does not know yet how much of its log is committed. If it stays
+            // behind, it has lost data.
+            LogThrottled(() => logger.MonitorMapsOutdated(newest.Epoch, newestSeenEpoch));
+        }
+        catch (DivergentMapException e)
+        {
+            LogThrottled(() => logger.MapHistoryDiverged(e.Message));
+        }
+        catch (MonitorException e)
+            when (e.Status is StatusCode.Unavailable or StatusCode.NotFound or StatusCode.PermissionDenied)
+        {
+            // There is no leader, the maps were just trimmed, or the monitors do not know this OSD yet or any
+            // longer.
+            LogThrottled(() => logger.WaitingForMonitors(e.Message));
+        }
+
+        return null;
     }
 
     /// <exception cref="DivergentMapException">The leader's maps do not continue this OSD's history.</exception>
@@ -105,29 +120,29 @@ internal sealed class PgLoader(
     )
     {
         // A PG whose map has been trimmed continues from the oldest map that is still available.
-        Epoch first = pgs.GetFirstNeededEpoch(newest.Epoch);
-        if (first < oldestAvailable)
+        Epoch firstEpoch = pgs.GetFirstNeededEpoch(newest.Epoch);
+        if (firstEpoch < oldestAvailable)
         {
-            logger.TrimmedMapsSkipped(first, oldestAvailable);
-            first = oldestAvailable;
+            logger.TrimmedMapsSkipped(firstEpoch, oldestAvailable);
+            firstEpoch = oldestAvailable;
         }
 
         IReadOnlyList<OsdMap> maps = [newest];
-        if (first < newest.Epoch)
+        if (firstEpoch < newest.Epoch)
         {
-            maps = await fetcher.FetchRangeAsync(first, newest.Epoch, storedMap, stopping);
+            maps = await fetcher.FetchRangeAsync(firstEpoch, newest.Epoch, storedMap, stopping);
         }
 
         var mapsByEpoch = maps.ToDictionary(static map => map.Epoch);
-        ThrowIfPoolIsMissing(pgs, mapsByEpoch, first);
+        ThrowIfPoolIsMissing(pgs, mapsByEpoch, firstEpoch);
 
-        List<(PgId Pg, OsdMap Map)> stored = [];
-        foreach ((PgId pg, Epoch epoch) in pgs.GetLoadEpochs(first))
+        List<(PgId Pg, OsdMap Map)> pgsWithMaps = [];
+        foreach ((PgId pg, Epoch epoch) in pgs.GetLoadEpochs(firstEpoch))
         {
-            stored.Add((pg, mapsByEpoch[epoch]));
+            pgsWithMaps.Add((pg, mapsByEpoch[epoch]));
         }
 
-        return new LoadResult(maps, stored);
+        return new LoadResult(maps, pgsWithMaps);
     }
 
     /// <summary>

@@ -96,25 +96,8 @@ internal sealed class RequestDispatcher(
     /// </summary>
     public void RejectRequestsWithFutureEpoch()
     {
-        long nowMs = services.Clock.MonotonicMs;
-        bool HasTimedOut(ClientRequest request) => NeedsNewerMap(request) && nowMs - request.ArrivedMs >= MapTimeoutMs;
-
-        foreach (ClientRequest request in RemoveWaitingRequests(HasTimedOut))
-        {
-            string reason =
-                $"the request requires map epoch {request.Op.RequiredEpoch}, "
-                + $"but the monitors' latest epoch is {pgs.Map!.Epoch}";
-            var reply = new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, Version: default, Results: [], reason);
-            request.Connection.Reject(new OsdOpReplyFrame(reply), request.Payload);
-        }
-
-        // While other requests are waiting for memory, clients must wait for the map on their side.
-        bool HoldsNeededMemory(ClientRequest request) => NeedsNewerMap(request) && services.RequestBudget.HasWaiters;
-
-        foreach (ClientRequest request in RemoveWaitingRequests(HoldsNeededMemory))
-        {
-            ReturnToClient(request);
-        }
+        FailTimedOutMapWaiters();
+        ReturnMapWaitersIfMemoryIsShort();
     }
 
     /// <summary>
@@ -247,10 +230,36 @@ internal sealed class RequestDispatcher(
         request.Connection.Reject(rejection, request.Payload);
     }
 
+    /// <summary>Fails the requests that have waited too long for a newer map.</summary>
+    private void FailTimedOutMapWaiters()
+    {
+        long nowMs = services.Clock.MonotonicMs;
+        bool HasTimedOut(ClientRequest request) => NeedsNewerMap(request) && nowMs - request.ArrivedMs >= MapTimeoutMs;
+
+        foreach (ClientRequest request in RemoveWaitingRequests(HasTimedOut))
+        {
+            string reason =
+                $"the request requires map epoch {request.Op.RequiredEpoch}, "
+                + $"but the monitors' latest epoch is {pgs.Map!.Epoch}";
+            var reply = new OsdOpReply(request.Op.Id, OpStatus.InvalidArgument, Version: default, Results: [], reason);
+            request.Connection.Reject(new OsdOpReplyFrame(reply), request.Payload);
+        }
+    }
+
+    /// <summary>Makes clients wait for the map on their side while other requests are waiting for memory.</summary>
+    private void ReturnMapWaitersIfMemoryIsShort()
+    {
+        bool HoldsNeededMemory(ClientRequest request) => NeedsNewerMap(request) && services.RequestBudget.HasWaiters;
+
+        foreach (ClientRequest request in RemoveWaitingRequests(HoldsNeededMemory))
+        {
+            ReturnToClient(request);
+        }
+    }
+
     /// <summary>Passes a request to its PG, unless its client has to back off.</summary>
     private void DispatchToPg(ClientRequest request, PgHost host, ClientPermissions caps)
     {
-        OsdOp op = request.Op;
         BackoffNotice? backoff = host.MaybeIssueBackoff(request, services.RequestBudget);
         if (backoff is not null)
         {
@@ -258,7 +267,7 @@ internal sealed class RequestDispatcher(
             return;
         }
 
-        if (op.IsWrite)
+        if (request.Op.IsWrite)
         {
             space.RefreshFullness();
         }
@@ -268,17 +277,23 @@ internal sealed class RequestDispatcher(
         // The zero-copy setting applies to the reads that the PG starts for this request, and is reset afterward.
         disk.UseZeroCopyReads = TryClaimZeroCopyRead(request);
         ulong commitTokenBefore = host.LastToken;
+        StartInPg(request, requestToken, host, caps);
+
+        // The PG's commit token increases by one with each transaction that it submits.
+        ulong submittedTransactions = host.LastToken - commitTokenBefore;
+        AccountForDispatchedRequest(request, host, submittedTransactions);
+        disk.UseZeroCopyReads = false;
+    }
+
+    /// <summary>Records a request's start, and passes its operation to the PG.</summary>
+    private void StartInPg(ClientRequest request, long requestToken, PgHost host, ClientPermissions caps)
+    {
         request.StartedUs = services.Clock.MonotonicUs;
         shard.Tracer.OnStarted(request);
 
         // The time that the request was queued on this OSD is added to its age.
         long queuedMs = (request.StartedUs / TimeSpan.MicrosecondsPerMillisecond) - request.ArrivedMs;
-        shard.HandleInput(host, new ClientOp(op.WithDelay(queuedMs), requestToken, caps));
-
-        // The PG's commit token increases by one with each transaction that it submits.
-        ulong submittedTransactions = host.LastToken - commitTokenBefore;
-        OnDispatched(request, host, submittedTransactions);
-        disk.UseZeroCopyReads = false;
+        shard.HandleInput(host, new ClientOp(request.Op.WithDelay(queuedMs), requestToken, caps));
     }
 
     private static void RejectWithBackoff(ClientRequest request, PgHost host, BackoffNotice backoff)
@@ -309,15 +324,12 @@ internal sealed class RequestDispatcher(
     }
 
     /// <summary>Updates the space accounting, tracing and scheduling after a PG has received a request.</summary>
-    private void OnDispatched(ClientRequest request, PgHost host, ulong submittedTransactions)
+    private void AccountForDispatchedRequest(ClientRequest request, PgHost host, ulong submittedTransactions)
     {
         OsdOp op = request.Op;
         if (op.IsWrite && submittedTransactions > 0)
         {
-            // A full store logs only a rejection instead of the data. If the data were counted anyway, clients that
-            // retry would keep the store full.
-            int storedBytes = space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(op);
-            space.AccountForWrite(storedBytes);
+            space.AccountForWrite(EstimateStoredBytes(request));
             shard.Tracer.OnSubmitted(request, host.Group.Id, host.LastToken);
         }
 
@@ -332,4 +344,10 @@ internal sealed class RequestDispatcher(
             disk.PrioritizeRecovery(op.Pg, op.Object);
         }
     }
+
+    /// <summary>
+    /// Returns the space that a write takes. A full store logs only a rejection instead of the data. If the data were
+    /// counted anyway, clients that retry would keep the store full.
+    /// </summary>
+    private int EstimateStoredBytes(ClientRequest request) => space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(request.Op);
 }

@@ -37,7 +37,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     private static readonly Tick TickInput = new();
 
     /// <summary>This work item only makes the shard run again.</summary>
-    private static readonly CallbackWorkItem NextRound = new(static _ => { });
+    private static readonly CallbackWorkItem NoOpWorkItem = new(static _ => { });
 
     private readonly ConcurrentQueue<ShardWorkItem> _queue = new();
     private readonly ShardServices _services;
@@ -267,7 +267,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         bool shouldDelayCommit = _commitDelay.ShouldDelay();
         if (!shouldDelayCommit || _stopped)
         {
-            _services.Store.Kick();
+            _services.Store.Kick(); // This starts the commit.
         }
     }
 
@@ -291,7 +291,9 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         }
     }
 
-    /// <summary>Starts the requests that the fair queue releases, and schedules another run for the rest.</summary>
+    /// <summary>
+    /// Starts the requests that are within their client's quota, and schedules another run for the rest.
+    /// </summary>
     private void RunFairQueue()
     {
         FairClientQueue<ClientRequest> fairQueue = _requests.FairQueue;
@@ -314,7 +316,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         bool canContinueInNextRound = fairQueue.NextAtUs <= _services.Clock.MonotonicUs;
         if (canContinueInNextRound)
         {
-            _queue.Enqueue(NextRound);
+            _queue.Enqueue(NoOpWorkItem); // Any queued item makes the shard run another round.
         }
         else
         {
