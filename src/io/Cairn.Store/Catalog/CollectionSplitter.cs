@@ -11,7 +11,10 @@ namespace Cairn.Store.Catalog;
 /// </summary>
 internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
 {
-    /// <summary>Moves the objects that belong to the child, replacing any that have the same ID.</summary>
+    /// <summary>
+    /// Splits a PG: moves the objects whose hashes belong to the child, replacing any that have the same ID. Objects
+    /// are stored under a key prefix (keyspace), so most move just by reassigning that prefix.
+    /// </summary>
     /// <param name="pgNum">The pool's new number of PGs.</param>
     public void Split(Collection parent, Collection child, uint pgNum)
     {
@@ -27,15 +30,21 @@ internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
         }
 
         TransferKeyspaces(parent, child, childHashes);
+        InvalidateCloneBytes(parent, child);
 
-        // If the clones own any data, the share of each collection is unknown until it is counted again.
+        child.IsDirty = true;
+        parent.IsDirty = true;
+    }
+
+    /// <summary>
+    /// If the clones own any data, the share of each collection is unknown until it is counted again.
+    /// </summary>
+    private static void InvalidateCloneBytes(Collection parent, Collection child)
+    {
         bool hasNoCloneData = parent.CloneBytes == 0 && child.CloneBytes == 0;
         long? cloneBytes = hasNoCloneData ? 0 : null;
         child.CloneBytes = cloneBytes;
         parent.CloneBytes = cloneBytes;
-
-        child.IsDirty = true;
-        parent.IsDirty = true;
     }
 
     /// <summary>Returns the sort hashes that belong to the PG with this seed, as a range without a keyspace.</summary>

@@ -114,7 +114,10 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
         onode.OmapGeneration = 0;
     }
 
-    /// <summary>Removes a clone or the head from the users of a shared omap, and queues what becomes garbage.</summary>
+    /// <summary>
+    /// Removes one user of a shared omap (an object's key-value map), and queues what is no longer needed for deletion.
+    /// The users are the live object (the head) and its snapshot clones, each known by its generation.
+    /// </summary>
     private void RemoveUser(ulong omap, OmapSharing sharing, ulong generation)
     {
         // Only clones have their generation listed, so any other user is the head.

@@ -29,6 +29,13 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 
         // The clone copies the head's attributes and shares its omap. It owns no data until the head changes.
         Onode clone = catalog.CreateOnode(head.Collection, target);
+        CopyAttributes(head, clone);
+        catalog.Omap.Share(head, clone);
+        LinkAsNewestClone(head, clone, target.Snapshot);
+    }
+
+    private void CopyAttributes(Onode head, Onode clone)
+    {
         clone.Size = head.Size;
         clone.Version = head.Version;
         clone.ModifiedUnixMs = head.ModifiedUnixMs;
@@ -40,9 +47,11 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         }
 
         catalog.OnXattrsChanged(clone);
-        catalog.Omap.Share(head, clone);
+    }
 
-        // The new clone goes into the chain between the head and the clone that was the newest until now.
+    /// <summary>Links a clone between the head and the clone that was the newest until now.</summary>
+    private void LinkAsNewestClone(Onode head, Onode clone, ulong snapshot)
+    {
         clone.OlderSnapshot = head.OlderSnapshot;
         clone.NewerSnapshot = ObjectId.Head;
         bool hasOlderClone = head.OlderSnapshot != 0;
@@ -50,11 +59,11 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         {
             Onode older = GetAdjacentClone(head, head.OlderSnapshot);
             catalog.MarkDirty(older);
-            older.NewerSnapshot = target.Snapshot;
+            older.NewerSnapshot = snapshot;
         }
 
         catalog.MarkDirty(head);
-        head.OlderSnapshot = target.Snapshot;
+        head.OlderSnapshot = snapshot;
     }
 
     /// <summary>Removes one clone, or a head together with all its clones.</summary>
@@ -100,8 +109,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
-    /// Transfers the data that the newest clone still shares with the head to that clone. Must be called before a range
-    /// of a chunk changes.
+    /// Copy-on-write: before a range of the live object (the head) changes, gives its current content to the newest
+    /// snapshot clone, which has shared it until now. The range is within one chunk.
     /// </summary>
     /// <param name="isWritten">
     /// Whether the range will hold data. If not, it becomes a hole, and existing holes need not be recorded.
@@ -132,7 +141,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
-    /// Assembles a clone's view of a range of a chunk from all the clones (and the head) that own its data.
+    /// Assembles a snapshot clone's view of a range of a chunk. A clone owns only the data that was changed after it,
+    /// so the rest comes from newer clones, and finally from the live object.
     /// </summary>
     /// <param name="from">The start of the range, relative to the chunk.</param>
     /// <param name="to">The end of the range, relative to the chunk.</param>
@@ -177,8 +187,9 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
-    /// Collects the extents that a chunk has in the gaps, and leaves the parts that it does not cover as the gaps for
-    /// the next newer clone. Anything beyond <paramref name="end"/> is a hole, so it is no longer a gap.
+    /// Resolves the ranges whose content is still unknown (the gaps) with the extents of one version's chunk. What it
+    /// does not cover remains a gap for the next newer version, except beyond <paramref name="end"/>, where all is
+    /// empty.
     /// </summary>
     private void FillGaps(Chunk? chunk, int end)
     {
@@ -215,7 +226,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
-    /// Removes a clone from the chain. The next older clone takes ownership of the data that they shared.
+    /// Removes a snapshot clone from an object's doubly linked list of versions. The next older clone takes ownership
+    /// of the data that they shared. A snapshot ID of 0 means that there is no such neighbor.
     /// </summary>
     private void UnlinkClone(Onode clone)
     {
@@ -265,7 +277,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
-    /// Adds to a clone the parts of an extent that are within its size and not covered by its own extents.
+    /// Gives a snapshot clone the parts of an extent that are within its size, and for which it has no extent of its
+    /// own yet. Offsets are relative to the chunk with the given number.
     /// </summary>
     private void InheritExtent(Onode clone, uint number, in Extent extent)
     {

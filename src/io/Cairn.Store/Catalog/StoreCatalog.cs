@@ -120,21 +120,16 @@ internal sealed class StoreCatalog
     /// <summary>Returns a chunk that may be newer than its record. It does not use the index.</summary>
     public Chunk? FindCached(ChunkId id) => _cache.Find(id);
 
-    /// <summary>Creates an empty object, which must not exist.</summary>
+    /// <summary>
+    /// Creates the metadata record (onode) of an empty object, in the index and in the cache. The object must not
+    /// exist.
+    /// </summary>
     /// <param name="uid">The ID that the object had before it was moved, or 0 for a new object.</param>
     public Onode CreateOnode(Collection collection, ObjectId id, ulong uid = 0)
     {
         Invariant.Require(id.Pool == collection.Pg.Pool, $"{id} does not belong to the pool of pg {collection.Pg}");
 
-        // A range of hashes gets its keyspace with its first object. Until then, the keyspace is 0.
-        KeyspaceRange range = collection.Keyspaces.Find(id.SortHash);
-        if (range.Keyspace == 0)
-        {
-            range = range with { Keyspace = _ids.Allocate() };
-            collection.Keyspaces.Assign(range);
-            collection.IsDirty = true;
-        }
-
+        KeyspaceRange range = GetOrAssignKeyspace(collection, id);
         if (uid == 0)
         {
             uid = _ids.Allocate();
@@ -154,6 +149,23 @@ internal sealed class StoreCatalog
         ObjectCount++;
         _lastLookup = new Lookup(range.Keyspace, id, onode);
         return onode;
+    }
+
+    /// <summary>
+    /// Returns the range of hashes that an object is in, with the key prefix (keyspace) of that range.
+    /// </summary>
+    private KeyspaceRange GetOrAssignKeyspace(Collection collection, ObjectId id)
+    {
+        // A range of hashes gets its keyspace with its first object. Until then, the keyspace is 0.
+        KeyspaceRange range = collection.Keyspaces.Find(id.SortHash);
+        if (range.Keyspace == 0)
+        {
+            range = range with { Keyspace = _ids.Allocate() };
+            collection.Keyspaces.Assign(range);
+            collection.IsDirty = true;
+        }
+
+        return range;
     }
 
     /// <summary>Removes an onode with its data and its omap, regardless of any clones.</summary>

@@ -112,27 +112,24 @@ internal sealed class CommitNotifier
     }
 
     /// <summary>
-    /// Assigns the next batch to the calling notifier, if it should write it. The caller holds the lock.
+    /// Lets the thread that has just notified a batch's submitters write the next batch itself, which saves waking the
+    /// commit thread. The caller holds the lock.
     /// </summary>
     /// <returns>True if the calling thread is now the writer, and must write the batch.</returns>
     private bool TryBecomeWriter()
     {
-        // A notifier may write only after the last waiter has been notified, and while the commit thread stands by.
-        if (!_state.Round.IsComplete || !_state.IsOnStandby || _state.Writer != CommitWriterKind.None)
+        bool areAllNotified = _state.Round.IsComplete;
+        bool isWriterRoleFree = _state.IsOnStandby && _state.Writer == CommitWriterKind.None;
+        if (!areAllNotified || !isWriterRoleFree)
         {
             return false;
         }
 
         // With many submitters, it is faster to leave the next batch to the commit thread.
-        bool hasBatchToWrite = false;
-        if (_state.Round.HasFewSubmitters)
-        {
-            hasBatchToWrite = _state.Backlog.TryFillNextBatch();
-        }
-
+        bool hasBatchToWrite = _state.Round.HasFewSubmitters && _state.Backlog.TryFillNextBatch();
         if (!hasBatchToWrite || _engine.HasFailed)
         {
-            // The round is over and no notifier will write, so the commit thread can leave its standby.
+            // This thread will not write, so it wakes the commit thread, which has been standing by.
             Monitor.Pulse(_state.SyncRoot);
             return false;
         }

@@ -104,7 +104,7 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             ThrowIfStopped();
 
-            // Bulk data goes to segments instead of the WAL, so it has its own queue.
+            // Large writes (bulk data) bypass the WAL and have their own queue. Without any, none is left to write.
             transaction.IsBulkWritten = transaction.Bulk.IsEmpty;
             if (!transaction.IsBulkWritten)
             {
@@ -113,22 +113,30 @@ internal sealed class CommitQueue : IAsyncDisposable
 
             _state.MoreExpected = more;
             _state.Backlog.Add(transaction);
-
-            int batchSize = _state.Backlog.Next.Count;
-            if (!more && _state.IsIdle && batchSize > 0)
-            {
-                // No thread is writing, and no call to Kick will follow, so the commit thread must start the batch.
-                _state.WakeCommitThread();
-            }
-            else if (_state.IsOnStandby && _state.Round.ShouldEndCommitDelay(batchSize))
-            {
-                // The batch is now large enough for the commit thread to stop waiting for the notification round.
-                Monitor.Pulse(_state.SyncRoot);
-            }
+            WakeCommitThreadIfNeeded(willKick: more);
         }
     }
 
-    /// <summary>Starts writing the transactions that were deferred because more were expected.</summary>
+    /// <summary>Wakes the commit thread if it should start the next batch now. The caller holds the lock.</summary>
+    /// <param name="willKick">Whether the submitter will call <see cref="Kick"/>, which starts the batch.</param>
+    private void WakeCommitThreadIfNeeded(bool willKick)
+    {
+        int batchSize = _state.Backlog.Next.Count;
+        if (!willKick && _state.IsIdle && batchSize > 0)
+        {
+            // No other thread would start the batch.
+            _state.WakeCommitThread();
+        }
+        else if (_state.IsOnStandby && _state.Round.ShouldEndCommitDelay(batchSize))
+        {
+            // The batch is now large enough for the commit thread to stop waiting for further submitters.
+            Monitor.Pulse(_state.SyncRoot);
+        }
+    }
+
+    /// <summary>
+    /// Starts writing the transactions that were held back because their submitter had announced more.
+    /// </summary>
     public void Kick()
     {
         // Nothing is deferred unless the last submitter has announced more transactions.

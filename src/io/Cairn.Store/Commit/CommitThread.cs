@@ -105,28 +105,35 @@ internal sealed class CommitThread(
             }
 
             WaitForNotifier();
+            return SleepUntilActionIsClaimed();
+        }
+    }
 
-            // A batch may be deferred to let more transactions join it, but only for a limited number of wakeups.
-            int deferrals = 0;
-            while (true)
+    /// <summary>
+    /// Alternates between looking for work and sleeping until there is some. The caller holds the lock.
+    /// </summary>
+    private CommitThreadAction SleepUntilActionIsClaimed()
+    {
+        // A batch may be deferred to let more transactions join it, but only for a limited number of wakeups.
+        int deferrals = 0;
+        while (true)
+        {
+            CommitThreadAction action = ClaimNextAction(mayDefer: deferrals < MaxDeferrals);
+            if (action != CommitThreadAction.Sleep)
             {
-                CommitThreadAction action = ClaimNextAction(mayDefer: deferrals < MaxDeferrals);
-                if (action != CommitThreadAction.Sleep)
-                {
-                    return action;
-                }
+                return action;
+            }
 
-                (bool hasTimedOut, bool wasAskedToCheckQueue) = Sleep();
-                if (wasAskedToCheckQueue)
-                {
-                    deferrals++;
-                }
+            (bool hasTimedOut, bool wasAskedToCheckQueue) = Sleep();
+            if (wasAskedToCheckQueue)
+            {
+                deferrals++;
+            }
 
-                // An event loop is writing through its ring and may be blocked, so this thread polls on its behalf.
-                if (hasTimedOut && state.IsOnRing)
-                {
-                    return CommitThreadAction.PollRing;
-                }
+            // Another thread is writing through its io_uring and may be blocked, so this one polls on its behalf.
+            if (hasTimedOut && state.IsOnRing)
+            {
+                return CommitThreadAction.PollRing;
             }
         }
     }
@@ -148,18 +155,15 @@ internal sealed class CommitThread(
     }
 
     /// <summary>
-    /// Decides what the commit thread does next, and makes it the writer if that is a commit or a seal. The caller
-    /// holds the lock.
+    /// Decides what the commit thread does next, and makes it the WAL's writer if needed. The caller holds the lock.
     /// </summary>
     /// <param name="mayDefer">Whether the next batch may still wait for transactions that have been announced.</param>
     private CommitThreadAction ClaimNextAction(bool mayDefer)
     {
-        // A ring write must complete even if the disk has failed, because the kernel may still be reading the batch's
-        // memory.
+        // A write in flight on an io_uring must complete even after a failure, because the kernel may use its memory.
         if (state.IsOnRing)
         {
-            bool mustReap = state.Writer == CommitWriterKind.UnattendedRing || !state.IsOpen;
-            return mustReap ? CommitThreadAction.PollRing : CommitThreadAction.Sleep;
+            return ChooseActionDuringRingWrite();
         }
 
         if (engine.HasFailed)
@@ -169,23 +173,40 @@ internal sealed class CommitThread(
 
         if (state.Backlog.TryFillNextBatch())
         {
-            // A batch is ready, but waiting for the announced transactions saves a disk write.
-            if (mayDefer && state.IsOpen && state.ShouldWaitForMore)
-            {
-                return CommitThreadAction.Sleep;
-            }
-
-            state.AssignBatchToWriter(CommitWriterKind.CommitThread, committer);
-            return CommitThreadAction.Commit;
+            return ClaimOrDeferBatch(mayDefer);
         }
 
-        // Any remaining transactions are waiting for their bulk data. They must become durable before the store stops.
+        // Any remaining transactions are waiting for their large writes to reach the disk.
         if (state.Backlog.Count > 0)
         {
             return CommitThreadAction.Sleep;
         }
 
-        // Nothing is queued. An empty batch (a seal) now records that the last batch was written completely.
+        return ClaimActionForEmptyQueue();
+    }
+
+    /// <summary>Polls the ring if its own thread will not, because it is blocked or the store is stopping.</summary>
+    private CommitThreadAction ChooseActionDuringRingWrite()
+    {
+        bool mustPoll = state.Writer == CommitWriterKind.UnattendedRing || !state.IsOpen;
+        return mustPoll ? CommitThreadAction.PollRing : CommitThreadAction.Sleep;
+    }
+
+    /// <summary>Takes the batch that is ready, unless waiting for announced transactions saves a disk write.</summary>
+    private CommitThreadAction ClaimOrDeferBatch(bool mayDefer)
+    {
+        if (mayDefer && state.IsOpen && state.ShouldWaitForMore)
+        {
+            return CommitThreadAction.Sleep;
+        }
+
+        state.AssignBatchToWriter(CommitWriterKind.CommitThread, committer);
+        return CommitThreadAction.Commit;
+    }
+
+    private CommitThreadAction ClaimActionForEmptyQueue()
+    {
+        // An empty batch (a seal) records that the last batch was written completely.
         if (ShouldSealNow())
         {
             state.Writer = CommitWriterKind.CommitThread;
@@ -233,8 +254,8 @@ internal sealed class CommitThread(
     }
 
     /// <summary>
-    /// Waits while a notifier (a thread that resumes the submitters of the last batch) is the writer, or is about to
-    /// become the writer. A notification round that takes too long is abandoned. The caller holds the lock.
+    /// Stands by while another thread (the notifier) resumes the submitters of the last batch, because it may write the
+    /// next batch itself. Each such round has a time limit. The caller holds the lock.
     /// </summary>
     private void WaitForNotifier()
     {
@@ -253,11 +274,7 @@ internal sealed class CommitThread(
             }
 
             Monitor.Wait(state.SyncRoot, NotificationRound.MaxDuration);
-
-            bool isRoundStuck =
-                !HasNotifierProgressed(watchedRound)
-                && Stopwatch.GetElapsedTime(watchedSince) >= NotificationRound.MaxDuration;
-            if (isRoundStuck)
+            if (IsRoundStuck(watchedRound, watchedSince))
             {
                 // The new round does not wait for the submitters of the abandoned one.
                 state.Round.StartNextRound();
@@ -283,6 +300,9 @@ internal sealed class CommitThread(
     /// <summary>Whether a notifier is writing, or the given notification round has been replaced by another.</summary>
     private bool HasNotifierProgressed(long round) =>
         state.Writer == CommitWriterKind.Notifier || state.Round.Number != round;
+
+    private bool IsRoundStuck(long round, long watchedSince) =>
+        !HasNotifierProgressed(round) && Stopwatch.GetElapsedTime(watchedSince) >= NotificationRound.MaxDuration;
 
     /// <summary>Rejects further transactions, and fails the waiters of those that have not become durable.</summary>
     private void FailPendingWaiters()

@@ -112,9 +112,9 @@ internal sealed class PendingTransaction
                 continue;
             }
 
+            // Data that needs little padding gets its own disk blocks. Other data is appended to the record.
             if (blob.FillsBlocks)
             {
-                // Data that needs little padding gets its own blocks. Other data is appended to the record.
                 batch.AddBlocks(blob.Data, blob.Checksum);
             }
             else

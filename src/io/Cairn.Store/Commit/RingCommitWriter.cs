@@ -23,8 +23,8 @@ internal sealed class RingCommitWriter(
     private FileLocation _location;
 
     /// <summary>
-    /// Dispatches the next batch to the caller's ring if possible, or else to the commit thread. The caller holds the
-    /// lock.
+    /// Assigns the next batch to the calling thread's io_uring (ring) if possible, or else wakes the commit thread to
+    /// write it. The caller holds the lock.
     /// </summary>
     /// <returns>True if the caller must call <see cref="BeginWrite"/> after releasing the lock.</returns>
     public bool DispatchNextBatch()
@@ -34,32 +34,41 @@ internal sealed class RingCommitWriter(
             return false;
         }
 
-        // The commit thread takes the batch if this thread has no ring, or if the store is stopping.
-        DiskRing? ring = DiskRing.Current;
-        if (ring is null || !state.IsOpen || engine.HasFailed)
+        if (!TryAssignBatchToRing())
         {
             state.WakeCommitThread();
             return false;
         }
 
-        // It also takes a batch that needs more than one write, which has no location for a ring.
+        // The commit thread must watch over the ring's write, so it may not sleep without a short timeout.
+        if (state.SleepState == CommitSleepState.IndefiniteWait)
+        {
+            state.WakeCommitThread();
+        }
+
+        return true;
+    }
+
+    /// <returns>
+    /// False if this thread has no ring, the store is stopping, or the batch needs more than one write.
+    /// </returns>
+    private bool TryAssignBatchToRing()
+    {
+        DiskRing? ring = DiskRing.Current;
+        if (ring is null || !state.IsOpen || engine.HasFailed)
+        {
+            return false;
+        }
+
         FileLocation? location = committer.FindRingWriteLocation(state.Backlog.Next);
         if (location is null)
         {
-            state.WakeCommitThread();
             return false;
         }
 
         _ring = ring;
         _location = location.Value;
         state.AssignBatchToWriter(CommitWriterKind.Ring, committer);
-
-        // The commit thread needs a short timeout, because it must watch the ring and seal the WAL afterwards.
-        if (state.SleepState == CommitSleepState.IndefiniteWait)
-        {
-            state.WakeCommitThread();
-        }
-
         return true;
     }
 
@@ -102,22 +111,10 @@ internal sealed class RingCommitWriter(
     /// <summary>Ends the ring's turn as the writer, and passes the next batch on if it is ready.</summary>
     private void FinishWrite()
     {
-        bool wasNextAssignedToRing = false;
+        bool wasNextAssignedToRing;
         lock (state.SyncRoot)
         {
-            // The ring is attended if its event loop is not blocked and the store is not stopping. Only then may it
-            // continue with the next batch. Otherwise the commit thread takes over.
-            bool isAttended = state.Writer == CommitWriterKind.Ring && state.IsOpen;
-            state.Writer = CommitWriterKind.None;
-
-            if (!isAttended)
-            {
-                state.WakeCommitThread();
-            }
-            else if (state.IsIdle && !state.ShouldWaitForMore)
-            {
-                wasNextAssignedToRing = DispatchNextBatch();
-            }
+            wasNextAssignedToRing = EndTurnAndDispatch();
         }
 
         // The write must start outside the lock.
@@ -125,5 +122,21 @@ internal sealed class RingCommitWriter(
         {
             BeginWrite();
         }
+    }
+
+    /// <summary>Gives up the role of the writer, and decides who writes next. The caller holds the lock.</summary>
+    /// <returns>Whether the next batch has been assigned to the ring.</returns>
+    private bool EndTurnAndDispatch()
+    {
+        // The commit thread takes over if the ring's event loop is blocked or the store is stopping.
+        bool mayRingContinue = state.Writer == CommitWriterKind.Ring && state.IsOpen;
+        state.Writer = CommitWriterKind.None;
+        if (!mayRingContinue)
+        {
+            state.WakeCommitThread();
+            return false;
+        }
+
+        return state.IsIdle && !state.ShouldWaitForMore && DispatchNextBatch();
     }
 }

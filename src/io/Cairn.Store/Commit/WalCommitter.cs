@@ -171,7 +171,24 @@ internal sealed class WalCommitter : IDisposable
         );
 
         Latency.Record(_startedAt);
+        long completedBytes = RecordDataLocations();
 
+        UnsealedSince = Stopwatch.GetTimestamp();
+        RecordBytesWritten();
+        Volatile.Write(ref _durableSequence, Batch.Transactions[^1].Sequence);
+
+        ReleaseBulkDataInMemory();
+
+        // Submitters that are throttled by the in-flight limits may now continue.
+        Interlocked.Add(ref _inFlightBytes, -completedBytes);
+        Interlocked.Add(ref _inFlight, -Batch.Count);
+        _engine.NotifyWaiters();
+    }
+
+    /// <summary>Records in each transaction where the WAL has put the data of its small writes.</summary>
+    /// <returns>The total size of the transactions.</returns>
+    private long RecordDataLocations()
+    {
         long completedBytes = 0;
         (int? slot, int position) = Wal.BlocksLocation;
         foreach (PendingTransaction transaction in Batch.Transactions)
@@ -182,11 +199,12 @@ internal sealed class WalCommitter : IDisposable
             completedBytes += transaction.Bytes;
         }
 
-        UnsealedSince = Stopwatch.GetTimestamp();
-        RecordBytesWritten();
-        Volatile.Write(ref _durableSequence, Batch.Transactions[^1].Sequence);
+        return completedBytes;
+    }
 
-        // The bulk data is now on disk, so reads no longer need its copy in memory.
+    /// <summary>The bulk data is now on disk, so reads no longer need its copy in memory.</summary>
+    private void ReleaseBulkDataInMemory()
+    {
         if (Batch.HasBulk)
         {
             using (_engine.StoreLock.Enter())
@@ -194,11 +212,6 @@ internal sealed class WalCommitter : IDisposable
                 RemovePendingAppends();
             }
         }
-
-        // Submitters that are throttled by the in-flight limits may now continue.
-        Interlocked.Add(ref _inFlightBytes, -completedBytes);
-        Interlocked.Add(ref _inFlight, -Batch.Count);
-        _engine.NotifyWaiters();
     }
 
     private void RecordBytesWritten()

@@ -22,8 +22,8 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     private ulong _generation;
 
     /// <summary>
-    /// Reads the newer of the intact slots, and remembers its generation, so that the next write goes to the other
-    /// slot.
+    /// Reads the file table, which is stored in two slots that are written alternately. The intact one with the higher
+    /// generation wins, and the next write then goes to the other.
     /// </summary>
     /// <exception cref="StoreFailedException">Neither slot is intact.</exception>
     public SortedDictionary<string, DeviceInode> Read()

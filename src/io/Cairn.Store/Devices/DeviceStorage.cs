@@ -153,6 +153,7 @@ internal sealed class DeviceStorage : IBlockStorage
         }
     }
 
+    /// <summary>Returns the names of the files directly in a directory. An empty name means the root.</summary>
     public IReadOnlyList<string> List(string directory)
     {
         string prefix = directory.Length == 0 ? "" : directory + "/";
@@ -204,16 +205,22 @@ internal sealed class DeviceStorage : IBlockStorage
             }
 
             _directory.Write(files);
+            MarkSnapshotDurable(changes, releasedRuns);
+        }
+    }
 
-            // A crash can no longer restore the files that were deleted before the snapshot, so their units can be
-            // reused.
-            lock (_lock)
-            {
-                _free.ReleaseAll(_released[..releasedRuns]);
-                _released.RemoveRange(0, releasedRuns);
-                RefillReserve();
-                Volatile.Write(ref _durableChanges, changes);
-            }
+    /// <summary>
+    /// Frees the units of the files that were deleted before a snapshot of the file table. Now that it has been
+    /// written, a crash can no longer restore those files.
+    /// </summary>
+    private void MarkSnapshotDurable(long changes, int releasedRuns)
+    {
+        lock (_lock)
+        {
+            _free.ReleaseAll(_released[..releasedRuns]);
+            _released.RemoveRange(0, releasedRuns);
+            RefillReserve();
+            Volatile.Write(ref _durableChanges, changes);
         }
     }
 
@@ -294,8 +301,8 @@ internal sealed class DeviceStorage : IBlockStorage
     }
 
     /// <summary>
-    /// Grows a file to the given length. Any units that it lacks come from the free units, or else from the reserve if
-    /// that is allowed.
+    /// Grows a file to the given length. Space is allocated in fixed-size units, which come from the free ones, or else
+    /// from an emergency reserve if that is allowed.
     /// </summary>
     /// <returns>False if there is not enough space, in which case the file is unchanged.</returns>
     private bool TryExtend(DeviceInode inode, long length, bool mayUseReserve)

@@ -78,31 +78,43 @@ internal sealed class UnitAllocator
         }
     }
 
-    /// <summary>Marks units as free, and merges them with the free runs on either side.</summary>
+    /// <summary>Marks a run of allocation units as free, and merges it with the free runs on either side.</summary>
     public void Release(AllocationUnitRange run)
     {
         int lastIndex = IndexOfRunAtOrBefore(run.End - 1);
+        bool overlapsFreeRun = lastIndex >= 0 && GetRun(lastIndex).End > run.Start;
         Invariant.Require(
-            lastIndex < 0 || GetRun(lastIndex).End <= run.Start,
+            !overlapsFreeRun,
             $"the units from {run.Start} to {run.End} must be in use before they are released"
         );
 
         Count += run.Count;
-
-        int previousIndex = IndexOfRunAtOrBefore(run.Start);
-        if (previousIndex >= 0 && GetRun(previousIndex).End == run.Start)
-        {
-            AllocationUnitRange previous = GetRun(previousIndex);
-            run = previous with { Count = previous.Count + run.Count };
-            _countByStart.RemoveAt(previousIndex);
-        }
-
-        if (_countByStart.Remove(run.End, out int nextCount))
-        {
-            run = run with { Count = run.Count + nextCount };
-        }
-
+        run = AbsorbPreviousFreeRun(run);
+        run = AbsorbNextFreeRun(run);
         AddRun(run);
+    }
+
+    private AllocationUnitRange AbsorbPreviousFreeRun(AllocationUnitRange run)
+    {
+        int previousIndex = IndexOfRunAtOrBefore(run.Start);
+        if (previousIndex < 0 || GetRun(previousIndex).End != run.Start)
+        {
+            return run;
+        }
+
+        AllocationUnitRange previous = GetRun(previousIndex);
+        _countByStart.RemoveAt(previousIndex);
+        return previous with { Count = previous.Count + run.Count };
+    }
+
+    private AllocationUnitRange AbsorbNextFreeRun(AllocationUnitRange run)
+    {
+        if (!_countByStart.Remove(run.End, out int nextCount))
+        {
+            return run;
+        }
+
+        return run with { Count = run.Count + nextCount };
     }
 
     /// <summary>Finds the first place with this many contiguous free units, or else the largest free run.</summary>

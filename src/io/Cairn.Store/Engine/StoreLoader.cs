@@ -80,8 +80,8 @@ internal static class StoreLoader
     }
 
     /// <summary>
-    /// Converts the WAL files that the checkpoint does not need into segments if they have a slot, and deletes the
-    /// others. A file that is still needed keeps its slot.
+    /// Disposes of the WAL files that the checkpoint does not need. A WAL file with a slot doubles as a data file
+    /// (segment), so it is renamed instead of deleted, and keeps its slot while it is needed.
     /// </summary>
     private static void ReclaimWalFiles(EngineContext engine)
     {

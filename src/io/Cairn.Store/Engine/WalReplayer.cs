@@ -42,38 +42,50 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
     /// <exception cref="StoreFailedException">WAL files are missing or corrupt.</exception>
     public void Replay()
     {
-        // The index may refer to data that was staged before the checkpoint. That data is therefore loaded first, then
-        // the index, and then the later transactions.
+        // The scan comes first, because it also loads the small writes that the checkpoint refers to.
         var wal = new WalReader(engine.Storage, engine.Superblock.Salt);
         ulong endSequence = ScanWal(wal);
+        EraseLastBatchIfRejected(wal, endSequence);
+        SyncRecoveredFiles(engine.Storage, wal);
 
+        LoadCheckpoint();
+        ReplayLaterTransactions(wal, endSequence);
+
+        // Replay may have changed which segments have live data.
+        engine.Segments.RebuildSegmentStates();
+
+        ulong lastFileNumber = Math.Max(wal.LastNumber, manifest.WalFile - 1);
+        engine.WalFileManager.Initialize(wal.Files, lastFileNumber);
+    }
+
+    private void EraseLastBatchIfRejected(WalReader wal, ulong endSequence)
+    {
         // The scan rejects a last batch whose bulk data did not reach the disk. No later startup may find that batch.
         bool isLastBatchRejected = endSequence != wal.NextSequence;
         if (destage && isLastBatchRejected)
         {
             LastBatchVerifier.EraseBatch(engine.Storage, wal.LastBatch);
         }
+    }
 
-        SyncRecoveredFiles(engine.Storage, wal);
-
-        // Restore the state of the checkpoint.
+    private void LoadCheckpoint()
+    {
         engine.Catalog.Load();
         engine.Segments.RebuildSegmentStates();
         engine.Sequence = manifest.Sequence;
+    }
 
-        // Apply the later transactions, if there are any.
+    /// <summary>
+    /// Applies the transactions after the checkpoint and before <paramref name="endSequence"/>, if there are any.
+    /// </summary>
+    private void ReplayLaterTransactions(WalReader scannedWal, ulong endSequence)
+    {
         ulong firstSequence = manifest.Sequence + 1;
         if (endSequence > firstSequence)
         {
-            ActiveWalFile firstFile = wal.Files.Last(file => file.FirstSequence <= firstSequence);
-            ReplayAfterCheckpoint(firstFile, endSequence);
+            ActiveWalFile firstFile = scannedWal.Files.Last(file => file.FirstSequence <= firstSequence);
+            ReplayFromFile(firstFile, endSequence);
         }
-
-        // The states are rebuilt again, because replay may have changed which segments have live data.
-        engine.Segments.RebuildSegmentStates();
-
-        ulong lastFileNumber = Math.Max(wal.LastNumber, manifest.WalFile - 1);
-        engine.WalFileManager.Initialize(wal.Files, lastFileNumber);
     }
 
     /// <summary>Performs the first pass over the WAL.</summary>
@@ -94,27 +106,28 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
     }
 
     /// <summary>
-    /// Stages the small writes of a transaction that the checkpoint includes. For a later transaction, keeps the
-    /// segments with its bulk data from being reused.
+    /// Handles a transaction in the first pass over the WAL. If the checkpoint includes it, only the data of its small
+    /// writes is loaded into memory. Otherwise the data files (segments) with its large writes are reserved.
     /// </summary>
     private void ScanEntry(WalEntry entry, WalBatchLocation batch, LastBatchVerifier verifier)
     {
-        if (entry.Sequence <= manifest.Sequence)
+        bool isInCheckpoint = entry.Sequence <= manifest.Sequence;
+        if (isInCheckpoint)
         {
             StageWrites(WalRecord.Decode(entry, engine.StagedBlobPool));
             return;
         }
 
-        // Destaging during replay must not overwrite this data, which the checkpoint does not know about.
+        // The checkpoint does not know about this data, so replay could otherwise overwrite it.
         List<Extent> bulk = [.. WalRecord.GetBulkExtents(entry.Record)];
         foreach (Extent extent in bulk)
         {
             engine.Segments.RetainForReplay(extent.Slot);
         }
 
-        // A batch that is partly covered by the checkpoint was synced before the checkpoint, so it needs no
-        // verification.
-        if (batch.FirstSequence > manifest.Sequence)
+        // A batch that began before the checkpoint was synced by then. A later one may lack its large writes.
+        bool mayBeIncomplete = batch.FirstSequence > manifest.Sequence;
+        if (mayBeIncomplete)
         {
             verifier.AddTransaction(batch, bulk);
         }
@@ -123,7 +136,7 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
     /// <summary>Performs the second pass over the WAL, which applies the transactions after the checkpoint.</summary>
     /// <param name="firstFile">The file that contains the first of these transactions.</param>
     /// <param name="endSequence">The sequence number of the first transaction that is not replayed.</param>
-    private void ReplayAfterCheckpoint(ActiveWalFile firstFile, ulong endSequence)
+    private void ReplayFromFile(ActiveWalFile firstFile, ulong endSequence)
     {
         using Destager? destager = destage ? new Destager(engine) : null;
         var wal = new WalReader(engine.Storage, engine.Superblock.Salt);

@@ -87,45 +87,55 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
     }
 
     /// <summary>
-    /// Removes all data in a range, and puts the new extent there if there is one. An old extent that crosses a
-    /// boundary of the range keeps its part outside the range: the head before it, or the tail after it.
+    /// Removes all data from <paramref name="from"/> up to <paramref name="to"/>, and puts the new extent there if
+    /// there is one. An old extent that crosses a boundary of the range keeps its part outside it.
     /// </summary>
     private void Replace(int from, int to, Extent? newExtent, ExtentAccounting accounting)
     {
-        // Find the old extents that overlap the range, extents[first..end], and their parts outside it.
         Span<Extent> extents = MutableExtents;
         int first = SeekExtent(from);
-        int end = first;
-        Extent? head = null;
-        Extent? tail = null;
-        while (end < extents.Length && extents[end].Offset < to)
-        {
-            ref readonly Extent old = ref extents[end];
-            if (old.Offset < from)
-            {
-                head = old.Slice(old.Offset, from);
-            }
+        int end = FindEndOfOverlap(first, from, to, out Extent? keptBefore, out Extent? keptAfter);
 
-            if (old.End > to)
-            {
-                tail = old.Slice(to, old.End);
-            }
-
-            end++;
-        }
-
-        // Add references before removing any. Otherwise a staged write that is still partly used would briefly appear
-        // unused.
-        AddToAccounting(head, accounting);
+        // References are added before any are removed, or data that is still partly used would briefly appear unused.
+        AddToAccounting(keptBefore, accounting);
         AddToAccounting(newExtent, accounting);
-        AddToAccounting(tail, accounting);
+        AddToAccounting(keptAfter, accounting);
         foreach (ref readonly Extent old in extents[first..end])
         {
             Extent released = old.Slice(Math.Max(from, old.Offset), Math.Min(to, old.End));
             accounting.Remove(old, released);
         }
 
-        Splice(first, end, head, newExtent, tail);
+        Splice(first, end, keptBefore, newExtent, keptAfter);
+    }
+
+    /// <summary>
+    /// Returns the index after the last extent that overlaps a range, and the parts of the overlapping extents that are
+    /// before and after the range.
+    /// </summary>
+    private int FindEndOfOverlap(int firstIndex, int from, int to, out Extent? partBefore, out Extent? partAfter)
+    {
+        Span<Extent> extents = MutableExtents;
+        partBefore = null;
+        partAfter = null;
+        int index = firstIndex;
+        while (index < extents.Length && extents[index].Offset < to)
+        {
+            ref readonly Extent extent = ref extents[index];
+            if (extent.Offset < from)
+            {
+                partBefore = extent.Slice(extent.Offset, from);
+            }
+
+            if (extent.End > to)
+            {
+                partAfter = extent.Slice(to, extent.End);
+            }
+
+            index++;
+        }
+
+        return index;
     }
 
     /// <summary>

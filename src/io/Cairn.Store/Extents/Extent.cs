@@ -170,8 +170,15 @@ internal readonly struct Extent
             return CreateStaged(from, length, Write, Position + from - Offset);
         }
 
-        // Stored data is checksummed in 4 KiB units. The units that end before the slice are dropped, and the skip is
-        // the distance from the first remaining unit to the slice.
+        return SliceStored(from, length);
+    }
+
+    /// <summary>
+    /// Slices an extent that is on disk. Its data is checksummed in 4 KiB units, so the slice refers to whole units,
+    /// and skips the leading bytes of the first one that it does not need.
+    /// </summary>
+    private Extent SliceStored(int from, int length)
+    {
         int bytesBeforeSlice = Skip + from - Offset;
         int droppedUnits = bytesBeforeSlice / ExtentLayout.UnitBytes;
         int droppedBytes = droppedUnits * ExtentLayout.UnitBytes;
@@ -187,7 +194,10 @@ internal readonly struct Extent
         return new Extent(from, length, _slotOrSequence, position, skip, storedLength, checksumOrIndex, _checksums);
     }
 
-    /// <summary>Whether this extent is a part of the other one, with the same bytes at the same offsets.</summary>
+    /// <summary>
+    /// Whether this extent is a part of the other one, with the same bytes at the same offsets. An extent is a hole, is
+    /// staged (its data is still in memory and the WAL), or is stored in a data file (segment).
+    /// </summary>
     public bool IsPartOf(in Extent other)
     {
         if (Offset < other.Offset || End > other.End)

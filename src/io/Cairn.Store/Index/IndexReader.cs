@@ -108,7 +108,8 @@ internal sealed class IndexReader(EngineContext engine)
     }
 
     /// <summary>
-    /// Alternates between reading the missing pages and probing, until the query lacks no more pages.
+    /// Loads what a query needs into the cache. Running the query (a probe) shows which index pages it lacks. These are
+    /// read in the background, and the query is run again, until it lacks none.
     /// </summary>
     /// <returns>A task that completes then, or after <see cref="MaxAttempts"/> probes.</returns>
     private Task PrefetchMissing<TState>(PageSet missingPages, TState state, Func<TState, bool> query)
@@ -204,20 +205,22 @@ internal sealed class IndexReader(EngineContext engine)
         {
             index.Probe = null;
             Reads += probePages.Reads - readsBefore;
-
-            RecordProbe(isMiss: probePages.HasMissing && !keepsPages);
-
-            // The caller gets the page set only if it will probe again.
-            if (probePages.HasMissing || keepsPages)
-            {
-                pages = probePages;
-            }
-            else
-            {
-                pages = null;
-                KeepAsSpare(probePages);
-            }
+            pages = FinishProbe(probePages, keepsPages);
         }
+    }
+
+    /// <summary>Records whether a probe has missed, and recycles its page set unless the caller needs it.</summary>
+    /// <returns>The page set if the caller will probe again; otherwise null.</returns>
+    private PageSet? FinishProbe(PageSet pages, bool keepsPages)
+    {
+        RecordProbe(isMiss: pages.HasMissing && !keepsPages);
+        if (pages.HasMissing || keepsPages)
+        {
+            return pages;
+        }
+
+        KeepAsSpare(pages);
+        return null;
     }
 
     /// <summary>Updates <see cref="HasMissedRecently"/> after a probe.</summary>

@@ -126,7 +126,7 @@ internal sealed class IndexStore : IDisposable
             bool hasRecord = records.MoveNext();
             if (!hasRecord || records.Key.SequenceCompareTo(scan.To) >= 0)
             {
-                // A blocked cursor has not reached its end. The next step continues once the pages have been read.
+                // A cursor that is blocked only lacks a page. The next step continues once that has been read.
                 scan.IsAtEnd = !records.IsBlocked;
                 scan.IsDone = scan.IsAtEnd;
                 break;
@@ -269,65 +269,91 @@ internal sealed class IndexStore : IDisposable
     }
 
     /// <summary>
-    /// Searches the runs from the newest to the oldest. The value is empty if the key does not exist.
+    /// Looks up a key in the sorted runs on disk, where the newest run that has it wins. The value is empty if the key
+    /// does not exist or has been deleted.
     /// </summary>
-    /// <returns>False if a page is missing, so that it is unknown whether the key exists.</returns>
+    /// <returns>False if a page has not been read yet, so that it is unknown whether the key exists.</returns>
     private bool TrySearchRuns(ReadOnlySpan<byte> key, bool isExpected, out ReadOnlySpan<byte> value)
     {
-        TableReader reader = Reader;
         uint hash = BloomFilter.Hash(key);
-        bool isAnyFilterMissing = false;
+        bool hasSkippedNewerRun = false;
         value = default;
 
         for (int i = Runs.Count - 1; i >= 0; i--)
         {
-            IndexTable? table = Runs[i].Find(key);
-            if (table is null)
+            // An expected key that is in no newer run is probably in the oldest, so its filter would not save a read.
+            bool skipsFilter = isExpected && i == 0;
+            switch (SearchRun(Runs[i], key, hash, skipsFilter, out ReadOnlySpan<byte> found))
             {
-                continue;
+                case RunSearchResult.FilterNotLoaded:
+                    // The search continues, so that the missing pages of all runs are read together.
+                    hasSkippedNewerRun = true;
+                    break;
+                case RunSearchResult.LeafNotLoaded:
+                    return false;
+                case RunSearchResult.Found when hasSkippedNewerRun:
+                    return false; // The skipped run may override this record.
+                case RunSearchResult.Found:
+                    value = found;
+                    return true;
             }
-
-            // A key that is expected to exist and is in no newer run is probably in the oldest, so checking that run's
-            // Bloom filter would not save a read.
-            bool isOldestRun = i == 0;
-            bool skipsFilter = isExpected && isOldestRun;
-            bool mayContain = true;
-            if (!skipsFilter && !reader.TryCheckFilter(table, hash, out mayContain))
-            {
-                // The search continues without the missing filter, so that the pages of all runs are read together.
-                isAnyFilterMissing = true;
-                continue;
-            }
-
-            if (!mayContain)
-            {
-                continue;
-            }
-
-            if (!reader.TryReadLeaf(table, key, out ReadOnlySpan<byte> payload))
-            {
-                return false;
-            }
-
-            var leaf = new IndexBlock(payload);
-            int at = leaf.Seek(key, out bool isExact);
-            if (!isExact)
-            {
-                continue;
-            }
-
-            // If the filter of a newer run is missing, that run may override this record.
-            if (isAnyFilterMissing)
-            {
-                return false;
-            }
-
-            // A tombstone ends the search too, with an empty value.
-            leaf.Read(at, out _, out value);
-            return true;
         }
 
-        // The key was not found. That proves its absence only if no run was skipped for lack of its filter.
-        return !isAnyFilterMissing;
+        return !hasSkippedNewerRun;
+    }
+
+    /// <summary>
+    /// Looks up a key in one run. Its Bloom filter usually rules an absent key out without reading the leaf. A deleted
+    /// key is found with an empty value.
+    /// </summary>
+    private RunSearchResult SearchRun(
+        IndexRun run,
+        ReadOnlySpan<byte> key,
+        uint hash,
+        bool skipsFilter,
+        out ReadOnlySpan<byte> value
+    )
+    {
+        value = default;
+        IndexTable? table = run.Find(key);
+        if (table is null)
+        {
+            return RunSearchResult.Absent;
+        }
+
+        TableReader reader = Reader;
+        bool mayContain = true;
+        if (!skipsFilter && !reader.TryCheckFilter(table, hash, out mayContain))
+        {
+            return RunSearchResult.FilterNotLoaded;
+        }
+
+        if (!mayContain)
+        {
+            return RunSearchResult.Absent;
+        }
+
+        if (!reader.TryReadLeaf(table, key, out ReadOnlySpan<byte> payload))
+        {
+            return RunSearchResult.LeafNotLoaded;
+        }
+
+        var leaf = new IndexBlock(payload);
+        int at = leaf.Seek(key, out bool isExact);
+        if (!isExact)
+        {
+            return RunSearchResult.Absent;
+        }
+
+        leaf.Read(at, out _, out value);
+        return RunSearchResult.Found;
+    }
+
+    private enum RunSearchResult
+    {
+        Absent,
+        Found,
+        FilterNotLoaded,
+        LeafNotLoaded,
     }
 }

@@ -72,6 +72,14 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
 
     private bool IsCurrentBelowRunnerUp() => _runnerUp is not null && _current.Key.SequenceCompareTo(_runnerUp.Key) < 0;
 
+    private void ConsiderAsRunnerUp(RecordCursor source)
+    {
+        if (_runnerUp is null || source.Key.SequenceCompareTo(_runnerUp.Key) < 0)
+        {
+            _runnerUp = source;
+        }
+    }
+
     /// <summary>
     /// Moves to the lowest key of all cursors. It collects the cursors at that key, makes the newest of them current,
     /// and finds the runner-up, which is the cursor with the next higher key.
@@ -88,11 +96,7 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
             // A cursor above the lowest key so far can only be the runner-up.
             if (order > 0)
             {
-                if (_runnerUp is null || source.Key.SequenceCompareTo(_runnerUp.Key) < 0)
-                {
-                    _runnerUp = source;
-                }
-
+                ConsiderAsRunnerUp(source);
                 continue;
             }
 

@@ -28,33 +28,29 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     /// <summary>The number of reads that have been started.</summary>
     public long Reads { get; private set; }
 
-    /// <summary>Gets the verified payload of a block, which is valid until the next call.</summary>
+    /// <summary>
+    /// Gets the checksum-verified payload of the block that starts at a page. The payload is valid until the next call.
+    /// A block that has not been read is requested, and a blocking set reads it at once.
+    /// </summary>
     /// <param name="readPages">The number of pages to read if the block is missing.</param>
-    /// <returns>False if the block is missing.</returns>
+    /// <returns>False if the block has been requested, but not read yet.</returns>
     /// <exception cref="StoreFailedException">The block is corrupt or unreadable.</exception>
     public bool TryGet(IndexTable table, int page, int readPages, out ReadOnlySpan<byte> payload)
     {
         payload = default;
-
-        // Each iteration examines one read, and adds another if that one does not have the intact block. Unless the set
-        // is blocking, the new range is only noted as missing, which ends the loop.
         PageRange range = Find(table.Id, page) ?? Add(table, page, readPages, IsDirect);
         while (range.IsRead)
         {
             range.IsUsed = true;
-            bool isLastAttempt = range.IsLastAttemptFor(page);
 
             // The block's header gives its size. The size is 0 if the read has failed or the header is invalid.
             ReadOnlySpan<byte> bytes = range.GetBytesFrom(page);
             int blockPages = range.Error is null ? BlockFrame.ReadPageCount(bytes, table, page) : 0;
             int blockBytes = blockPages * BlockFrame.PageBytes;
-
-            // The block continues beyond the pages that were read, so it is read again in full.
-            if (blockBytes > bytes.Length)
+            bool isCutOff = blockBytes > bytes.Length;
+            if (isCutOff)
             {
-                int pages = isLastAttempt ? blockPages : Math.Max(blockPages, readPages);
-                range = Add(table, page, pages, range.IsDirect);
-                range.IsLastAttempt = isLastAttempt;
+                range = RequestWholeBlock(range, table, page, blockPages, readPages);
                 continue;
             }
 
@@ -65,18 +61,36 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
                 return true;
             }
 
-            if (isLastAttempt)
-            {
-                throw CreateCorruptionException(table, page, range.Error);
-            }
-
-            // The cached page may be bad while the disk is intact, and a read error may be that of a neighboring block.
-            // The page is therefore read again, alone and directly.
-            range.File.InvalidateCache((long)page * BlockFrame.PageBytes, BlockFrame.PageBytes);
-            range = Add(table, page, pages: 1, isDirect: true);
+            range = RequestDirectRetryOrThrow(range, table, page);
         }
 
         return false;
+    }
+
+    /// <summary>Requests a block again in full, because it continues beyond the pages that were read.</summary>
+    private PageRange RequestWholeBlock(PageRange tooShort, IndexTable table, int page, int blockPages, int readPages)
+    {
+        bool isLastAttempt = tooShort.IsLastAttemptFor(page);
+        int pages = isLastAttempt ? blockPages : Math.Max(blockPages, readPages);
+        PageRange range = Add(table, page, pages, tooShort.IsDirect);
+        range.IsLastAttempt = isLastAttempt;
+        return range;
+    }
+
+    /// <summary>
+    /// Requests a bad page again, alone and directly from the disk. The cached page may be bad while the disk is
+    /// intact, and a read error may be that of a neighboring block.
+    /// </summary>
+    /// <exception cref="StoreFailedException">The failed read was already such a retry.</exception>
+    private PageRange RequestDirectRetryOrThrow(PageRange failed, IndexTable table, int page)
+    {
+        if (failed.IsLastAttemptFor(page))
+        {
+            throw CreateCorruptionException(table, page, failed.Error);
+        }
+
+        failed.File.InvalidateCache((long)page * BlockFrame.PageBytes, BlockFrame.PageBytes);
+        return Add(table, page, pages: 1, isDirect: true);
     }
 
     /// <summary>Reads the missing pages on the calling thread, in one batch as far as possible.</summary>

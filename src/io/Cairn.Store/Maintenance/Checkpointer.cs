@@ -30,47 +30,64 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
 
     public long BytesWritten { get; private set; }
 
-    /// <summary>Writes one checkpoint. The caller does not hold the store's lock.</summary>
+    /// <summary>
+    /// Writes one checkpoint: it saves the index changes so far to disk, so that a restart needs less of the WAL. The
+    /// caller does not hold the store's lock.
+    /// </summary>
     public void Run()
     {
-        // Freeze the state as of the last applied transaction. Later changes belong to the next checkpoint.
         ulong checkpoint = engine.Manifest.Checkpoint + 1;
-        ulong sequence;
-        ulong replayStart;
+        CheckpointBounds bounds = FreezeChanges(checkpoint);
+        IndexRun[] newRuns = WriteIndexRun();
+
+        // The checkpoint must not take effect before the WAL has all of its transactions.
+        WaitUntilDurable(bounds.LastIncludedSequence);
+        ulong firstNeededWalFile = CommitToManifest(checkpoint, bounds, newRuns);
+
+        ReleaseObsoleteState(checkpoint, firstNeededWalFile);
+    }
+
+    /// <summary>
+    /// Sets aside the changes up to the last applied transaction. Later changes belong to the next checkpoint.
+    /// </summary>
+    private CheckpointBounds FreezeChanges(ulong checkpoint)
+    {
         lock (engine.StoreLock)
         {
             engine.Catalog.FreezeForCheckpoint();
             engine.Segments.MarkDeadSegments(checkpoint);
-            sequence = engine.Sequence;
+            ulong lastIncluded = engine.Sequence;
 
             // The WAL has the only durable copy of staged data, so replay must include the oldest staged write.
-            replayStart = Math.Min(engine.Staging.OldestSequence ?? ulong.MaxValue, sequence + 1);
+            ulong replayStart = Math.Min(engine.Staging.OldestSequence ?? ulong.MaxValue, lastIncluded + 1);
 
             // Writers that were throttled until the next checkpoint began may now continue.
             commits.ResetWalBytes();
             Monitor.PulseAll(engine.StoreLock);
+            return new CheckpointBounds(lastIncluded, replayStart);
         }
+    }
 
-        // The checkpoint takes effect when the manifest lists its run, which must not be ahead of the WAL.
-        IndexRun[] written = WriteIndexRun();
-        WaitUntilDurable(sequence);
-
-        (ulong walFile, ulong walSequence) = engine.WalFileManager.FindReplayStart(replayStart);
+    /// <summary>Makes the checkpoint take effect, by atomically replacing the manifest.</summary>
+    /// <returns>The number of the first WAL file that a restart still needs.</returns>
+    private ulong CommitToManifest(ulong checkpoint, CheckpointBounds bounds, IndexRun[] newRuns)
+    {
+        (ulong walFile, ulong firstSequenceInFile) = engine.WalFileManager.FindReplayStart(bounds.ReplayStart);
         engine.UpdateManifest(old => new Manifest(
             checkpoint,
-            sequence,
+            bounds.LastIncludedSequence,
             walFile,
-            walSequence,
+            firstSequenceInFile,
             old.NextTable,
-            [.. old.Runs, .. written]
+            [.. old.Runs, .. newRuns]
         ));
-        _replayStart = replayStart;
-
-        ReleaseObsoleteState(checkpoint, firstNeededWalFile: walFile);
+        _replayStart = bounds.ReplayStart;
+        return walFile;
     }
 
     /// <summary>
-    /// Releases the frozen changes, segments and WAL files that a durable checkpoint has made obsolete.
+    /// Frees what only the previous checkpoint needed: the in-memory copy of the saved changes, the data files
+    /// (segments) without live data, and the old WAL files. The new checkpoint must be durable.
     /// </summary>
     private void ReleaseObsoleteState(ulong checkpoint, ulong firstNeededWalFile)
     {
@@ -164,4 +181,9 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
             }
         }
     }
+
+    /// <summary>The two positions in the WAL that define a checkpoint.</summary>
+    /// <param name="LastIncludedSequence">The last transaction whose changes the checkpoint includes.</param>
+    /// <param name="ReplayStart">The first transaction that a restart must read from the WAL.</param>
+    private readonly record struct CheckpointBounds(ulong LastIncludedSequence, ulong ReplayStart);
 }

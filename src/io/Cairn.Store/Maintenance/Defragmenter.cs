@@ -38,7 +38,8 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     public bool HasWork => engine.Catalog.DefragmentationCredit >= MinCredit;
 
     /// <summary>
-    /// Examines the next chunks, rewrites at most one scattered group of them, and pays for both from the credit.
+    /// Examines the next chunks, and rewrites at most one group of them that is scattered on the disk. The bytes that
+    /// this reads are subtracted from the credit, a budget that small overwrites earn.
     /// </summary>
     /// <returns>False if there was no credit to begin with, or there is no space for the data.</returns>
     public bool RunStep()
@@ -48,38 +49,48 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             return false;
         }
 
-        // The sequence number shows at the end of the pass whether anything has been written during it.
-        bool isStartOfPass = _nextChunk == default;
-        if (isStartOfPass)
-        {
-            _sequenceAtStartOfPass = engine.Sequence;
-        }
-
+        RecordStartOfPass();
         ChunkId? scatteredGroup = AdvanceToScatteredGroup(out long bytesRead, out bool isEndOfPass);
-        bool hasSpace;
-        if (scatteredGroup is null)
-        {
-            // There is nothing to rewrite, so only the data that the mover may still hold is written.
-            hasSpace = mover.Flush();
-        }
-        else
-        {
-            hasSpace = Rewrite(scatteredGroup.Value, ref bytesRead);
-        }
-
+        bool hasSpace = RewriteOrFlush(scatteredGroup, ref bytesRead);
         ChargeCredit(cost: bytesRead, isEndOfPass);
         if (!hasSpace)
         {
             return false;
         }
 
-        // If the credit is used up, no further step follows that would flush the mover.
-        if (!HasWork)
+        // Without credit, no further step follows that would write the data that the mover has buffered.
+        bool isLastStep = !HasWork;
+        if (isLastStep)
         {
             return mover.Flush();
         }
 
         return true;
+    }
+
+    /// <summary>
+    /// If a pass over all chunks starts now, remembers the last transaction. That shows at the end of the pass whether
+    /// anything has been written during it.
+    /// </summary>
+    private void RecordStartOfPass()
+    {
+        bool isStartOfPass = _nextChunk == default;
+        if (isStartOfPass)
+        {
+            _sequenceAtStartOfPass = engine.Sequence;
+        }
+    }
+
+    /// <summary>Rewrites the group, or without one, only writes the data that the mover may still hold.</summary>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool RewriteOrFlush(ChunkId? scatteredGroup, ref long bytesRead)
+    {
+        if (scatteredGroup is null)
+        {
+            return mover.Flush();
+        }
+
+        return Rewrite(scatteredGroup.Value, ref bytesRead);
     }
 
     /// <summary>Subtracts the cost of a step, in bytes, from the credit.</summary>
@@ -112,57 +123,41 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 
         bytesRead = search.BytesRead;
         isEndOfPass = scan.IsAtEnd;
-        if (isEndOfPass)
-        {
-            // The next pass starts with the first chunk again.
-            _nextChunk = default;
-        }
-        else if (search.IsScattered)
-        {
-            // The caller rewrites this group, so the next step starts after it.
-            _nextChunk = search.Group with { Number = search.Group.Number + GroupChunks };
-        }
-        else
-        {
-            // The search has seen enough chunks for one step, and has stopped before examining this group.
-            _nextChunk = search.Group;
-        }
-
+        _nextChunk = GetNextStart(search, isEndOfPass);
         return search.IsScattered ? search.Group : null;
     }
 
-    /// <summary>Reads the stored data of a group, and writes it again in the order of the object.</summary>
+    private static ChunkId GetNextStart(GroupSearch search, bool isEndOfPass)
+    {
+        if (isEndOfPass)
+        {
+            // The next pass starts with the first chunk again.
+            return default;
+        }
+
+        if (search.IsScattered)
+        {
+            // This group is rewritten now, so the next step starts after it.
+            return search.Group with { Number = search.Group.Number + GroupChunks };
+        }
+
+        // The search has seen enough chunks for one step, and has stopped before examining this group.
+        return search.Group;
+    }
+
+    /// <summary>Reads the stored data of a group of chunks, and writes it again in the order of the object.</summary>
     /// <param name="firstChunk">The first chunk of the group.</param>
     /// <param name="bytesRead">Is increased by the number of bytes that are read.</param>
     /// <returns>False if there is no space for the data.</returns>
     private bool Rewrite(ChunkId firstChunk, ref long bytesRead)
     {
-        // Each piece is one extent to read. Each run is a series of adjacent extents that is rewritten as one.
-        List<ExtentRun> runs = [];
-        List<ExtentRead> pieces = PinExtents(firstChunk, runs);
+        // Pinning keeps the old locations from being reused until the move is complete.
+        List<ExtentRun> adjacentRuns = [];
+        List<ExtentRead> reads = PinExtents(firstChunk, adjacentRuns);
         try
         {
-            // The buffer is allocated on first use.
-            if (_data.Length == 0)
-            {
-                _data = new byte[GroupBytes];
-            }
-
-            _disk.Read(pieces, _data, $"{firstChunk}");
-            bytesRead += pieces.Sum(static piece => piece.Extent.Length);
-
-            foreach (ExtentRun run in runs)
-            {
-                ReadOnlySpan<byte> data = _data.AsSpan(run.GroupOffset, run.Length);
-                if (!mover.TryAdd(run.Chunk, [.. run.Extents], data))
-                {
-                    return false;
-                }
-            }
-
-            // The sources must stay pinned until they have been replaced, or a reused slot could make other data look
-            // like them.
-            return mover.Flush();
+            bytesRead += ReadGroup(firstChunk, reads);
+            return TryWriteRuns(adjacentRuns);
         }
         catch (ObjectCorruptException)
         {
@@ -170,8 +165,40 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         }
         finally
         {
-            UnpinExtents(pieces);
+            UnpinExtents(reads);
         }
+    }
+
+    /// <summary>Reads the extents of a group into <see cref="_data"/>, which is allocated on first use.</summary>
+    /// <returns>The number of bytes read.</returns>
+    private int ReadGroup(ChunkId firstChunk, List<ExtentRead> reads)
+    {
+        if (_data.Length == 0)
+        {
+            _data = new byte[GroupBytes];
+        }
+
+        _disk.Read(reads, _data, $"{firstChunk}");
+        return reads.Sum(static read => read.Extent.Length);
+    }
+
+    /// <summary>
+    /// Writes each run from <see cref="_data"/> as one extent. The sources must stay pinned until this returns, or a
+    /// reused slot could make other data look like them.
+    /// </summary>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool TryWriteRuns(List<ExtentRun> runs)
+    {
+        foreach (ExtentRun run in runs)
+        {
+            ReadOnlySpan<byte> data = _data.AsSpan(run.GroupOffset, run.Length);
+            if (!mover.TryAdd(run.Chunk, [.. run.Extents], data))
+            {
+                return false;
+            }
+        }
+
+        return mover.Flush();
     }
 
     /// <summary>Finds the extents of a group that are on disk, and pins the segment of each.</summary>
@@ -214,15 +241,8 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
                 continue;
             }
 
-            // An extent joins the last run if it directly follows it in the same chunk.
             int groupOffset = chunkOffset + extent.Offset;
-            bool continuesLastRun = runs.Count > 0 && runs[^1].Chunk == chunk.Id && runs[^1].End == extent.Offset;
-            if (!continuesLastRun)
-            {
-                runs.Add(new ExtentRun(chunk.Id, Extents: [], groupOffset));
-            }
-
-            runs[^1].Extents.Add(extent);
+            AddToRuns(runs, chunk.Id, extent, groupOffset);
 
             // The pin keeps the segment from being reused while the extent is read and moved.
             Segment segment = engine.Segments[extent.Slot];
@@ -230,6 +250,18 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             pieces.Add(new ExtentRead(segment, file, extent, groupOffset));
             segment.Pins++;
         }
+    }
+
+    /// <summary>Adds an extent to the last run if it directly follows it in the same chunk, or starts a run.</summary>
+    private static void AddToRuns(List<ExtentRun> runs, ChunkId chunk, Extent extent, int groupOffset)
+    {
+        bool continuesLastRun = runs.Count > 0 && runs[^1].Chunk == chunk && runs[^1].End == extent.Offset;
+        if (!continuesLastRun)
+        {
+            runs.Add(new ExtentRun(chunk, Extents: [], groupOffset));
+        }
+
+        runs[^1].Extents.Add(extent);
     }
 
     private void UnpinExtents(List<ExtentRead> pieces)
@@ -275,23 +307,20 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 
         public long BytesRead { get; private set; }
 
-        /// <summary>Adds the seeks of one chunk record to those of its group.</summary>
+        /// <summary>
+        /// Adds the disk seeks that reading one chunk takes to those of its group of consecutive chunks. The scan stops
+        /// at a group that has too many.
+        /// </summary>
         /// <returns>Whether the scan should continue.</returns>
         public bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
-            var fields = new RecordKeyReader(key);
-            ulong uid = fields.ReadNumber();
-            uint number = (uint)fields.ReadNumber();
-            ChunkId id = new(uid, number);
-
-            ChunkId group = new(uid, number / GroupChunks * GroupChunks);
+            ChunkId id = ReadChunkId(key);
+            ChunkId group = id with { Number = id.Number / GroupChunks * GroupChunks };
 
             // Each group is counted separately, and a step that finds nothing ends only between two groups.
             if (group != Group)
             {
-                Group = group;
-                _seeks = 0;
-                _previous = ExtentEnd.None;
+                StartGroup(group);
                 if (_chunksVisited >= ChunksPerStep)
                 {
                     return false;
@@ -305,6 +334,21 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             Chunk chunk = catalog.FindCached(id) ?? ChunkCodec.Decode(id, value);
             CountSeeks(chunk);
             return !IsScattered;
+        }
+
+        private static ChunkId ReadChunkId(ReadOnlySpan<byte> key)
+        {
+            var fields = new RecordKeyReader(key);
+            ulong uid = fields.ReadNumber();
+            uint number = (uint)fields.ReadNumber();
+            return new ChunkId(uid, number);
+        }
+
+        private void StartGroup(ChunkId firstChunk)
+        {
+            Group = firstChunk;
+            _seeks = 0;
+            _previous = ExtentEnd.None;
         }
 
         /// <summary>Counts the extents that continue the previous one in the object, but not on the disk.</summary>

@@ -40,8 +40,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     public long BytesWritten => _mover.BytesWritten;
 
     /// <summary>
-    /// Destages the writes of all transactions up to <paramref name="sequence"/>, or until
-    /// <paramref name="shouldStop"/> returns true.
+    /// Gives small writes, which so far are only in memory and in the WAL (staged), a permanent location. It covers all
+    /// transactions up to <paramref name="sequence"/>, unless <paramref name="shouldStop"/> returns true.
     /// </summary>
     /// <param name="isUrgent">
     /// Whether other threads are waiting for destaging to finish. If so, it does not yield the store's lock to them.
@@ -54,14 +54,9 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         {
             // Writes that have been destaged or overwritten are dropped first, so the oldest one still needs work.
             DropUnreferenced();
-            lock (engine.StoreLock)
+            if (IsFinished(sequence, shouldStop))
             {
-                StagedBlob? oldest = engine.Staging.Oldest;
-                bool isDone = oldest is null || oldest.Id.Sequence > sequence;
-                if (isDone || shouldStop())
-                {
-                    return true;
-                }
+                return true;
             }
 
             CollectBatch(sequence);
@@ -73,6 +68,16 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     }
 
     public void Dispose() => _mover.Dispose();
+
+    private bool IsFinished(ulong lastSequence, Func<bool> shouldStop)
+    {
+        lock (engine.StoreLock)
+        {
+            StagedBlob? oldest = engine.Staging.Oldest;
+            bool isAllDestaged = oldest is null || oldest.Id.Sequence > lastSequence;
+            return isAllDestaged || shouldStop();
+        }
+    }
 
     private void YieldToWaiters()
     {
@@ -100,7 +105,10 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         }
     }
 
-    /// <summary>Collects as many writes as one acquisition of the lock allows. The caller holds the lock.</summary>
+    /// <summary>
+    /// Adds staged writes to the current batch, oldest first. The caller holds the store's lock, so this returns after
+    /// a limited number of bytes to let other threads have it.
+    /// </summary>
     /// <param name="lastSequence">The last transaction whose writes must be destaged.</param>
     /// <param name="lastCollected">The last write that has been collected, or null to start with the oldest.</param>
     /// <returns>True if the caller should call this again, and false if the batch is complete.</returns>
@@ -109,15 +117,11 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         int bytesUnderThisLock = 0;
         while (true)
         {
-            // The batch is complete when no write is left that must be destaged.
-            StagedBlob? next = lastCollected is null ? engine.Staging.Oldest : lastCollected.Newer;
-            if (next is null || next.Id.Sequence > lastSequence)
+            StagedBlob? next = ClaimNextWrite(lastCollected, lastSequence);
+            if (next is null)
             {
                 return false;
             }
-
-            // No other thread drops a deferred write, so it stays in the list while the lock is released.
-            engine.Staging.DeferToDestager(next);
 
             if (bytesUnderThisLock >= BytesPerLock)
             {
@@ -137,39 +141,53 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         }
     }
 
-    /// <summary>Collects the chunks that refer to a write, and adds their size to <paramref name="bytes"/>.</summary>
-    /// <returns>False if the mover has no space for one of the chunks.</returns>
-    private bool TryCollectWrite(StagedBlob blob, ref int bytes)
+    /// <summary>
+    /// Returns the write after the previous one, and defers it to the destager. No other thread drops a deferred write,
+    /// so it stays in the list while the lock is released.
+    /// </summary>
+    /// <returns>Null if no write is left that must be destaged.</returns>
+    private StagedBlob? ClaimNextWrite(StagedBlob? previous, ulong lastSequence)
     {
-        // Destaging a chunk in place removes its references, so the write may be done before its last chunk.
-        for (int i = 0; blob.ExtentRefs > 0 && i < blob.ChunkCount; i++)
+        StagedBlob? next = previous is null ? engine.Staging.Oldest : previous.Newer;
+        if (next is null || next.Id.Sequence > lastSequence)
         {
-            ChunkId id = blob.GetChunk(i);
-            if (_collectedChunks.Contains(id))
-            {
-                continue;
-            }
+            return null;
+        }
 
-            // The chunk may have been removed since it referred to the write.
-            Chunk? chunk = FindChunk(id);
+        engine.Staging.DeferToDestager(next);
+        return next;
+    }
+
+    /// <summary>
+    /// Adds each chunk (fixed-size part of an object) that a staged write has touched to the current batch, and adds
+    /// the size of its staged data to <paramref name="collectedBytes"/>.
+    /// </summary>
+    /// <returns>False if the mover's buffer is too full for a chunk, which is then left for the next batch.</returns>
+    private bool TryCollectWrite(StagedBlob write, ref int collectedBytes)
+    {
+        // Collecting a chunk may remove the last reference to the write, and then nothing is left to do.
+        for (int i = 0; write.ExtentRefs > 0 && i < write.ChunkCount; i++)
+        {
+            Chunk? chunk = FindUncollectedChunk(write.GetChunk(i));
             if (chunk is null)
             {
                 continue;
             }
 
-            // All durable data in a chunk is destaged together, including that of later transactions. If it does not
-            // fit with what the mover already holds, the chunk is left for the next batch.
             if (!_mover.IsEmpty && !CanFitChunk(chunk))
             {
                 return false;
             }
 
-            bytes += CollectChunk(chunk, blob);
+            collectedBytes += CollectChunk(chunk, write);
             _collectedChunks.Add(chunk.Id);
         }
 
         return true;
     }
+
+    /// <returns>Null if the chunk is already in the batch, or has been removed since it was written.</returns>
+    private Chunk? FindUncollectedChunk(ChunkId id) => _collectedChunks.Contains(id) ? null : FindChunk(id);
 
     /// <summary>
     /// Looks up a chunk, which may release the lock to read the disk. The current write stays in the staging table
@@ -193,7 +211,10 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         return _mover.CanFit(bytes);
     }
 
-    /// <summary>Destages the staged extents of a chunk, one run of adjacent extents at a time.</summary>
+    /// <summary>
+    /// Gives the staged extents of a chunk a permanent location, one run of adjacent extents at a time. This includes
+    /// all that are durable, even those of later transactions.
+    /// </summary>
     /// <param name="required">The write that must be destaged, whether or not it is durable.</param>
     /// <returns>
     /// The number of bytes that are no longer staged, or will not be once the mover has written them.
@@ -205,16 +226,16 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         int runStart = 0;
         while (runStart < extents.Length)
         {
-            // This fills _runWrites with one write for each extent of the run that starts here.
             SelectRun(extents[runStart..], required);
-            if (_runWrites.Count == 0)
+            int extentsInRun = _runWrites.Count; // SelectRun has listed one write for each extent of the run.
+            if (extentsInRun == 0)
             {
                 // This extent is not staged, or cannot be destaged yet.
                 runStart++;
                 continue;
             }
 
-            ReadOnlySpan<Extent> run = extents.Slice(runStart, _runWrites.Count);
+            ReadOnlySpan<Extent> run = extents.Slice(runStart, extentsInRun);
             bytes += run[^1].End - run[0].Offset;
             DestageRun(chunk, runStart, run);
             runStart += run.Length;

@@ -85,7 +85,9 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         return true;
     }
 
-    /// <summary>Writes the collected data and remaps the chunks to it.</summary>
+    /// <summary>
+    /// Writes the buffered data to a segment (a data file), and points the chunks to its new location.
+    /// </summary>
     /// <returns>False if no segment is free, in which case nothing was moved.</returns>
     public bool Flush()
     {
@@ -94,38 +96,20 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             return true;
         }
 
-        // Allocate the destination, and pin it so that it is not freed before the chunks refer to it.
-        Segment segment;
-        int position;
-        lock (engine.StoreLock)
+        (Segment Segment, int Position)? destination = AllocateAndPinDestination();
+        if (destination is null)
         {
-            (Segment Segment, int Position)? location = TryAllocate();
-            if (location is null)
-            {
-                Clear();
-                return false;
-            }
-
-            (segment, position) = location.Value;
-            segment.Pins++;
+            return false;
         }
 
         // The data must be durable before any chunk refers to its new location.
+        (Segment segment, int position) = destination.Value;
         int paddedBytes = CompactBuffer();
         Extent[] moved = CreateExtents(segment, position);
         WriteDurably(segment.File!, position, _buffer.Span[..paddedBytes]);
-
         RemapAllRanges(moved, segment);
 
-        lock (engine.StoreLock)
-        {
-            segment.Pins--;
-            BytesWritten += paddedBytes;
-
-            // The next batch is limited to the rest of the open segment, so that no space is wasted at its end.
-            _batchLimit = Math.Min(_buffer.Capacity, engine.Segments.GetRemainingBytes(stream));
-        }
-
+        UnpinDestination(segment, paddedBytes);
         Clear();
         return true;
     }
@@ -134,6 +118,38 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
 
     /// <summary>Returns the maximum space that data of this length can add to a batch.</summary>
     public static int GetMaxStoredSize(int length) => length + (length / ExtentLayout.PaddingDivisor) + 1;
+
+    /// <summary>Allocates space for the batch, and pins it so that it is not freed before chunks refer to it.</summary>
+    /// <returns>Null if there is no space. The batch has then been discarded.</returns>
+    private (Segment Segment, int Position)? AllocateAndPinDestination()
+    {
+        lock (engine.StoreLock)
+        {
+            (Segment Segment, int Position)? location = TryAllocate();
+            if (location is null)
+            {
+                Clear();
+                return null;
+            }
+
+            Segment segment = location.Value.Segment;
+            segment.Pins++;
+            return location;
+        }
+    }
+
+    /// <summary>Unpins the segment of a completed batch, counts its bytes, and sets the next batch's limit.</summary>
+    private void UnpinDestination(Segment segment, int writtenBytes)
+    {
+        lock (engine.StoreLock)
+        {
+            segment.Pins--;
+            BytesWritten += writtenBytes;
+
+            // The next batch is limited to the rest of the open segment, so that no space is wasted at its end.
+            _batchLimit = Math.Min(_buffer.Capacity, engine.Segments.GetRemainingBytes(stream));
+        }
+    }
 
     private void Clear()
     {
@@ -227,14 +243,14 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         }
     }
 
-    /// <summary>Remaps up to <see cref="RangesPerLock"/> ranges. The caller holds the store's lock.</summary>
+    /// <summary>
+    /// Points up to <see cref="RangesPerLock"/> ranges to their new copies, which <paramref name="moved"/> lists in the
+    /// same order. The caller holds the store's lock.
+    /// </summary>
     private void RemapNextRanges(int first, Extent[] moved, Segment segment)
     {
         int count = Math.Min(RangesPerLock, moved.Length - first);
-
-        // This query only loads the chunks into the cache. It releases the lock while it reads the disk.
-        List<MovedRange> batch = _ranges.GetRange(first, count);
-        engine.IndexReader.Query(batch, ranges => ranges.ConvertAll(range => engine.Catalog.FindChunk(range.Chunk)));
+        LoadChunksIntoCache(_ranges.GetRange(first, count));
 
         for (int i = first; i < first + count; i++)
         {
@@ -250,17 +266,23 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
         engine.Catalog.TrimCache();
     }
 
-    /// <summary>Points the unchanged parts of a range to their new location.</summary>
+    /// <summary>The caller holds the store's lock, which is released while the disk is read.</summary>
+    private void LoadChunksIntoCache(List<MovedRange> batch) =>
+        engine.IndexReader.Query(batch, ranges => ranges.ConvertAll(range => engine.Catalog.FindChunk(range.Chunk)));
+
+    /// <summary>
+    /// Points a range of a chunk to its new copy, except for the parts that have been overwritten since it was copied.
+    /// </summary>
     /// <returns>Whether anything was moved.</returns>
     private bool RemapExtents(MovedRange range, in Extent moved)
     {
-        // The chunk may have been overwritten or removed in the meantime. Parts that have changed are not remapped.
         Chunk? chunk = engine.Catalog.FindChunk(range.Chunk);
         if (chunk is null)
         {
             return false;
         }
 
+        // This fills _replacements with a slice of the copy for each extent that is unchanged.
         int unchangedBytes = CollectReplacements(chunk, range, moved);
 
         // If nothing has changed, the adjacent extents of the range are merged into one.

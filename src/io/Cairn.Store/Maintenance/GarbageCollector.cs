@@ -210,8 +210,9 @@ internal sealed class GarbageCollector(EngineContext engine)
     }
 
     /// <summary>
-    /// Returns the keys of the old values that no clone sees. An old value is seen by the clones that are newer than
-    /// the omap key's previous value, up to its own generation. The caller holds the store's lock.
+    /// Returns the keys of the old values in an omap's history that no snapshot clone needs. A clone needs an old value
+    /// if its generation is after that of the same key's previous old value, and not after the value's own. The caller
+    /// holds the store's lock.
     /// </summary>
     /// <param name="omapId">The omap whose history is being scanned.</param>
     /// <param name="keys">The next record keys of that history, in order.</param>

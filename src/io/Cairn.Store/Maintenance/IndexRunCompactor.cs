@@ -68,11 +68,14 @@ internal sealed class IndexRunCompactor(EngineContext engine)
 
     public bool HasWork =>
         engine.Manifest.Checkpoint != _diskFullCheckpoint
-        && (_merges.Count > 0 || FindMerge(engine.Manifest.Runs, lowest: 0) is not null);
+        && (_merges.Count > 0 || FindOldestRunToMerge(engine.Manifest.Runs, lowest: 0) is not null);
 
     public void OnWritesPaused() => Volatile.Write(ref _pausedCheckpoint, (long)engine.Manifest.Checkpoint);
 
-    /// <summary>Writes one table. If the disk has no space for it, the old runs remain in use.</summary>
+    /// <summary>
+    /// Performs one step of merging the index's sorted runs, which writes one table (file). If the disk has no space
+    /// for it, the old runs remain in use.
+    /// </summary>
     /// <returns>False if there was nothing to do.</returns>
     public bool RunStep()
     {
@@ -103,23 +106,29 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         return true;
     }
 
-    /// <summary>Starts a merge of runs that are newer than those of any merge in progress, if one is needed.</summary>
+    /// <summary>
+    /// Starts a merge if one is needed. It covers only runs that are newer than those of the merge in progress, and
+    /// interrupts that merge until it is done.
+    /// </summary>
     private void StartMergeIfNeeded(IReadOnlyList<IndexRun> runs)
     {
-        // Only a merge with the oldest run frees the space of tombstones, so it is not interrupted when that space is
-        // needed.
-        if (_merges.TryPeek(out Merge? current) && engine.Space.IsIndexOutOfSpace)
+        // The merge in progress may free the space of deleted records, so it continues when that space is needed.
+        if (_merges.TryPeek(out Merge? inProgress) && engine.Space.IsIndexOutOfSpace)
         {
             return;
         }
 
-        int? firstRun = FindMerge(runs, lowest: current?.End ?? 0);
-        if (firstRun is null)
+        int firstAvailableRun = inProgress?.End ?? 0;
+        int? firstRun = FindOldestRunToMerge(runs, lowest: firstAvailableRun);
+        if (firstRun is not null)
         {
-            return;
+            StartMerge(firstRun.Value, endRun: runs.Count);
         }
+    }
 
-        _merges.Push(new Merge(First: firstRun.Value, End: runs.Count, Output: null));
+    private void StartMerge(int firstRun, int endRun)
+    {
+        _merges.Push(new Merge(firstRun, endRun, Output: null));
 
         // A merge with the oldest run drops the tombstones, so the count of those that scans skip starts again.
         bool includesOldestRun = firstRun == 0;
@@ -134,18 +143,17 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     /// first, and each is compared with the total size of all newer ones.
     /// </summary>
     /// <returns>The index of the oldest run that should be merged with all newer ones, or null.</returns>
-    private int? FindMerge(IReadOnlyList<IndexRun> runs, int lowest)
+    private int? FindOldestRunToMerge(IReadOnlyList<IndexRun> runs, int lowest)
     {
         int? oldestToMerge = null;
         long newerBytes = 0;
         long newerRecords = 0;
         for (int i = runs.Count - 1; i >= lowest; i--)
         {
-            // Records are compared as well as bytes, because a tombstone is small but frees a record of an older run.
-            bool isSimilar = runs[i].Bytes <= newerBytes * MergeRatio || runs[i].Records <= newerRecords;
+            bool isSmallEnough = HaveNewerRunsCaughtUp(runs[i], newerBytes, newerRecords);
             bool isForced = i == 0 && MustMergeOldestRun(runs, newerRecords);
             bool hasNewerRuns = i < runs.Count - 1;
-            if (hasNewerRuns && (isSimilar || isForced))
+            if (hasNewerRuns && (isSmallEnough || isForced))
             {
                 oldestToMerge = i;
             }
@@ -158,36 +166,42 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     }
 
     /// <summary>
+    /// Whether the newer runs together have reached a size similar to that of this run. Records are compared as well as
+    /// bytes, because a tombstone is small but frees a record of an older run.
+    /// </summary>
+    private static bool HaveNewerRunsCaughtUp(IndexRun run, long newerBytes, long newerRecords) =>
+        run.Bytes <= newerBytes * MergeRatio || run.Records <= newerRecords;
+
+    /// <summary>
     /// Whether the oldest run cannot wait for the newer ones to reach a similar size, because its space is needed or
-    /// because scans keep skipping tombstones.
+    /// because scans keep skipping tombstones (the markers of deleted records).
     /// </summary>
     private bool MustMergeOldestRun(IReadOnlyList<IndexRun> runs, long newerRecords)
     {
-        StoreSpace space = engine.Space;
         IndexRun oldest = runs[0];
-        if (space.IsIndexOutOfSpace)
+        return engine.Space.IsIndexOutOfSpace
+            || MayHaveManyObsoleteRecords(oldest, newerRecords)
+            || (engine.Space.IsIndexLarge && IsWorthMergingWhileIdle(runs))
+            || DoTombstonesCostMoreThanMerge(oldest);
+    }
+
+    /// <summary>
+    /// Each newer record may make one in the oldest run obsolete. The fuller the index is, the fewer of them justify a
+    /// merge.
+    /// </summary>
+    private bool MayHaveManyObsoleteRecords(IndexRun oldest, long newerRecords)
+    {
+        if (engine.Space.IsIndexNearlyFull && oldest.Records <= newerRecords * NearlyFullMergeRatio)
         {
             return true;
         }
 
-        // Each newer record may make one in the oldest run obsolete. The fuller the index is, the fewer of them justify
-        // a merge.
-        if (space.IsIndexNearlyFull && oldest.Records <= newerRecords * NearlyFullMergeRatio)
-        {
-            return true;
-        }
+        return engine.Space.IsIndexLarge && oldest.Records <= newerRecords * LargeIndexMergeRatio;
+    }
 
-        if (space.IsIndexLarge && oldest.Records <= newerRecords * LargeIndexMergeRatio)
-        {
-            return true;
-        }
-
-        if (space.IsIndexLarge && IsWorthMergingWhileIdle(runs))
-        {
-            return true;
-        }
-
-        // Scans have wasted more effort on tombstones than it would take to rewrite the oldest run.
+    /// <summary>Whether scans have wasted more effort on tombstones than it takes to rewrite the oldest run.</summary>
+    private bool DoTombstonesCostMoreThanMerge(IndexRun oldest)
+    {
         long skippedSinceFullMerge = engine.Index.TombstonesSkipped - _skippedBeforeFullMerge;
         return skippedSinceFullMerge > Math.Max(MinSkippedTombstones, oldest.Records);
     }
@@ -212,8 +226,8 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     }
 
     /// <summary>
-    /// Writes the next table of a merge. One atomic update of the manifest then adds the table to the output, and
-    /// removes its keys from the inputs. The tables that are no longer needed are deleted only after that.
+    /// Merges the lowest keys of the input runs into one more table of the output run, and removes those keys from the
+    /// inputs.
     /// </summary>
     private void ContinueMerge(Merge merge, IReadOnlyList<IndexRun> runs)
     {
@@ -221,23 +235,32 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         IndexRun[] inputs = [.. runs.Take(merge.First..merge.End).Where(run => run != merge.Output)];
         (IndexTable? table, byte[]? nextKey) = WriteTable(inputs, dropsTombstones: merge.First == 0);
 
-        // In the manifest, the longer output and the unmerged rest of the inputs replace that range.
         IndexRun output = AppendTable(merge.Output, table);
         IndexRun[] remaining = GetRemainingInputs(inputs, nextKey);
-        IndexRun[] replacement = output.Tables.Count == 0 ? remaining : [output, .. remaining];
-        engine.TableFiles.SyncDirectory();
-        engine.UpdateManifest(old => old with { Runs = ReplaceRuns(old.Runs, merge, replacement) });
+        Merge updatedMerge = CommitStep(merge, output, remaining);
         DeleteMergedTables(inputs, remaining);
 
-        // An unfinished merge continues with the runs that have replaced its old ones.
         _merges.Pop();
         bool hasUnmergedKeys = nextKey is not null;
         if (hasUnmergedKeys)
         {
-            _merges.Push(new Merge(merge.First, End: merge.First + replacement.Length, output));
+            _merges.Push(updatedMerge);
         }
 
         BytesWritten += table?.Bytes ?? 0;
+    }
+
+    /// <summary>
+    /// Atomically replaces the runs of a merge in the manifest with its output and the unmerged rest of its inputs.
+    /// Tables that have been merged may be deleted only after this.
+    /// </summary>
+    /// <returns>The merge as it continues with the new runs.</returns>
+    private Merge CommitStep(Merge merge, IndexRun output, IndexRun[] remaining)
+    {
+        IndexRun[] replacement = output.Tables.Count == 0 ? remaining : [output, .. remaining];
+        engine.TableFiles.SyncDirectory();
+        engine.UpdateManifest(old => old with { Runs = ReplaceRuns(old.Runs, merge, replacement) });
+        return new Merge(merge.First, End: merge.First + replacement.Length, output);
     }
 
     /// <summary>
@@ -299,8 +322,35 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         using MergeCursor records = new([.. inputs.Select(run => OpenCursor(run, pages))]);
         using IndexTableWriter writer = new(engine.TableFiles, FreeSpaceForTable);
 
-        // Overridden records and dropped tombstones do not fill the table, so the number of reads is also limited.
-        long maxReads = (MaxReadFactor * engine.TableBytes / ReadaheadBytes) + (MaxReadFactor * inputs.Length);
+        long maxReads = GetMaxReadsPerTable(inputs.Length);
+        bool hasMore = FillTable(writer, records, pages, maxReads, dropsTombstones);
+
+        IndexTable? table = null;
+        if (!writer.IsEmpty)
+        {
+            table = writer.Finish();
+        }
+
+        byte[]? nextKey = hasMore ? records.Key.ToArray() : null;
+        return (table, nextKey);
+    }
+
+    /// <summary>Overridden records and dropped tombstones do not fill a table, so its reads are limited too.</summary>
+    private long GetMaxReadsPerTable(int inputCount) =>
+        (MaxReadFactor * engine.TableBytes / ReadaheadBytes) + (MaxReadFactor * inputCount);
+
+    /// <summary>
+    /// Copies records to the writer until they run out, its table is full, or too many disk reads have been made.
+    /// </summary>
+    /// <returns>Whether records remain. The cursor is then at the first one that has not been copied.</returns>
+    private bool FillTable(
+        IndexTableWriter writer,
+        MergeCursor records,
+        PageSet pages,
+        long maxReads,
+        bool dropsTombstones
+    )
+    {
         long readsSoFar = 0;
         bool hasMore = records.MoveNext();
         while (hasMore)
@@ -311,14 +361,13 @@ internal sealed class IndexRunCompactor(EngineContext engine)
                 writer.Add(records.Key, records.Value, records.IsTombstone);
             }
 
-            // Writers that wait for the merge may continue a little after each read from the disk.
+            // Clients that are throttled by the merge may continue a little after each read from the disk.
             if (pages.Reads != readsSoFar)
             {
                 readsSoFar = pages.Reads;
                 PaceWriters();
             }
 
-            // The cursor advances before the loop ends, so that it is left at the first key that has not been merged.
             hasMore = records.MoveNext();
             if (writer.IsFull(engine.TableBytes) || readsSoFar >= maxReads)
             {
@@ -326,14 +375,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             }
         }
 
-        IndexTable? table = null;
-        if (!writer.IsEmpty)
-        {
-            table = writer.Finish();
-        }
-
-        byte[]? nextKey = hasMore ? records.Key.ToArray() : null;
-        return (table, nextKey);
+        return hasMore;
     }
 
     /// <summary>Returns a cursor over all records of a run, which bypasses the cache.</summary>

@@ -260,25 +260,28 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         {
             if (HaveWritesPaused(sequenceAtLastCheck) && AreWorkersIdle)
             {
-                CorrectUsage();
+                CorrectOverstatedUsage();
             }
 
-            // The disk is idle if nothing was read or committed during the wait.
-            bool wasRead = TestAndClearReadActivity();
-            bool isDiskIdle = !wasRead && sequenceAtLastCheck == _commits.DurableSequence;
-            sequenceAtLastCheck = _commits.DurableSequence;
-            if (isDiskIdle)
-            {
-                // The idle work decides how soon it needs its next step.
-                timeout = UseIdleDisk(sequenceAtLastCheck);
-            }
-            else
-            {
-                timeout = _engine.Options.IdleTimeout;
-            }
-
+            timeout = UseDiskIfIdle(ref sequenceAtLastCheck);
             PollFileSystemSpace();
         }
+    }
+
+    /// <summary>Does one step of idle work if nothing has been read or committed since the last check.</summary>
+    /// <param name="sequenceAtLastCheck">The last durable transaction at the last check, which this updates.</param>
+    /// <returns>How long to wait until the next check.</returns>
+    private TimeSpan UseDiskIfIdle(ref ulong sequenceAtLastCheck)
+    {
+        bool wasRead = TestAndClearReadActivity();
+        bool isDiskIdle = !wasRead && sequenceAtLastCheck == _commits.DurableSequence;
+        sequenceAtLastCheck = _commits.DurableSequence;
+        if (!isDiskIdle)
+        {
+            return _engine.Options.IdleTimeout;
+        }
+
+        return UseIdleDisk(sequenceAtLastCheck);
     }
 
     /// <summary>
@@ -317,7 +320,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     /// Starts the work that lowers an overstated usage. This runs when writes pause. A store that only appears full
     /// gets no more writes, so nothing else would correct it.
     /// </summary>
-    private void CorrectUsage()
+    private void CorrectOverstatedUsage()
     {
         if (MayOverstateUsage)
         {
@@ -363,29 +366,15 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     }
 
     /// <summary>
-    /// Performs one round of maintenance: prepares files, destages, writes a checkpoint if there is a reason for one,
-    /// and wakes the workers that reclaim space and merge the index.
+    /// Performs one round of maintenance: prepares files, moves small writes from the WAL to their permanent location
+    /// (destaging), writes a checkpoint if needed, and wakes the workers that reclaim space and merge the index.
     /// </summary>
     private void RunIteration()
     {
-        // No segment files are created while a checkpoint is about to free existing ones.
-        if (!_engine.Segments.NeedsCheckpoint)
-        {
-            PreallocateSegments();
-        }
-
+        PreallocateSegmentsIfNeeded();
         bool isWalReady = TryPrepareWal();
         DestageIfNeeded();
-
-        // A checkpoint is also written to free space, for the next WAL file or for segments, and on request.
-        _currentWaiters.AddRange(DrainWaiters());
-        bool isRequested = _currentWaiters.Count > 0;
-        if (!isWalReady || NeedsCheckpoint || _engine.Segments.MayGainFromCheckpoint || isRequested)
-        {
-            Checkpoint();
-            CompleteCheckpointWaiters();
-        }
-
+        CheckpointIfNeeded(needsSpaceForWal: !isWalReady);
         if (!isWalReady)
         {
             _engine.WalFileManager.PrepareNextFile(); // This uses the space that the checkpoint has freed.
@@ -393,12 +382,37 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
 
         UpdateIndexSpaceWait();
         WakeReclaimerIfNeeded();
+        WakeMergerIfNeeded();
+        ReportRoundToWriters();
+    }
+
+    private void PreallocateSegmentsIfNeeded()
+    {
+        // No segment files are created while a checkpoint is about to free existing ones.
+        if (!_engine.Segments.NeedsCheckpoint)
+        {
+            PreallocateSegments();
+        }
+    }
+
+    /// <summary>Writes a checkpoint if a limit has been reached, if it would free space, or on request.</summary>
+    private void CheckpointIfNeeded(bool needsSpaceForWal)
+    {
+        _currentWaiters.AddRange(DrainWaiters());
+        bool isRequested = _currentWaiters.Count > 0;
+        if (needsSpaceForWal || NeedsCheckpoint || _engine.Segments.MayGainFromCheckpoint || isRequested)
+        {
+            Checkpoint();
+            CompleteCheckpointWaiters();
+        }
+    }
+
+    private void WakeMergerIfNeeded()
+    {
         if (_mergeWorker.IsIdle && _compactor.HasWork)
         {
             _mergeWorker.Wake();
         }
-
-        ReportRoundToWriters();
     }
 
     private void CompleteCheckpointWaiters()
@@ -516,29 +530,35 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         return !ExceedsStagingLimit(targetBytes, targetCount);
     }
 
-    /// <summary>Destages the writes that have been applied so far, and then writes a checkpoint.</summary>
+    /// <summary>Moves the small writes so far to their permanent location, and then writes a checkpoint.</summary>
     private void Checkpoint()
     {
-        ulong sequence;
-        lock (_engine.StoreLock)
-        {
-            sequence = _engine.Sequence;
-        }
-
-        _destager.Run(sequence, shouldStop: static () => false);
+        DestageAppliedWrites();
 
         int freeSlotsBefore = _engine.Segments.FreeSlots;
         ulong walFileBefore = _engine.Manifest.WalFile;
         _checkpointer.Run();
 
-        // A cleaner that had given up may succeed if the checkpoint has freed slots or released WAL files.
-        if (_engine.Segments.FreeSlots > freeSlotsBefore || _engine.Manifest.WalFile > walFileBefore)
+        // A cleaner that had given up may succeed if the checkpoint has freed segments or released WAL files.
+        bool hasFreedSpace = _engine.Segments.FreeSlots > freeSlotsBefore || _engine.Manifest.WalFile > walFileBefore;
+        if (hasFreedSpace)
         {
             _reclaimer.OnSlotsReleased();
         }
 
         UpdateMaxChangeBytes();
         _engine.NotifyWaiters();
+    }
+
+    private void DestageAppliedWrites()
+    {
+        ulong lastApplied;
+        lock (_engine.StoreLock)
+        {
+            lastApplied = _engine.Sequence;
+        }
+
+        _destager.Run(lastApplied, shouldStop: static () => false);
     }
 
     /// <summary>Limits the size of the next checkpoint to what fits in memory and on the device.</summary>
@@ -606,6 +626,12 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
             // The slots are returned without files below, which records that the file system is full.
         }
 
+        ReturnSlots(segments, files);
+        return files is not null;
+    }
+
+    private void ReturnSlots(Segment[] segments, IBlockFile[]? files)
+    {
         lock (_engine.StoreLock)
         {
             for (int i = 0; i < segments.Length; i++)
@@ -613,8 +639,6 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
                 _engine.Segments.ReturnSlot(segments[i], files?[i]);
             }
         }
-
-        return files is not null;
     }
 
     private StoreFailedException CreateStoppedException()

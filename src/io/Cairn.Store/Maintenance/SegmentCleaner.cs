@@ -90,25 +90,14 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         _content = null;
     }
 
-    /// <summary>Moves the live data out of a pinned segment.</summary>
+    /// <summary>
+    /// Moves the data that is still in use (live) out of a segment, so that the segment can be reused.
+    /// </summary>
     /// <returns>False if there is no space for the data.</returns>
     private bool Clean(Segment victim)
     {
-        // Writers get the reclaimed space gradually: one share while the segment is read, and the rest while its data
-        // is moved.
         long liveBytesBefore = victim.LiveBytes;
-        long gain = engine.Segments.SegmentBytes - victim.LiveBytes;
-        long gainOfReading = gain / ReadShareDivisor;
-
-        // A nearly empty segment is not read as a whole, because reading only its live extents is cheaper.
-        bool isContentRead = false;
-        if (liveBytesBefore >= engine.Segments.SegmentBytes / SparseDivisor)
-        {
-            isContentRead = TryReadContent(victim, gainOfReading);
-        }
-
-        long gainOfMoving = isContentRead ? gain - gainOfReading : gain;
-        if (!TryMoveLiveData(victim, isContentRead, gainOfMoving))
+        if (!TryReadAndMove(victim, liveBytesBefore))
         {
             return false;
         }
@@ -123,12 +112,33 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         return true;
     }
 
+    /// <summary>
+    /// Reads a segment and moves its live data. Throttled writers are granted the reclaimed space gradually: one share
+    /// during the read, and the rest during the move.
+    /// </summary>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool TryReadAndMove(Segment victim, long liveBytes)
+    {
+        long bytesToGrant = engine.Segments.SegmentBytes - victim.LiveBytes;
+        long shareOfRead = bytesToGrant / ReadShareDivisor;
+
+        // In a nearly empty segment, it is cheaper to read only the live parts as they are moved.
+        bool isWorthReadingWhole = liveBytes >= engine.Segments.SegmentBytes / SparseDivisor;
+        bool isSegmentInMemory = isWorthReadingWhole && TryReadWholeSegment(victim, shareOfRead);
+        if (isSegmentInMemory)
+        {
+            bytesToGrant -= shareOfRead;
+        }
+
+        return TryMoveLiveData(victim, isSegmentInMemory, bytesToGrant);
+    }
+
     /// <summary>Moves the data that any chunk still has in the segment, one batch of chunks at a time.</summary>
     /// <param name="victim">The segment.</param>
-    /// <param name="isContentRead">Whether the whole segment has been read into <see cref="_content"/>.</param>
+    /// <param name="isSegmentInMemory">Whether the whole segment has been read into <see cref="_content"/>.</param>
     /// <param name="gain">The reclaimed bytes that this work counts as, for pacing.</param>
     /// <returns>False if there is no space for the data.</returns>
-    private bool TryMoveLiveData(Segment victim, bool isContentRead, long gain)
+    private bool TryMoveLiveData(Segment victim, bool isSegmentInMemory, long gain)
     {
         List<ChunkId> owners = ReadOwners(victim);
         ChunkId[][] batches = [.. owners.Order().Distinct().Chunk(ChunksPerLock)];
@@ -137,7 +147,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
             PaceWriters(gain / batches.Length);
             foreach (LiveRun run in FindLiveRuns(victim, batch))
             {
-                if (!TryMove(victim, run, isContentRead))
+                if (!TryMove(victim, run, isSegmentInMemory))
                 {
                     return false;
                 }
@@ -231,7 +241,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// <param name="victim">The segment.</param>
     /// <param name="gain">The reclaimed bytes that this read counts as, for pacing.</param>
     /// <returns>False if a block is unreadable. The live extents must then be read one by one.</returns>
-    private bool TryReadContent(Segment victim, long gain)
+    private bool TryReadWholeSegment(Segment victim, long gain)
     {
         _content ??= new AlignedBuffer(engine.Segments.SegmentBytes);
         try
@@ -323,11 +333,14 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
 
     private static bool IsStoredIn(Segment segment, in Extent extent) => extent.IsStored && extent.Slot == segment.Slot;
 
-    /// <summary>Reads and verifies the data of a run, and passes it to the mover.</summary>
+    /// <summary>
+    /// Reads and verifies a run of adjacent extents from the segment that is being cleaned, and passes the data to the
+    /// mover, which writes it elsewhere.
+    /// </summary>
     /// <returns>
     /// False if there is no space for the data. A corrupt run is left in place, and the result is true.
     /// </returns>
-    private bool TryMove(Segment victim, LiveRun run, bool isContentRead)
+    private bool TryMove(Segment victim, LiveRun run, bool isSegmentInMemory)
     {
         int runStart = run.Extents[0].Offset;
         Span<byte> data = _chunkData.AsSpan(0, run.Extents[^1].End - runStart);
@@ -335,21 +348,8 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         {
             foreach (Extent extent in run.Extents)
             {
-                ExtentRead piece = new(victim, victim.File!, extent, extent.Offset - runStart);
-
-                // The extent is taken from the copy of the whole segment if there is one and its checksums match.
-                // Otherwise it is read from the disk.
-                bool isCopied = false;
-                if (isContentRead)
-                {
-                    ReadOnlySpan<byte> stored = _content!.Span[extent.Position..];
-                    isCopied = DiskReader.TryVerifyAndCopy(piece, stored, data, new ReadContext(victim));
-                }
-
-                if (!isCopied)
-                {
-                    _disk.Read([piece], data, $"{run.Chunk}");
-                }
+                ExtentRead piece = new(victim, victim.File!, extent, ResultOffset: extent.Offset - runStart);
+                ReadVerified(piece, run.Chunk, data, isSegmentInMemory);
             }
         }
         catch (ObjectCorruptException)
@@ -361,6 +361,25 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         }
 
         return mover.TryAdd(run.Chunk, run.Extents, data);
+    }
+
+    /// <summary>
+    /// Takes an extent from the copy of the whole segment if there is one and its checksums match, and otherwise reads
+    /// it from the disk.
+    /// </summary>
+    /// <exception cref="ObjectCorruptException">The data on the disk is corrupt or unreadable.</exception>
+    private void ReadVerified(ExtentRead piece, ChunkId chunk, Span<byte> destination, bool isSegmentInMemory)
+    {
+        if (isSegmentInMemory)
+        {
+            ReadOnlySpan<byte> stored = _content!.Span[piece.Extent.Position..];
+            if (DiskReader.TryVerifyAndCopy(piece, stored, destination, new ReadContext(piece.Segment)))
+            {
+                return;
+            }
+        }
+
+        _disk.Read([piece], destination, $"{chunk}");
     }
 
     /// <summary>Keeps the segment from being selected again.</summary>

@@ -94,7 +94,7 @@ internal sealed class SpaceReclaimer : IDisposable
     {
         _engine.ThrowIfFailed();
 
-        // While there is no work, the cleaner's memory is freed. It can still be used afterwards.
+        // Disposing the cleaner only frees its memory while it is idle. It can still be used afterwards.
         if (!HasWork)
         {
             _cleaner.Dispose();

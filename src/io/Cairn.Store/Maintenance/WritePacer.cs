@@ -28,8 +28,8 @@ internal sealed class WritePacer(StoreLock storeLock)
     }
 
     /// <summary>
-    /// Lets writers continue by this much, or without any limit if it is null. Unused credit does not add up to a
-    /// burst.
+    /// Gives throttled writers credit for this many more bytes, or ends the throttling if it is null. Unused credit is
+    /// capped, so that it does not add up to a burst.
     /// </summary>
     public void Grant(long? bytes)
     {

@@ -146,7 +146,10 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         return storedBytes <= (long)pieces.Count * MaxScatteredPieceBytes;
     }
 
-    /// <summary>Reads the pieces into a pinned result, one run after the other.</summary>
+    /// <summary>
+    /// Reads pieces of extents into a result buffer that is pinned in memory. Pieces that one I/O can read form a run,
+    /// which goes directly into the result if its layout allows that, and otherwise through a temporary buffer.
+    /// </summary>
     /// <returns>Whether all of the data is now in the kernel's page cache.</returns>
     private bool ReadPinned(IReadOnlyList<ExtentRead> pieces, Span<byte> result, int count, in ReadContext context)
     {
@@ -154,8 +157,6 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         int next = 0;
         while (next < pieces.Count)
         {
-            // A run is a series of pieces that one I/O reads. It goes directly into the result if its layout allows
-            // that.
             Run run;
             bool isCached;
             if (!result.IsEmpty && CanReadIntoResult(pieces[next], result, count))
@@ -388,7 +389,10 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         }
     }
 
-    /// <summary>Whether the disk can fill a piece's place in the result without overwriting any other data.</summary>
+    /// <summary>
+    /// Whether direct I/O can fill a piece's place in the result without overwriting other data. The first
+    /// <paramref name="count"/> bytes of the result are the requested data, and the rest is spare space.
+    /// </summary>
     private static bool CanReadIntoResult(ExtentRead piece, Span<byte> result, int count)
     {
         // The disk delivers the stored bytes, so the piece must want all of them. Direct I/O also needs the piece to

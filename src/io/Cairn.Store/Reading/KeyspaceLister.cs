@@ -115,8 +115,8 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
     }
 
     /// <summary>
-    /// Lists one range by namespace. A group is the objects with the same namespace and snapshot. The scan passes over
-    /// the first records of a skipped group, and if there are more, it stops and is resumed after the group.
+    /// Adds the objects of one range to <paramref name="found"/>, ordered by namespace. Objects with the same namespace
+    /// and snapshot form a group. Of a group that <paramref name="isSkipped"/> selects, at most the first is added.
     /// </summary>
     private void AddByNamespace(
         KeyspaceRange range,
@@ -126,58 +126,30 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         List<ObjectId> found
     )
     {
-        // While a group is being skipped, these are its first object and the number of records passed since then.
-        ObjectId? skippedGroup = null;
-        int recordsPassed = 0;
-
-        // This returns false to stop the scan: when the list is full, or when a seek is cheaper than passing more
-        // records.
-        bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
-        {
-            ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
-            if (skippedGroup is not null && IsSameGroup(id, skippedGroup))
-            {
-                recordsPassed++;
-                return recordsPassed < RecordsPerSeek;
-            }
-
-            // The first object of a skipped group is listed anyway, so that a listing that skips many groups is bounded
-            // too.
-            skippedGroup = isSkipped(id) ? id : null;
-            recordsPassed = 0;
-
-            if (IsListed(range, id))
-            {
-                found.Add(id);
-            }
-
-            return found.Count < max;
-        }
-
-        IndexScan records = _key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(Visit);
-
-        // A listing that has already reached this range continues after its last object, or after that object's group.
+        var visitor = new NamespaceVisitor(this, pool, range, max, isSkipped, found);
+        IndexScan records = _key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(visitor.Visit);
         if (after is not null && after.SortHash >= range.First)
         {
-            records.From = isSkipped(after)
-                ? GetGroupEnd(range.Keyspace, after)
-                : _key.InNamespace(range.Keyspace, after).ToSuccessor();
+            records.From = GetResumeKey(range.Keyspace, after, isSkipped);
         }
 
-        // Each iteration runs the scan until the visitor stops it. If that was in a skipped group, the next one seeks
-        // past it.
+        // The visitor stops the scan inside a large skipped group, so that this loop can jump to the end of the group.
         while (found.Count < max && !records.IsAtEnd)
         {
-            if (skippedGroup is not null)
+            if (visitor.SkippedGroup is not null)
             {
-                records.From = GetGroupEnd(range.Keyspace, skippedGroup);
-                skippedGroup = null;
+                records.From = GetGroupEnd(range.Keyspace, visitor.SkippedGroup);
+                visitor.SkippedGroup = null;
             }
 
             records.IsDone = false;
             scan(records);
         }
     }
+
+    /// <summary>Returns the key after the last listed object, or after its whole group if that is skipped.</summary>
+    private byte[] GetResumeKey(ulong keyspace, ObjectId last, Func<ObjectId, bool> isSkipped) =>
+        isSkipped(last) ? GetGroupEnd(keyspace, last) : _key.InNamespace(keyspace, last).ToSuccessor();
 
     private bool IsListed(KeyspaceRange range, ObjectId id)
     {
@@ -231,6 +203,45 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
             }
 
             after = batch[^1];
+        }
+    }
+
+    /// <summary>Collects the objects of a listing by namespace, and passes over the groups that are skipped.</summary>
+    private sealed class NamespaceVisitor(
+        KeyspaceLister lister,
+        long poolId,
+        KeyspaceRange range,
+        int max,
+        Func<ObjectId, bool> isSkipped,
+        List<ObjectId> found
+    )
+    {
+        private int _recordsPassedInGroup;
+
+        /// <summary>The first object of the group that is being skipped, or null.</summary>
+        public ObjectId? SkippedGroup { get; set; }
+
+        /// <summary>Lists the object of one record, unless it continues a group that is being skipped.</summary>
+        /// <returns>False to stop the scan: the list is full, or a seek is cheaper than passing more records.</returns>
+        public bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> _)
+        {
+            ObjectId id = RecordKeyReader.ReadObjectId(key, poolId);
+            if (SkippedGroup is not null && IsSameGroup(id, SkippedGroup))
+            {
+                _recordsPassedInGroup++;
+                return _recordsPassedInGroup < RecordsPerSeek;
+            }
+
+            SkippedGroup = isSkipped(id) ? id : null;
+            _recordsPassedInGroup = 0;
+
+            // Even a skipped group has its first object listed, which bounds a listing that skips many groups.
+            if (lister.IsListed(range, id))
+            {
+                found.Add(id);
+            }
+
+            return found.Count < max;
         }
     }
 }

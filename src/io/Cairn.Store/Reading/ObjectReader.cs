@@ -89,14 +89,8 @@ internal sealed class ObjectReader
             List<ExtentRead>? fromDisk = _memory.CopyFromMemory(onode, offset, memory.Span[..count], mode);
             if (stream is not null)
             {
-                // If the missing data is already being read ahead, the read waits for it, but only once.
                 bool mayWait = fromDisk is not null && !isRetry;
-                if (mayWait && stream.IsInFlight(offset, offset + (ulong)count))
-                {
-                    awaitedReadahead = stream.Pending;
-                }
-
-                _readahead.ReadAhead(onode, stream);
+                awaitedReadahead = ContinueReadahead(onode, stream, offset, count, mayWait);
             }
 
             _engine.Catalog.TrimCache();
@@ -126,6 +120,16 @@ internal sealed class ObjectReader
         }
 
         return _stored.FinishRead(read, mode, isForSend);
+    }
+
+    /// <summary>Starts the next readahead of a sequential stream if one is needed. The caller holds the lock.</summary>
+    /// <returns>The earlier readahead if it is already fetching this read's data and the read may wait.</returns>
+    private Task? ContinueReadahead(Onode onode, ReadaheadState stream, ulong offset, int count, bool mayWait)
+    {
+        bool shouldWait = mayWait && stream.IsInFlight(offset, offset + (ulong)count);
+        Task? earlierReadahead = shouldWait ? stream.Pending : null;
+        _readahead.ReadAhead(onode, stream);
+        return earlierReadahead;
     }
 
     private async ValueTask<StoreBuffer?> ReadAfterReadaheadAsync(

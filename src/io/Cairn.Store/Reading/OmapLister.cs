@@ -35,7 +35,7 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         {
             string start = FindWindowStart(RecordKind.Omap, range, windowLeaves);
 
-            // A clone also reads the history, so the window is narrowed until that is limited too.
+            // A snapshot clone also reads old values (the history), so the window must limit their number too.
             if (IsClone)
             {
                 start = FindWindowStart(RecordKind.OmapHistory, range with { From = start }, windowLeaves);
@@ -97,34 +97,41 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
             return Read(RecordKind.Omap, from, to, max)!;
         }
 
-        // A clone sees the current entries, overlaid with the old values in the history. Both are read in batches.
         List<KeyValuePair<string, byte[]>> found = [];
         string? start = from;
         while (start is not null && found.Count < max)
         {
-            // A full batch says nothing about the keys after its last one, so this iteration ends there. The end stays
-            // null if both batches reach the end of the range.
-            int batchSize = Math.Min(max - found.Count, MaxBatch);
-            string? batchEnd = null;
-
-            List<KeyValuePair<string, byte[]?>> history = Read(RecordKind.OmapHistory, start, to, batchSize);
-            if (history.Count == batchSize)
-            {
-                batchEnd = GetKeyAfter(history);
-            }
-
-            List<KeyValuePair<string, byte[]?>> current = Read(RecordKind.Omap, start, batchEnd ?? to, batchSize);
-            if (current.Count == batchSize)
-            {
-                batchEnd = GetKeyAfter(current);
-            }
-
-            IEnumerable<KeyValuePair<string, byte[]>> visible = Overlay(history, current, batchEnd);
-            found.AddRange(visible.Take(max - found.Count));
-            start = batchEnd;
+            start = AddCloneBatch(start, to, maxToAdd: max - found.Count, found);
         }
 
         return found;
+    }
+
+    /// <summary>
+    /// Adds one batch of the entries that a snapshot clone sees: the current entries, overlaid with the old values that
+    /// the history keeps for it.
+    /// </summary>
+    /// <returns>The key at which the next batch starts, or null at the end of the range.</returns>
+    private string? AddCloneBatch(string from, string? to, int maxToAdd, List<KeyValuePair<string, byte[]>> found)
+    {
+        // A read that hits its limit says nothing about the keys after its last one, so the batch ends there.
+        int batchSize = Math.Min(maxToAdd, MaxBatch);
+        string? batchEnd = null;
+
+        List<KeyValuePair<string, byte[]?>> history = Read(RecordKind.OmapHistory, from, to, batchSize);
+        if (history.Count == batchSize)
+        {
+            batchEnd = GetKeyAfter(history);
+        }
+
+        List<KeyValuePair<string, byte[]?>> current = Read(RecordKind.Omap, from, batchEnd ?? to, batchSize);
+        if (current.Count == batchSize)
+        {
+            batchEnd = GetKeyAfter(current);
+        }
+
+        found.AddRange(Overlay(history, current, batchEnd).Take(maxToAdd));
+        return batchEnd;
     }
 
     /// <summary>Reads the first entries of a range, either of the current values or of the history.</summary>

@@ -42,7 +42,10 @@ internal sealed class ReadaheadState(int maxWindow)
         return isDue ? (from, to) : default;
     }
 
-    /// <summary>Records that the reader has reached <paramref name="readEnd"/>.</summary>
+    /// <summary>
+    /// Records that a sequential reader has reached <paramref name="readEnd"/> in an object of the given size, and
+    /// moves the readahead window if it is time to.
+    /// </summary>
     /// <returns>The range to read ahead now, which may be empty.</returns>
     public (ulong From, ulong To) Advance(ulong readEnd, ulong size)
     {

@@ -280,15 +280,20 @@ internal sealed class StoredDataReader
             catch (ObjectCorruptException)
             {
                 // The cached page may be corrupt while the data on disk is intact.
-                read.Onode.IsInPageCache = false;
-                foreach (ExtentRead piece in read.Pieces)
-                {
-                    piece.File.InvalidateCache(piece.Extent.Position, piece.Extent.StoredLength);
-                }
+                DropFromPageCache(read);
             }
         }
 
         ReadPieces(read, PageCacheMode.Bypass, onVerified);
+    }
+
+    private static void DropFromPageCache(in PendingRead read)
+    {
+        read.Onode.IsInPageCache = false;
+        foreach (ExtentRead piece in read.Pieces)
+        {
+            piece.File.InvalidateCache(piece.Extent.Position, piece.Extent.StoredLength);
+        }
     }
 
     private static PageCacheMode ChoosePageCacheMode(Onode onode, CacheMode mode, bool isLarge)

@@ -78,18 +78,15 @@ internal sealed class SegmentPreallocator(SegmentTable segments)
     }
 
     /// <summary>
-    /// Acquires a slot that should be pre-zeroed now, so that the WAL need not do it later. The target is twice the
-    /// number of slots in use, up to an eighth of all slots. The caller calls <see cref="SegmentFiles.PrepareForWal"/>
-    /// without the lock, and then returns the slot.
+    /// Acquires a free slot (the place for one data file) that should be filled with zeroes now, so that the WAL need
+    /// not do it later. The caller calls <see cref="SegmentFiles.PrepareForWal"/> without the lock, and then returns
+    /// the slot.
     /// </summary>
     /// <returns>The slot, or null if enough are ready.</returns>
     public Segment? AcquireForPrezeroing()
     {
         _slots.RefreshAvailableSlots();
-        int usedSlots = _slots.SlotCount - _slots.FreeSlots;
-        int targetSlots = Math.Max(MinPrezeroedSegments, 2 * usedSlots);
-        int maxSlots = (int)Math.Min(_slots.SlotCount / 8, MaxPrezeroedBytes / segments.SegmentBytes);
-        int wantedSlots = Math.Min(targetSlots, maxSlots);
+        int wantedSlots = GetWantedPrezeroedSlots();
 
         // Counting stops at the wanted number, so equality means that there are enough.
         int readySlots = _slots.PrewrittenFreeSlots.Take(wantedSlots).Count();
@@ -107,5 +104,14 @@ internal sealed class SegmentPreallocator(SegmentTable segments)
 
         int slot = _slots.FindUnwrittenSlot();
         return _slots.Acquire(slot);
+    }
+
+    /// <summary>The target is twice the number of slots in use, up to an eighth of all slots.</summary>
+    private int GetWantedPrezeroedSlots()
+    {
+        int usedSlots = _slots.SlotCount - _slots.FreeSlots;
+        int targetSlots = Math.Max(MinPrezeroedSegments, 2 * usedSlots);
+        int maxSlots = (int)Math.Min(_slots.SlotCount / 8, MaxPrezeroedBytes / segments.SegmentBytes);
+        return Math.Min(targetSlots, maxSlots);
     }
 }

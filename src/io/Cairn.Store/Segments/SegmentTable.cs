@@ -221,7 +221,8 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     }
 
     /// <summary>
-    /// Marks the segments that the index and the WAL reference as in use, and all others as free. Called at startup.
+    /// Determines at startup which data files (segments) are in use: those that the index or the WAL refers to. All
+    /// others are free. Each segment is identified by its slot number.
     /// </summary>
     public void RebuildSegmentStates()
     {

@@ -5,7 +5,8 @@ namespace Cairn.Store.Staging;
 
 /// <summary>
 /// Destages small writes in place: if their WAL file is a segment, the data stays permanently where the WAL wrote it.
-/// The caller holds the store's lock.
+/// Submitters do this inline, because the affected objects are still in the CPU cache. Objects with several extents are
+/// left to the destager, which coalesces adjacent writes. The caller holds the store's lock.
 /// </summary>
 internal sealed class InPlaceDestager(EngineContext engine)
 {
@@ -17,9 +18,8 @@ internal sealed class InPlaceDestager(EngineContext engine)
     private readonly ulong _delayTransactions = (ulong)engine.Options.InPlaceDestageDelay;
 
     /// <summary>
-    /// Destages a few of the writes that have become durable. Each submitter does this inline, because the affected
-    /// objects are still in the CPU cache. Objects with several extents are left to the destager, which coalesces
-    /// adjacent writes.
+    /// Destages a few small writes that have become durable: their place in the WAL file becomes their permanent
+    /// location, and their copy in memory is dropped. The others are left to the background destager.
     /// </summary>
     public void DestageDurableWrites()
     {
@@ -44,16 +44,20 @@ internal sealed class InPlaceDestager(EngineContext engine)
                 DestageInPlace(blob.Chunk!, extentIndex: 0, blob);
             }
 
-            // A write that no extent refers to has been destaged or overwritten. Either branch advances to the next
-            // candidate.
-            if (blob.ExtentRefs == 0)
-            {
-                engine.Staging.Drop(blob);
-            }
-            else
-            {
-                engine.Staging.DeferToDestager(blob);
-            }
+            AdvancePastCandidate(blob);
+        }
+    }
+
+    /// <summary>Drops a write that has been destaged or overwritten, and leaves any other to the destager.</summary>
+    private void AdvancePastCandidate(StagedBlob blob)
+    {
+        if (blob.ExtentRefs == 0)
+        {
+            engine.Staging.Drop(blob);
+        }
+        else
+        {
+            engine.Staging.DeferToDestager(blob);
         }
     }
 

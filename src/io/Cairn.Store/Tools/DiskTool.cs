@@ -86,21 +86,21 @@ public static class DiskTool
 
             // A LUKS header can only be at the start of the device.
             DiskContent? encrypted = offset == 0 ? LuksLabel.Parse(buffer.Span) : null;
-            if (encrypted is not null)
-            {
-                return encrypted;
-            }
-
-            bool hasStoreLabel = DeviceLayout.Read(device) is not null;
-            if (!hasStoreLabel)
-            {
-                return new DiskContent(DiskContentKind.Other);
-            }
-
-            return IdentifyStore(new DeviceStorage(device));
+            return encrypted ?? IdentifyUnencryptedContent(device);
         }
 
         return new DiskContent(DiskContentKind.Empty);
+    }
+
+    private static DiskContent IdentifyUnencryptedContent(IBlockFile device)
+    {
+        bool hasStoreLabel = DeviceLayout.Read(device) is not null;
+        if (!hasStoreLabel)
+        {
+            return new DiskContent(DiskContentKind.Other);
+        }
+
+        return IdentifyStore(new DeviceStorage(device));
     }
 
     private static DiskContent IdentifyStore(IBlockStorage storage)

@@ -255,29 +255,10 @@ internal sealed class Fsck(EngineContext engine)
     private long CheckChunk(Onode onode, Chunk chunk, string name)
     {
         uint number = chunk.Id.Number;
-        ulong chunkStart = (ulong)number * ExtentLayout.ChunkBytes;
         int previousEnd = 0;
         foreach (ref readonly Extent extent in chunk.Extents)
         {
-            bool overlaps = extent.Offset < previousEnd;
-            bool isOutOfBounds = extent.End > ExtentLayout.ChunkBytes || chunkStart + (ulong)extent.End > onode.Size;
-            if (overlaps || extent.Length <= 0 || isOutOfBounds)
-            {
-                _errors.Add(
-                    $"{name}: extent {extent.Offset}+{extent.Length} of chunk {number} is empty, "
-                        + "overlaps another extent, or extends beyond the chunk or the object"
-                );
-            }
-
-            // Only a clone records holes, which hide the data of its newer neighbor.
-            if (extent.IsHole && onode.NewerSnapshot == 0)
-            {
-                _errors.Add(
-                    $"{name}: chunk {number} has an explicit hole at offset {extent.Offset}, "
-                        + "but the object is not a clone"
-                );
-            }
-
+            CheckExtentLayout(onode, number, extent, previousEnd, name);
             previousEnd = extent.End;
             if (extent.IsStored)
             {
@@ -287,6 +268,30 @@ internal sealed class Fsck(EngineContext engine)
         }
 
         return chunk.DataBytes;
+    }
+
+    /// <summary>Checks an extent's bounds, and that it is an explicit hole only if it belongs to a clone.</summary>
+    private void CheckExtentLayout(Onode onode, uint number, in Extent extent, int previousEnd, string name)
+    {
+        ulong chunkStart = (ulong)number * ExtentLayout.ChunkBytes;
+        bool overlaps = extent.Offset < previousEnd;
+        bool isOutOfBounds = extent.End > ExtentLayout.ChunkBytes || chunkStart + (ulong)extent.End > onode.Size;
+        if (overlaps || extent.Length <= 0 || isOutOfBounds)
+        {
+            _errors.Add(
+                $"{name}: extent {extent.Offset}+{extent.Length} of chunk {number} is empty, "
+                    + "overlaps another extent, or extends beyond the chunk or the object"
+            );
+        }
+
+        // Only a clone records holes, which hide the data of its newer neighbor.
+        if (extent.IsHole && onode.NewerSnapshot == 0)
+        {
+            _errors.Add(
+                $"{name}: chunk {number} has an explicit hole at offset {extent.Offset}, "
+                    + "but the object is not a clone"
+            );
+        }
     }
 
     /// <summary>Reads a stored extent, which verifies its checksums. A failure is recorded as an error.</summary>

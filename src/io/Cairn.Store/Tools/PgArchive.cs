@@ -338,8 +338,9 @@ internal static class PgArchive
     }
 
     /// <summary>
-    /// Exports the operations that bring the head <paramref name="id"/> to this state, and then clone it if the state
-    /// is that of a clone. Only the data in <paramref name="ranges"/> is rewritten.
+    /// Exports one version (<paramref name="state"/>) of an object, as operations on the live object
+    /// <paramref name="id"/>, the head. If the version is a snapshot clone, the head is then cloned. Only the data in
+    /// <paramref name="ranges"/> is rewritten.
     /// </summary>
     private static async Task ExportHeadOrCloneAsync(
         ObjectStore store,

@@ -227,7 +227,10 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         }
     }
 
-    /// <summary>Adds a staged extent to each chunk that a small write touches.</summary>
+    /// <summary>
+    /// Points an object to the data of a small write, which stays in memory for now (it is staged). An object is
+    /// divided into fixed-size chunks, and each one that the write touches gets an extent.
+    /// </summary>
     private void WriteStaged(Onode onode, ulong offset, StagedBlob blob)
     {
         // Small overwrites scatter a large object on the disk, so they earn credit for defragmenting it later.

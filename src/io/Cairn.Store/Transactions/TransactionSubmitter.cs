@@ -72,26 +72,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             _preparer.Prepare(transaction, pending);
             using (engine.StoreLock.Enter())
             {
-                try
-                {
-                    Prefetch(transaction, pending);
-                    WaitForAdmission(transaction, pending);
-                    isAdmitted = true;
-
-                    Apply(transaction, pending);
-                    commits.Enqueue(pending, more);
-
-                    // Each submitter also destages a few earlier writes, so that no backlog builds up.
-                    _inPlaceDestager.DestageDurableWrites();
-                }
-                catch (Exception e) when (isAdmitted || !IsRejection(e))
-                {
-                    // Only a rejection before admission leaves the store intact. Here the transaction may be partially
-                    // applied, or a segment's name may not be durable, so the store must fail before another thread
-                    // acquires the lock.
-                    engine.Fail(e);
-                    throw;
-                }
+                AdmitAndEnqueue(transaction, pending, more, ref isAdmitted);
             }
         }
         finally
@@ -101,6 +82,38 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             {
                 commits.Pool.Return(pending);
             }
+        }
+    }
+
+    /// <summary>
+    /// Waits until the store accepts (admits) a transaction, applies it, and queues it for commit. The caller holds the
+    /// store's lock. <paramref name="isAdmitted"/> is set on admission, so that it is also valid after an exception.
+    /// </summary>
+    private void AdmitAndEnqueue(
+        StoreTransaction transaction,
+        PendingTransaction pending,
+        bool more,
+        ref bool isAdmitted
+    )
+    {
+        try
+        {
+            Prefetch(transaction, pending);
+            WaitForAdmission(transaction, pending);
+            isAdmitted = true;
+
+            Apply(transaction, pending);
+            commits.Enqueue(pending, more);
+
+            // Each submitter also gives a few earlier writes their permanent location, so that no backlog builds up.
+            _inPlaceDestager.DestageDurableWrites();
+        }
+        catch (Exception e) when (isAdmitted || !IsRejection(e))
+        {
+            // Only a rejection before admission leaves the store intact. After any other error, it may be partially
+            // changed, so it must fail before another thread acquires the lock.
+            engine.Fail(e);
+            throw;
         }
     }
 
@@ -133,8 +146,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         SpaceSample lastSample = default;
         while (!TryAdmit(transaction, pending))
         {
-            // Progress is measured in bytes, since a cleaning round may reclaim only part of a segment when the store
-            // is nearly full.
+            // Waiting is worthwhile while the free or staged bytes change, or commits are still in flight.
             bool isProgressing = SampleSpace() != lastSample || commits.InFlight > 0;
             if (isProgressing)
             {
@@ -156,6 +168,10 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         }
     }
 
+    /// <summary>
+    /// Progress is measured in bytes, since a cleaning round may reclaim only part of a segment when the store is
+    /// nearly full.
+    /// </summary>
     private SpaceSample SampleSpace() => new(engine.Segments.FreeBytes, engine.Staging.Bytes);
 
     /// <summary>

@@ -338,7 +338,9 @@ internal sealed class WalFileManager(
         return (null, name);
     }
 
-    /// <summary>Takes a free segment for the WAL, and prepares its file outside the store's lock.</summary>
+    /// <summary>
+    /// Takes a free data file (segment) for use as the next WAL file, and prepares it outside the store's lock.
+    /// </summary>
     /// <param name="isLastResort">Whether a segment that is reserved for cleaning may be used.</param>
     /// <returns>The slot of the prepared segment, or null if none is available.</returns>
     private int? AcquireSegment(bool isLastResort)

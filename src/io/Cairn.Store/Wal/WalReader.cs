@@ -73,9 +73,7 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         }
     }
 
-    /// <summary>
-    /// Visits the transactions of one WAL file, checks it for corruption, and records how far reading got.
-    /// </summary>
+    /// <summary>Reads one WAL file into memory, and visits its transactions.</summary>
     private void ReadFile(WalFile wal, Action<WalEntry> visitor)
     {
         using IBlockFile file = storage.Open(wal.Name, create: false);
@@ -87,8 +85,16 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         int wholeBlockBytes = fileBytes & -IBlockFile.BlockSize;
         Memory<byte> content = buffer.Memory[..wholeBlockBytes];
         file.Read(0, content.Span);
+        ReadContent(content, wal, visitor);
+    }
 
-        // The files after a corruption are only searched for the transactions that it has cut off.
+    /// <summary>
+    /// Visits the transactions in the content of one WAL file, checks it for corruption, and records how far reading
+    /// got.
+    /// </summary>
+    private void ReadContent(Memory<byte> content, WalFile wal, Action<WalEntry> visitor)
+    {
+        // After a corruption, no more transactions are visited. Later files are only searched for the lost ones.
         ulong firstSequence = NextSequence;
         int endOffset = 0;
         if (Corruption is null)
@@ -140,7 +146,8 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     }
 
     /// <summary>
-    /// Visits each transaction of an intact batch, which starts at <paramref name="batchOffset"/> in the file.
+    /// Visits each transaction of an intact batch, which starts at <paramref name="batchOffset"/> in the file. A batch
+    /// consists of a header, one record for each transaction, and then the blocks with their data.
     /// </summary>
     private void ReadRecords(
         Memory<byte> batch,
@@ -156,13 +163,7 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
             int recordOffset = WalFormat.HeaderBytes;
             for (uint i = 0; i < header.Count; i++)
             {
-                // Each record is preceded by the number of its first data block, and by its own length.
-                var reader = new ByteReader(batch.Span[recordOffset..]);
-                int firstBlock = reader.ReadCount(blockCount);
-                int recordBytes = reader.ReadBytes().Length;
-                int recordEnd = batch.Length - reader.Remaining;
-                Memory<byte> record = batch.Slice(recordEnd - recordBytes, recordBytes);
-
+                Memory<byte> record = ReadRecord(batch, ref recordOffset, blockCount, out int firstBlock);
                 int blocksOffset = header.BlocksOffset + (firstBlock * IBlockFile.BlockSize);
                 var entry = new WalEntry(
                     NextSequence,
@@ -174,7 +175,6 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
                 visitor(entry);
 
                 NextSequence++;
-                recordOffset = recordEnd;
             }
         }
         catch (MalformedDataException e)
@@ -184,6 +184,17 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
                 e
             );
         }
+    }
+
+    /// <summary>Returns the record at an offset of a batch, and advances the offset to the next record.</summary>
+    private static Memory<byte> ReadRecord(Memory<byte> batch, ref int offset, int blockCount, out int firstBlock)
+    {
+        // Each record is preceded by the number of its first data block, and by its own length.
+        var reader = new ByteReader(batch.Span[offset..]);
+        firstBlock = reader.ReadCount(blockCount);
+        int recordBytes = reader.ReadBytes().Length;
+        offset = batch.Length - reader.Remaining;
+        return batch.Slice(offset - recordBytes, recordBytes);
     }
 
     /// <summary>
