@@ -43,28 +43,8 @@ public static class MonitorStateCodec
             snapshot.Commands.Add(new RememberedCommand { Id = WireGuid.Write(id), Result = result });
         }
 
-        foreach ((ConfigKey key, string value) in state.Config)
-        {
-            ConfigEntry option = new()
-            {
-                Section = key.Section,
-                Name = key.Name,
-                Value = value,
-            };
-            snapshot.Config.Add(option);
-        }
-
-        foreach ((string code, HealthMute mute) in state.Mutes)
-        {
-            Mute encoded = new()
-            {
-                Code = code,
-                UntilUnixMs = mute.UntilUnixMs,
-                Sticky = mute.Sticky,
-            };
-            snapshot.Mutes.Add(encoded);
-        }
-
+        WriteConfig(state, snapshot);
+        WriteMutes(state, snapshot);
         snapshot.Log.AddRange(state.Log.GetRecords());
         snapshot.Certificates.AddRange(state.Certificates.All);
         snapshot.Secrets.AddRange(state.Secrets.All);
@@ -124,6 +104,34 @@ public static class MonitorStateCodec
             SafetyRevision = snapshot.SafetyRevision,
             Crashes = CrashReportStore.Create(snapshot.Crashes),
         };
+    }
+
+    private static void WriteMutes(MonitorState state, MonitorSnapshot snapshot)
+    {
+        foreach ((string code, HealthMute mute) in state.Mutes)
+        {
+            Mute encoded = new()
+            {
+                Code = code,
+                UntilUnixMs = mute.UntilUnixMs,
+                Sticky = mute.Sticky,
+            };
+            snapshot.Mutes.Add(encoded);
+        }
+    }
+
+    private static void WriteConfig(MonitorState state, MonitorSnapshot snapshot)
+    {
+        foreach ((ConfigKey key, string value) in state.Config)
+        {
+            ConfigEntry option = new()
+            {
+                Section = key.Section,
+                Name = key.Name,
+                Value = value,
+            };
+            snapshot.Config.Add(option);
+        }
     }
 
     /// <summary>Restores the map history and the latest map, and checks that the feature level is supported.</summary>

@@ -51,7 +51,10 @@ internal sealed class EntryApplier
         _results = new ChangeResult[entry.Changes.Count];
     }
 
-    /// <summary>Applies a log entry, and returns the new state, the result of each change, and the events.</summary>
+    /// <summary>
+    /// Applies a Raft log entry, and returns the new state, the result of each change, and the events. The feature
+    /// level is the version of the rules by which entries are applied. Neither it nor the cluster time ever decreases.
+    /// </summary>
     public static AppliedEntry Apply(MonitorState state, LogEntry entry)
     {
         // A new leader that has not applied the entire log may underestimate the current level, and write an entry at a
@@ -244,15 +247,7 @@ internal sealed class EntryApplier
             next = next.AsSuccessorOf(previous);
         }
 
-        // A reused ID would give a new pool or snapshot the objects of a removed one.
-        Invariant.Require(
-            next.MaxPoolId >= previous.MaxPoolId,
-            $"epoch {next.Epoch} must not allow pool IDs to be reused"
-        );
-        Invariant.Require(
-            next.NewestSnapshot >= previous.NewestSnapshot,
-            $"epoch {next.Epoch} must not allow snapshot IDs to be reused"
-        );
+        RequireIdsNotReusable(previous, next);
 
         MapHistory history = state.History.Append(previous, next);
         MapEventWriter.Write(_draft, previous, next);
@@ -265,6 +260,19 @@ internal sealed class EntryApplier
             Digests = hasParentDigest ? state.Digests.WithMap(previous).WithMap(next) : state.Digests,
             PgTempCache = pgTempCache,
         };
+    }
+
+    private static void RequireIdsNotReusable(OsdMap previous, OsdMap next)
+    {
+        // A reused ID would give a new pool or snapshot the objects of a removed one.
+        Invariant.Require(
+            next.MaxPoolId >= previous.MaxPoolId,
+            $"epoch {next.Epoch} must not allow pool IDs to be reused"
+        );
+        Invariant.Require(
+            next.NewestSnapshot >= previous.NewestSnapshot,
+            $"epoch {next.Epoch} must not allow snapshot IDs to be reused"
+        );
     }
 
     /// <summary>Sets the epoch of each result that has none. A cached result keeps its original epoch.</summary>
@@ -458,6 +466,16 @@ internal sealed class EntryApplier
     /// </summary>
     private static void RemoveExpired(Draft draft)
     {
+        RemoveExpiredBlocklistEntries(draft);
+        RemoveExpiredMutes(draft);
+        TrashHandler.StartPurgingExpired(draft);
+        VolumeSnapshotHandler.RemoveReleased(draft);
+        VolumeTrashHandler.StartPurgingExpired(draft);
+        JoinTokenHandler.RemoveExpired(draft);
+    }
+
+    private static void RemoveExpiredBlocklistEntries(Draft draft)
+    {
         foreach ((string client, long until) in draft.Map.Blocklist)
         {
             if (until <= draft.ClockMs)
@@ -465,7 +483,10 @@ internal sealed class EntryApplier
                 draft.Map = draft.Map with { Blocklist = draft.Map.Blocklist.Remove(client) };
             }
         }
+    }
 
+    private static void RemoveExpiredMutes(Draft draft)
+    {
         foreach ((string code, HealthMute mute) in draft.Mutes)
         {
             bool hasExpiry = mute.UntilUnixMs > 0;
@@ -474,11 +495,6 @@ internal sealed class EntryApplier
                 draft.Mutes = draft.Mutes.Remove(code);
             }
         }
-
-        TrashHandler.StartPurgingExpired(draft);
-        VolumeSnapshotHandler.RemoveReleased(draft);
-        VolumeTrashHandler.StartPurgingExpired(draft);
-        JoinTokenHandler.RemoveExpired(draft);
     }
 
     /// <summary>The ID of a command, and its index among the changes of the entry.</summary>

@@ -62,6 +62,12 @@ internal static class MapEventWriter
             return;
         }
 
+        WriteUpOrDownEvent(draft, osd, before, after);
+        WriteInOrOutEvent(draft, osd, before, after);
+    }
+
+    private static void WriteUpOrDownEvent(Draft draft, OsdId osd, OsdState? before, OsdState after)
+    {
         bool wasUp = before is { Up: true };
         bool hasRestarted = wasUp && before?.UpFrom != after.UpFrom;
         if (after.Up && (!wasUp || hasRestarted))
@@ -73,7 +79,10 @@ internal static class MapEventWriter
             string message = $"{osd} marked down{draft.FormatChangeReason(osd)}";
             AddEvent(draft, StateEventKind.OsdDown, HealthSeverity.HealthWarn, message, osd);
         }
+    }
 
+    private static void WriteInOrOutEvent(Draft draft, OsdId osd, OsdState? before, OsdState after)
+    {
         bool wasIn = before is { In: true };
         if (!wasIn && after.In)
         {

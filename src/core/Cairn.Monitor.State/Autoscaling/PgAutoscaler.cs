@@ -37,25 +37,11 @@ public static class PgAutoscaler
             return [.. plans];
         }
 
-        // A plan with a wait reason is no longer due. If the cluster is not ready, every plan gets one; otherwise all
-        // but the chosen plan do, because only one pool is scaled at a time.
+        // Only one pool is scaled at a time, and none while the cluster is not ready.
         string? clusterWaitReason = GetClusterWaitReason(map, pgs, fullest);
         for (int i = 0; i < plans.Length; i++)
         {
-            PoolScalingPlan plan = plans[i];
-            if (!plan.IsDue)
-            {
-                continue;
-            }
-
-            if (clusterWaitReason is not null)
-            {
-                plans[i] = plan with { WaitReason = clusterWaitReason };
-            }
-            else if (!ReferenceEquals(plan, chosenPlan))
-            {
-                plans[i] = plan with { WaitReason = $"waiting for pool '{chosenPlan.Pool.Name}' to be scaled first" };
-            }
+            plans[i] = PostponeIfBlocked(plans[i], chosenPlan, clusterWaitReason);
         }
 
         return [.. plans];
@@ -71,6 +57,28 @@ public static class PgAutoscaler
             Value = poolPlan.NextPgNum.ToString(CultureInfo.InvariantCulture),
             AutoscalerReason = $"target is {poolPlan.TargetPgNum}; {poolPlan.Reason}",
         };
+
+    /// <summary>Gives a due plan a wait reason, which makes it no longer due, unless it can run now.</summary>
+    /// <param name="clusterWaitReason">Why no pool can be scaled now, or null if one can.</param>
+    private static PoolScalingPlan PostponeIfBlocked(PoolScalingPlan plan, PoolScalingPlan chosenPlan, string? clusterWaitReason)
+    {
+        if (!plan.IsDue)
+        {
+            return plan;
+        }
+
+        if (clusterWaitReason is not null)
+        {
+            return plan with { WaitReason = clusterWaitReason };
+        }
+
+        if (!ReferenceEquals(plan, chosenPlan))
+        {
+            return plan with { WaitReason = $"waiting for pool '{chosenPlan.Pool.Name}' to be scaled first" };
+        }
+
+        return plan;
+    }
 
     private static PoolScalingPlan CreatePlan(Pool pool, PgTargetCalculator calculator, AutoscaleOptions options)
     {

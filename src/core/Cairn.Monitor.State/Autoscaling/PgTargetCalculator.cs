@@ -113,15 +113,8 @@ internal sealed class PgTargetCalculator
     /// </summary>
     private (uint Target, string Reason) GetTargetForStoredData(Pool pool, IReadOnlyDictionary<int, double> weights)
     {
-        // The pool's share is the fraction of the data on its OSDs that belongs to it, or 1 if they are empty.
         double poolBytes = _usageByPool.GetValueOrDefault(pool.Id).CountedBytes;
-        double bytesOnOsds = weights.Keys.Sum(osd => _bytesPerOsd[osd]);
-        double share = 1;
-        if (bytesOnOsds > 0)
-        {
-            double rawPoolBytes = pool.EstimateRawBytes(poolBytes, objects: 0);
-            share = Math.Min(1, rawPoolBytes / bytesOnOsds);
-        }
+        double share = GetShareOfData(pool, poolBytes, weights.Keys);
 
         // The lower of the two limits applies. The budget counts replicas, so it is divided by the pool size.
         uint pgsBySize = RoundDownToPowerOf2(poolBytes / _options.MinPgBytes);
@@ -135,6 +128,21 @@ internal sealed class PgTargetCalculator
             $"the pool accounts for {100 * share:0}% of the data on its {weights.Count} OSDs"
         );
         return (pgsByShare, reason);
+    }
+
+    /// <summary>
+    /// Returns the fraction of the data on these OSDs that belongs to the pool, or 1 if they are empty.
+    /// </summary>
+    private double GetShareOfData(Pool pool, double poolBytes, IEnumerable<int> osds)
+    {
+        double bytesOnOsds = osds.Sum(osd => _bytesPerOsd[osd]);
+        if (bytesOnOsds > 0)
+        {
+            double rawPoolBytes = pool.EstimateRawBytes(poolBytes, objects: 0);
+            return Math.Min(1, rawPoolBytes / bytesOnOsds);
+        }
+
+        return 1;
     }
 
     private static uint RoundDownToPowerOf2(double pgs)

@@ -57,7 +57,10 @@ internal sealed class PoolBalancer
     public double MaxDeviation =>
         _osdsByDeviation.Count == 0 ? 0 : Math.Max(_osdsByDeviation.Max.Deviation, -_osdsByDeviation.Min.Deviation);
 
-    /// <summary>Performs the best available move, if an OSD deviates more than allowed and a move would help.</summary>
+    /// <summary>
+    /// Moves one replica from a fuller OSD to an emptier one, if an OSD deviates more than allowed and a move would
+    /// help. An OSD's deviation is its number of PGs minus its fair share.
+    /// </summary>
     /// <returns>True if a replica was moved.</returns>
     public bool TryReduceDeviation(double maxDeviation)
     {
@@ -113,8 +116,8 @@ internal sealed class PoolBalancer
     }
 
     /// <summary>
-    /// Loads the upmap entry of a PG. A pair has no effect if CRUSH no longer picks its source, or if its target is out
-    /// or already a member. Such pairs are dropped, because a later move could otherwise reactivate them.
+    /// Loads a PG's upmap pairs, each of which replaces an OSD that CRUSH chose with another. Pairs that no longer have
+    /// an effect are dropped, because a later move could otherwise reactivate them.
     /// </summary>
     private void LoadUpmapItems(PgId pg, ImmutableArray<(OsdId From, OsdId To)> items)
     {
@@ -126,8 +129,26 @@ internal sealed class PoolBalancer
             return;
         }
 
-        // The pairs are applied to CRUSH's result in order, because each one sees the effect of those before it.
-        Span<int> members = buffer[..count];
+        List<UpmapPair> effectivePairs = ApplyPairs(items, members: buffer[..count]);
+        if (effectivePairs.Count > 0)
+        {
+            _pairsByPg.Add(pg.Seed, effectivePairs);
+        }
+
+        // Some pairs were dropped, so the entry in the map has to be updated even if no replica of this PG moves.
+        if (effectivePairs.Count < items.Length)
+        {
+            _changedPgs.Add(pg.Seed);
+        }
+    }
+
+    /// <summary>
+    /// Applies upmap pairs to the OSDs of a PG, in place and in order. A pair has no effect if its source is not a
+    /// member, or if its target is out or already a member.
+    /// </summary>
+    /// <returns>The pairs that had an effect.</returns>
+    private List<UpmapPair> ApplyPairs(ImmutableArray<(OsdId From, OsdId To)> items, Span<int> members)
+    {
         List<UpmapPair> effectivePairs = [];
         foreach ((OsdId from, OsdId to) in items)
         {
@@ -140,16 +161,7 @@ internal sealed class PoolBalancer
             }
         }
 
-        if (effectivePairs.Count > 0)
-        {
-            _pairsByPg.Add(pg.Seed, effectivePairs);
-        }
-
-        // Some pairs were dropped, so the entry in the map has to be updated even if no replica of this PG moves.
-        if (effectivePairs.Count < items.Length)
-        {
-            _changedPgs.Add(pg.Seed);
-        }
+        return effectivePairs;
     }
 
     /// <summary>Records the OSDs of each PG, and the PGs of each OSD.</summary>
@@ -186,8 +198,8 @@ internal sealed class PoolBalancer
     }
 
     /// <summary>
-    /// Finds the emptiest OSD that can accept one of the source's replicas. If the source is not overfull, only
-    /// underfull targets qualify.
+    /// Finds the emptiest OSD that can accept one of the source's replicas. A deviation is an OSD's number of PGs minus
+    /// its fair share. If the source is not overfull, only underfull targets qualify.
     /// </summary>
     /// <returns>The move, or null if none is possible.</returns>
     private Move? FindBestMove(int from, double sourceDeviation, double maxDeviation)
@@ -195,16 +207,16 @@ internal sealed class PoolBalancer
         // A target must be below this deviation. The limit falls with each move that is found, so that only a better
         // move can replace it.
         bool isSourceOverfull = sourceDeviation > maxDeviation;
-        double targetLimit = isSourceOverfull ? double.MaxValue : -maxDeviation;
+        double exclusiveDeviationLimit = isSourceOverfull ? double.MaxValue : -maxDeviation;
 
         Move? best = null;
         foreach (uint seed in GetPgs(from))
         {
-            int? to = FindEmptiestTarget(seed, from, sourceDeviation, targetLimit);
+            int? to = FindEmptiestTarget(seed, from, sourceDeviation, exclusiveDeviationLimit);
             if (to is not null)
             {
                 best = new Move(seed, to.Value);
-                targetLimit = _deviationByOsd[to.Value];
+                exclusiveDeviationLimit = _deviationByOsd[to.Value];
             }
 
             // No move is better than one to the emptiest OSD.
@@ -219,14 +231,14 @@ internal sealed class PoolBalancer
 
     /// <summary>
     /// Returns the emptiest OSD to which a PG's replica can usefully move, or null if there is none whose deviation is
-    /// below <paramref name="targetLimit"/>.
+    /// below <paramref name="exclusiveDeviationLimit"/>.
     /// </summary>
-    private int? FindEmptiestTarget(uint seed, int from, double sourceDeviation, double targetLimit)
+    private int? FindEmptiestTarget(uint seed, int from, double sourceDeviation, double exclusiveDeviationLimit)
     {
         foreach ((double targetDeviation, int to) in _osdsByDeviation)
         {
             // The OSDs are sorted emptiest first, so if this one is too full, the rest are too.
-            if (targetDeviation >= targetLimit || IsMoveUseless(sourceDeviation, targetDeviation))
+            if (targetDeviation >= exclusiveDeviationLimit || IsMoveUseless(sourceDeviation, targetDeviation))
             {
                 return null;
             }

@@ -91,7 +91,8 @@ internal sealed class RuleTopology
             }
 
             // The substitute must be able to store data, and may differ from the original only in its failure domain.
-            if (substitute.Weight > 0 && substitute.Ancestors.AsSpan().SequenceEqual(original.Ancestors))
+            bool hasSameAncestors = substitute.Ancestors.AsSpan().SequenceEqual(original.Ancestors);
+            if (substitute.Weight > 0 && hasSameAncestors)
             {
                 return IsDomainUnused(subtree, members, at, substitute.Domain);
             }
@@ -147,17 +148,13 @@ internal sealed class RuleTopology
         /// <summary>Records the locations of all OSDs at or below a CRUSH item.</summary>
         /// <param name="id">The item: an OSD, or a bucket if the ID is negative.</param>
         /// <param name="crushWeight">The item's weight in its parent.</param>
-        /// <param name="parentPath">For each chosen type, the bucket of that type above the item.</param>
+        /// <param name="parentPath">
+        /// The bucket above the item for each type that the rule chooses, such as a rack and then a host. The last type
+        /// is the failure domain.
+        /// </param>
         private void Walk(int id, uint crushWeight, int[] parentPath)
         {
-            // An item of a chosen type becomes part of the path. The path is copied, because its siblings share it.
-            int[] path = parentPath;
-            int level = _chosenTypes.IndexOf(_crush.Tree.GetTypeId(id));
-            if (level >= 0)
-            {
-                path = [.. parentPath];
-                path[level] = id;
-            }
+            int[] path = ExtendPath(parentPath, id);
 
             bool isOsd = id >= 0;
             if (isOsd)
@@ -174,6 +171,20 @@ internal sealed class RuleTopology
                     Walk(item.Id, item.Weight, path);
                 }
             }
+        }
+
+        /// <summary>Returns a copy of the path that includes the item, if the rule chooses items of its type.</summary>
+        private int[] ExtendPath(int[] parentPath, int id)
+        {
+            int level = _chosenTypes.IndexOf(_crush.Tree.GetTypeId(id));
+            if (level < 0)
+            {
+                return parentPath;
+            }
+
+            int[] path = [.. parentPath];
+            path[level] = id;
+            return path;
         }
     }
 }

@@ -56,21 +56,30 @@ public static class UpmapBalancer
 
             // All pools share one budget of moves. Once it is spent, the remaining pools are only measured and cleaned
             // up.
-            while (moves < maxMoves)
-            {
-                bool hasMoved = balancer.TryReduceDeviation(maxDeviation);
-                if (!hasMoved)
-                {
-                    break;
-                }
-
-                moves++;
-            }
+            moves += Balance(balancer, maxMoves - moves, maxDeviation);
 
             deviationAfter = Math.Max(deviationAfter, balancer.MaxDeviation);
             items.AddRange(balancer.GetChanges());
         }
 
         return new BalancerPlan(items.ToImmutable(), moves, deviationBefore, deviationAfter);
+    }
+
+    /// <summary>Moves replicas until no move helps or the limit is reached, and returns the number of moves.</summary>
+    private static int Balance(PoolBalancer balancer, int maxMoves, double maxDeviation)
+    {
+        int moves = 0;
+        while (moves < maxMoves)
+        {
+            bool hasMoved = balancer.TryReduceDeviation(maxDeviation);
+            if (!hasMoved)
+            {
+                break;
+            }
+
+            moves++;
+        }
+
+        return moves;
     }
 }

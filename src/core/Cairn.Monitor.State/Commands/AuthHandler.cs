@@ -98,17 +98,12 @@ internal static partial class AuthHandler
     /// </summary>
     public static ChangeResult GrantHosts(Draft draft, HostGrant command)
     {
-        string? invalidPool = command.Pools.FirstOrDefault(pool => !PoolCreateHandler.IsValidName(pool));
-        if (invalidPool is not null)
+        ChangeResult? invalidPools = ValidatePoolNames(command);
+        if (invalidPools is not null)
         {
-            return ChangeResult.Invalid(
-                ErrorCode.InvalidName,
-                $"invalid pool name '{invalidPool}'; specify each pool separately"
-            );
+            return invalidPools;
         }
 
-        string[] volumeGrants = [.. command.Pools.Select(static pool => $"profile volumes pool={pool}")];
-        string[] monGrants = command.Add ? ["profile osd-host", .. volumeGrants] : volumeGrants;
         string[] entities = [.. command.Hosts.Select(static host => $"client.{host}")];
 
         // The changes are collected in a copy, which is stored only if all of them are accepted.
@@ -124,7 +119,7 @@ internal static partial class AuthHandler
                 return unsuitable;
             }
 
-            ClientCaps caps = new(AppendGrants(oldCaps.Mon, monGrants), AppendGrants(oldCaps.Osd, volumeGrants));
+            ClientCaps caps = AddHostGrants(oldCaps, command);
             ChangeResult? invalid = Validate(entity, caps);
             if (invalid is not null)
             {
@@ -194,6 +189,31 @@ internal static partial class AuthHandler
 
         string outcome = existed ? $"removed {command.Entity}" : $"{command.Entity} does not exist";
         return ChangeResult.Ok(outcome + unpublished.Message);
+    }
+
+    /// <summary>
+    /// Returns the capabilities with access to the volumes of the command's pools and, if the command adds hosts, with
+    /// permission to run OSDs.
+    /// </summary>
+    private static ClientCaps AddHostGrants(ClientCaps caps, HostGrant command)
+    {
+        string[] volumeGrants = [.. command.Pools.Select(static pool => $"profile volumes pool={pool}")];
+        string[] monGrants = command.Add ? ["profile osd-host", .. volumeGrants] : volumeGrants;
+        return new ClientCaps(AppendGrants(caps.Mon, monGrants), AppendGrants(caps.Osd, volumeGrants));
+    }
+
+    private static ChangeResult? ValidatePoolNames(HostGrant command)
+    {
+        string? invalidPool = command.Pools.FirstOrDefault(pool => !PoolCreateHandler.IsValidName(pool));
+        if (invalidPool is not null)
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.InvalidName,
+                $"invalid pool name '{invalidPool}'; specify each pool separately"
+            );
+        }
+
+        return null;
     }
 
     /// <summary>Refuses to remove a client that has open volumes or secrets.</summary>

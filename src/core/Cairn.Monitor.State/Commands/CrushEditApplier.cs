@@ -15,7 +15,7 @@ internal static class CrushEditApplier
     /// The work limit for all pools together: about one second, during which the monitors do nothing else. Reasonable
     /// rules need far less.
     /// </summary>
-    private const long MaxWork = 3L * CrushMapper.MaxWork;
+    private const long MaxWorkForAllPools = 3L * CrushMapper.MaxWork;
 
     /// <summary>
     /// The limit fits any host name. It is needed because each of the recent maps contains every name.
@@ -40,28 +40,10 @@ internal static class CrushEditApplier
         ValidateNames(draft, crush);
 
         OsdMap next = draft.Map with { Crush = crush };
-        long workSpent = 0;
-        foreach (Pool pool in draft.Map.Pools.Values)
+        ChangeResult? refusal = CheckPools(draft, next, force);
+        if (refusal is not null)
         {
-            // A map that places too few replicas can be forced. A map that takes too much work cannot, because it would
-            // stall the monitors.
-            string? shortage = CheckPlacement(draft, next, pool, ref workSpent);
-            if (shortage is not null && !force)
-            {
-                // A refusal that is marked as expensive is logged as a result, so that no monitor evaluates it again.
-                ChangeResult refusal = ChangeResult.Refused(ErrorCode.PlacementImpossible, shortage);
-                return refusal with { WasExpensive = workSpent > CrushMapper.MaxWork };
-            }
-
-            if (workSpent > MaxWork)
-            {
-                ChangeResult refusal = ChangeResult.Refused(
-                    ErrorCode.CrushMapTooComplex,
-                    $"the CRUSH rules take too long to evaluate (the limit was reached at pool '{pool.Name}'); "
-                        + "reduce the number of tries or steps in the rules"
-                );
-                return refusal with { WasExpensive = true };
-            }
+            return refusal;
         }
 
         draft.Map = next;
@@ -84,6 +66,40 @@ internal static class CrushEditApplier
             ErrorCode.InvalidName,
             $"invalid name '{start}...': use one line of up to {MaxNameLength} characters"
         );
+    }
+
+    /// <summary>
+    /// Evaluates each pool's rule in the new map. A refusal that took much work is marked as expensive, so that the log
+    /// stores the refusal in place of the command, and no monitor evaluates it again.
+    /// </summary>
+    /// <param name="force">
+    /// Whether to accept a map that places too few replicas. Too much work is refused regardless, because it would
+    /// stall the monitors.
+    /// </param>
+    private static ChangeResult? CheckPools(Draft draft, OsdMap next, bool force)
+    {
+        long workSpent = 0;
+        foreach (Pool pool in draft.Map.Pools.Values)
+        {
+            string? shortage = CheckPlacement(draft, next, pool, ref workSpent);
+            if (shortage is not null && !force)
+            {
+                ChangeResult refusal = ChangeResult.Refused(ErrorCode.PlacementImpossible, shortage);
+                return refusal with { WasExpensive = workSpent > CrushMapper.MaxWork };
+            }
+
+            if (workSpent > MaxWorkForAllPools)
+            {
+                ChangeResult refusal = ChangeResult.Refused(
+                    ErrorCode.CrushMapTooComplex,
+                    $"the CRUSH rules take too long to evaluate (the limit was reached at pool '{pool.Name}'); "
+                        + "reduce the number of tries or steps in the rules"
+                );
+                return refusal with { WasExpensive = true };
+            }
+        }
+
+        return null;
     }
 
     private static IEnumerable<string> FindInvalidNames(CrushMap map)

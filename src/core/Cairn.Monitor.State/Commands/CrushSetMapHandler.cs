@@ -44,6 +44,23 @@ internal static class CrushSetMapHandler
             return ChangeResult.Invalid(exception.Code, $"cannot parse the CRUSH map: {exception.Message}");
         }
 
+        ChangeResult? refusal = CheckComplexity(crush) ?? CheckKeepsRules(draft, crush);
+        if (!command.Force)
+        {
+            refusal ??= CheckKeepsOsds(draft, crush);
+        }
+
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        return CrushEditApplier.ValidateAndStore(draft, crush, command.Force, "set the CRUSH map");
+    }
+
+    /// <summary>Refuses a map that allows too many tries, or whose rules are too slow to evaluate.</summary>
+    private static ChangeResult? CheckComplexity(CrushMap crush)
+    {
         int tries = GetMaxTries(crush);
         if (tries > MaxTries)
         {
@@ -59,18 +76,7 @@ internal static class CrushSetMapHandler
             return ChangeResult.Invalid(ErrorCode.CrushMapTooComplex, costError);
         }
 
-        ChangeResult? refusal = CheckKeepsRules(draft, crush);
-        if (!command.Force)
-        {
-            refusal ??= CheckKeepsOsds(draft, crush);
-        }
-
-        if (refusal is not null)
-        {
-            return refusal;
-        }
-
-        return CrushEditApplier.ValidateAndStore(draft, crush, command.Force, "set the CRUSH map");
+        return null;
     }
 
     /// <summary>Refuses a map that lacks the rule of a pool.</summary>

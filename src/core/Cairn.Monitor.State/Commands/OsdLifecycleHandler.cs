@@ -55,16 +55,7 @@ internal static class OsdLifecycleHandler
         }
 
         draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { CreatedBy = command.CreatedBy });
-        if (existing is null)
-        {
-            draft.SetOsd(osd, new OsdState { Uuid = uuid, CreatedIn = draft.NextEpoch });
-            return ChangeResult.Ok($"created osd.{id}") with { Osd = id };
-        }
-
-        // The new disk takes over the ID of a destroyed OSD, along with the rest of its state.
-        OsdState recreated = existing with { Uuid = uuid, Destroyed = false, New = true, CreatedIn = draft.NextEpoch };
-        draft.SetOsd(osd, recreated);
-        return ChangeResult.Ok($"recreated osd.{id}") with { Osd = id };
+        return StoreNewOsd(draft, osd, uuid, destroyed: existing);
     }
 
     public static ChangeResult Destroy(Draft draft, OsdDestroy command)
@@ -140,6 +131,23 @@ internal static class OsdLifecycleHandler
 
         KeyRevocationHandler.RevokeOnRemoval(draft, name);
         return ChangeResult.Ok($"removed {osd}");
+    }
+
+    /// <summary>Adds a new OSD to the map.</summary>
+    /// <param name="destroyed">The state of the destroyed OSD that had this ID, or null if the ID is unused.</param>
+    private static ChangeResult StoreNewOsd(Draft draft, OsdId osd, Guid uuid, OsdState? destroyed)
+    {
+        int id = osd.Value;
+        if (destroyed is null)
+        {
+            draft.SetOsd(osd, new OsdState { Uuid = uuid, CreatedIn = draft.NextEpoch });
+            return ChangeResult.Ok($"created osd.{id}") with { Osd = id };
+        }
+
+        // The new disk takes over the ID of a destroyed OSD, along with the rest of its state.
+        OsdState recreated = destroyed with { Uuid = uuid, Destroyed = false, New = true, CreatedIn = draft.NextEpoch };
+        draft.SetOsd(osd, recreated);
+        return ChangeResult.Ok($"recreated osd.{id}") with { Osd = id };
     }
 
     /// <summary>Refuses a command that discards data, unless the OSD is down and the command is confirmed.</summary>

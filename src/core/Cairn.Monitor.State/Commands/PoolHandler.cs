@@ -29,22 +29,10 @@ internal static class PoolHandler
             return refusal;
         }
 
-        if (command.ConfirmName != command.Name)
+        refusal = CheckRemovalSafeguards(pool, command);
+        if (refusal is not null)
         {
-            return ChangeResult.Refused(
-                ErrorCode.ConfirmationRequired,
-                $"removing pool '{command.Name}' permanently deletes all of its data; "
-                    + "specify the pool name twice to confirm"
-            );
-        }
-
-        if (pool.Flags.HasFlag(PoolFlags.NoDelete))
-        {
-            return ChangeResult.Refused(
-                ErrorCode.PoolProtected,
-                $"cannot remove pool '{command.Name}': its nodelete flag is set; "
-                    + $"unset it with 'cairn pool set {command.Name} nodelete false'"
-            );
+            return refusal;
         }
 
         // This is the last step that can refuse. It checks the pool's volumes, and drops its catalog if it succeeds.
@@ -61,12 +49,7 @@ internal static class PoolHandler
             RemovedPools = draft.Map.RemovedPools.Add(pool.Id),
         };
 
-        CrushEditor editor = new(draft.Map.Crush);
-        bool hadWeightSet = editor.WeightSets.Remove(pool.Id);
-        if (hadWeightSet)
-        {
-            draft.Map = draft.Map with { Crush = editor.ToMap() };
-        }
+        RemoveWeightSet(draft, pool);
 
         return ChangeResult.Ok($"removed pool '{pool.Name}'") with
         {
@@ -114,6 +97,17 @@ internal static class PoolHandler
 
         draft.SetPool(renamed);
 
+        string message = DescribeRename(draft, command);
+
+        return ChangeResult.Ok(message) with
+        {
+            Pool = pool.Id,
+        };
+    }
+
+    /// <summary>Returns the result message, which lists the clients whose capabilities mention either name.</summary>
+    private static string DescribeRename(Draft draft, PoolRename command)
+    {
         string message = $"renamed pool '{command.Name}' to '{command.NewName}'";
         List<string> clients = FindClientsWithEitherName(draft.Map, command);
         if (clients.Count > 0)
@@ -122,10 +116,41 @@ internal static class PoolHandler
             message += $"; capabilities refer to pools by name, so review those of {clientList}";
         }
 
-        return ChangeResult.Ok(message) with
+        return message;
+    }
+
+    private static void RemoveWeightSet(Draft draft, Pool pool)
+    {
+        CrushEditor editor = new(draft.Map.Crush);
+        bool hadWeightSet = editor.WeightSets.Remove(pool.Id);
+        if (hadWeightSet)
         {
-            Pool = pool.Id,
-        };
+            draft.Map = draft.Map with { Crush = editor.ToMap() };
+        }
+    }
+
+    /// <summary>Refuses to remove a pool if its name was not repeated, or if it is protected.</summary>
+    private static ChangeResult? CheckRemovalSafeguards(Pool pool, PoolRemove command)
+    {
+        if (command.ConfirmName != command.Name)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.ConfirmationRequired,
+                $"removing pool '{command.Name}' permanently deletes all of its data; "
+                    + "specify the pool name twice to confirm"
+            );
+        }
+
+        if (pool.Flags.HasFlag(PoolFlags.NoDelete))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.PoolProtected,
+                $"cannot remove pool '{command.Name}': its nodelete flag is set; "
+                    + $"unset it with 'cairn pool set {command.Name} nodelete false'"
+            );
+        }
+
+        return null;
     }
 
     /// <summary>Returns the clients whose capabilities mention the old or the new name of the pool.</summary>

@@ -95,11 +95,7 @@ internal static class PoolLimits
         // chance.
         const int Inputs = 64;
 
-        uint[] weights = new uint[map.Osds.Length];
-        for (int i = 0; i < weights.Length; i++)
-        {
-            weights[i] = map.Osds[i] is { Destroyed: false } ? OsdState.FullWeight : 0;
-        }
+        uint[] weights = GetWeightsWithAllOsdsIn(map);
 
         // The result is that of the best input. The search ends when one has placed all replicas, or the work limit has
         // been reached.
@@ -129,6 +125,18 @@ internal static class PoolLimits
         }
 
         return mostPlaced;
+    }
+
+    /// <summary>Returns, indexed by OSD ID, the full weight for each OSD that exists and is not destroyed.</summary>
+    private static uint[] GetWeightsWithAllOsdsIn(OsdMap map)
+    {
+        uint[] weights = new uint[map.Osds.Length];
+        for (int i = 0; i < weights.Length; i++)
+        {
+            weights[i] = map.Osds[i] is { Destroyed: false } ? OsdState.FullWeight : 0;
+        }
+
+        return weights;
     }
 
     /// <summary>Refuses a pool whose PG replicas, together with those of the other pools, exceed the limit.</summary>

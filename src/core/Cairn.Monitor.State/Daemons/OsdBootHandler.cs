@@ -31,21 +31,10 @@ internal static class OsdBootHandler
             return ChangeResult.NotFound(ErrorCode.OsdNotFound, $"osd.{boot.Osd} does not exist; create it first");
         }
 
-        if (state.Destroyed)
+        ChangeResult? wrongDisk = CheckDiskIdentity(osd, state, boot);
+        if (wrongDisk is not null)
         {
-            return ChangeResult.Refused(
-                ErrorCode.StoreMismatch,
-                $"{osd} has been destroyed; recreate it on a new disk"
-            );
-        }
-
-        Guid diskUuid = WireGuid.Read(boot.Uuid);
-        if (state.Uuid != diskUuid)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.StoreMismatch,
-                $"UUID mismatch for {osd}: the map has {state.Uuid}, but the disk has {diskUuid}"
-            );
+            return wrongDisk;
         }
 
         OsdRecord record = draft.GetOsdRecord(osd);
@@ -80,6 +69,29 @@ internal static class OsdBootHandler
         MarkUp(draft, osd, state, record, boot);
         UpdateLocation(draft, osd, boot);
         return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.NextEpoch.Value };
+    }
+
+    /// <summary>Refuses an OSD that has been destroyed, or whose disk is not the one that the map lists.</summary>
+    private static ChangeResult? CheckDiskIdentity(OsdId osd, OsdState state, OsdBooted boot)
+    {
+        if (state.Destroyed)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.StoreMismatch,
+                $"{osd} has been destroyed; recreate it on a new disk"
+            );
+        }
+
+        Guid diskUuid = WireGuid.Read(boot.Uuid);
+        if (state.Uuid != diskUuid)
+        {
+            return ChangeResult.Refused(
+                ErrorCode.StoreMismatch,
+                $"UUID mismatch for {osd}: the map has {state.Uuid}, but the disk has {diskUuid}"
+            );
+        }
+
+        return null;
     }
 
     /// <summary>Returns the reason why the OSD is not allowed to come up now, or null if it is.</summary>
@@ -144,20 +156,28 @@ internal static class OsdBootHandler
         draft.SetOsd(osd, newState);
 
         // Once the OSD is in, the weight that was saved when it was marked out is no longer needed.
-        bool dropsSavedWeight = canMarkIn && weight > 0;
+        bool isMarkedIn = canMarkIn && weight > 0;
+        uint weightBeforeOut = isMarkedIn ? 0 : record.WeightBeforeOut;
+        RecordBoot(draft, osd, record with { WeightBeforeOut = weightBeforeOut }, boot);
+
+        draft.SetChangeReason(osd, DescribeBoot(state, record, boot));
+    }
+
+    /// <summary>
+    /// Stores the OSD's record with the details of its new process, and without those of its downtime.
+    /// </summary>
+    private static void RecordBoot(Draft draft, OsdId osd, OsdRecord record, OsdBooted boot)
+    {
         OsdRecord newRecord = record with
         {
             DownSinceUnixMs = 0,
             DownByCommand = false,
             BootDelayedUntilUnixMs = 0,
-            WeightBeforeOut = dropsSavedWeight ? 0 : record.WeightBeforeOut,
             Incarnation = boot.Incarnation,
             Disk = boot.Disk,
             FeatureLevel = boot.FeatureLevel,
         };
         draft.SetOsdRecord(osd, newRecord);
-
-        draft.SetChangeReason(osd, DescribeBoot(state, record, boot));
     }
 
     /// <summary>

@@ -36,14 +36,7 @@ internal static class DiskHealth
             ulong[] readsUs = SortKnownLatencies(deviceClass.Select(static stat => stat.SustainedReadLatencyUs));
             foreach (OsdStat stat in deviceClass)
             {
-                // An OSD is listed only once, so its reads are compared only if its writes are not slow.
-                string? comparison = DescribeHighLatency(
-                    stat.SustainedCommitLatencyUs,
-                    commitsUs,
-                    "write",
-                    MinCommitLatencyUs
-                );
-                comparison ??= DescribeHighLatency(stat.SustainedReadLatencyUs, readsUs, "read", MinReadLatencyUs);
+                string? comparison = DescribeSlowWritesOrReads(stat, commitsUs, readsUs);
                 if (comparison is null)
                 {
                     continue;
@@ -62,6 +55,22 @@ internal static class DiskHealth
         checks.AddIfAny("OSD_SLOW_DISK", HealthSeverity.HealthWarn, findings, count =>
             $"{count} OSD(s) have much higher disk latency than their peers: {string.Join(", ", slowOsds)}"
         );
+    }
+
+    /// <summary>
+    /// Compares an OSD's latencies with the sorted ones of its device class. Returns null if neither is high.
+    /// </summary>
+    private static string? DescribeSlowWritesOrReads(OsdStat stat, ulong[] commitsUs, ulong[] readsUs)
+    {
+        // An OSD is listed only once, so its reads are compared only if its writes are not slow.
+        string? comparison = DescribeHighLatency(
+            stat.SustainedCommitLatencyUs,
+            commitsUs,
+            "write",
+            MinCommitLatencyUs
+        );
+        comparison ??= DescribeHighLatency(stat.SustainedReadLatencyUs, readsUs, "read", MinReadLatencyUs);
+        return comparison;
     }
 
     /// <summary>Sorts latencies, and omits the zeros that OSDs report if they have too few samples.</summary>

@@ -35,13 +35,7 @@ public sealed class HealthHistory
         // A provisional report comes from a new leader, which takes the start times that it does not know from the log.
         if (report.IsProvisional)
         {
-            foreach (HealthRecord logged in log.RaisedChecks)
-            {
-                if (!_startTimesByCode.ContainsKey(logged.Code))
-                {
-                    _startTimesByCode = _startTimesByCode.SetItem(logged.Code, logged.SinceUnixMs);
-                }
-            }
+            AdoptUnknownStartTimes(log);
         }
 
         // A start time of 0 means that the check cannot determine it by itself.
@@ -80,18 +74,10 @@ public sealed class HealthHistory
             {
                 // A provisional report may be incomplete, so the missing check is carried over as still raised.
                 raised = raised.Add(code, before!);
+                continue;
             }
-            else if (before is not null && after is not null && before.SinceUnixMs < after.SinceUnixMs)
-            {
-                // The check was cleared and raised again between the two reports.
-                changes.Add(new HealthChange(before, After: null));
-                changes.Add(new HealthChange(Before: null, after));
-            }
-            else if (before?.Summary != after?.Summary || before?.Severity != after?.Severity)
-            {
-                // The check was raised, was cleared, or has changed.
-                changes.Add(new HealthChange(before, after));
-            }
+
+            changes.AddRange(GetChanges(before, after));
         }
 
         _raised = raised;
@@ -99,6 +85,35 @@ public sealed class HealthHistory
     }
 
     public bool IsHealthy => _raised.IsEmpty;
+
+    /// <summary>Compares one check in two reports. Null means that it was not raised.</summary>
+    private static IEnumerable<HealthChange> GetChanges(HealthCheck? before, HealthCheck? after)
+    {
+        bool wasClearedAndRaisedAgain = before is not null && after is not null && before.SinceUnixMs < after.SinceUnixMs;
+        if (wasClearedAndRaisedAgain)
+        {
+            return [new HealthChange(before, After: null), new HealthChange(Before: null, after)];
+        }
+
+        bool hasChanged = before?.Summary != after?.Summary || before?.Severity != after?.Severity;
+        if (hasChanged)
+        {
+            return [new HealthChange(before, after)];
+        }
+
+        return [];
+    }
+
+    private void AdoptUnknownStartTimes(ClusterLog log)
+    {
+        foreach (HealthRecord logged in log.RaisedChecks)
+        {
+            if (!_startTimesByCode.ContainsKey(logged.Code))
+            {
+                _startTimesByCode = _startTimesByCode.SetItem(logged.Code, logged.SinceUnixMs);
+            }
+        }
+    }
 
     private void UpdateStartTimes(HealthReport report)
     {

@@ -200,6 +200,14 @@ internal static class OsdHealth
             return;
         }
 
+        CheckUnplacedPgs(input, checks);
+    }
+
+    /// <summary>Reports the pools with PGs for which CRUSH finds too few OSDs.</summary>
+    private static void CheckUnplacedPgs(HealthInput input, HealthCheckCollector checks)
+    {
+        OsdMap map = input.Map;
+
         // An OSD that is down but in shortens the up sets too, which would be mistaken for a lack of OSDs.
         if (map.Osds.Any(static osd => osd is { Up: false, In: true }))
         {

@@ -14,7 +14,7 @@ public sealed class MapDigestHistory
     private const int MaxFullBlocks = 256;
 
     /// <summary>The maximum total number of blocks. Older blocks retain only their first digest.</summary>
-    private const int MaxMilestones = 1 << 14;
+    private const int MaxBlocks = 1 << 14;
 
     private MapDigestHistory(ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks) => Blocks = blocks;
 
@@ -74,7 +74,7 @@ public sealed class MapDigestHistory
     /// <summary>
     /// Ages the blocks after a digest was added to the block with the number <paramref name="newest"/>. The block that
     /// is <see cref="MaxFullBlocks"/> older keeps only its first digest, and the block that is
-    /// <see cref="MaxMilestones"/> older is removed.
+    /// <see cref="MaxBlocks"/> older is removed.
     /// </summary>
     private static ImmutableSortedDictionary<uint, ImmutableArray<ulong>> Trim(
         ImmutableSortedDictionary<uint, ImmutableArray<ulong>> blocks,
@@ -91,9 +91,9 @@ public sealed class MapDigestHistory
             }
         }
 
-        if (newest >= MaxMilestones)
+        if (newest >= MaxBlocks)
         {
-            blocks = blocks.Remove(newest - MaxMilestones);
+            blocks = blocks.Remove(newest - MaxBlocks);
         }
 
         return blocks;

@@ -57,23 +57,7 @@ internal static class CatalogInvariants
 
         foreach ((long id, PoolCatalog pool) in catalog.Pools)
         {
-            PoolCatalog expected = rebuilt.Pools[id];
-            Invariant.Require(
-                pool.Names.SequenceEqual(expected.Names),
-                $"the names in pool {id} must agree with its records"
-            );
-            Invariant.Require(
-                pool.Trash.SequenceEqual(expected.Trash),
-                $"the trash of pool {id} must agree with its records"
-            );
-            Invariant.Require(
-                pool.Unsettled.SequenceEqual(expected.Unsettled),
-                $"the unsettled volumes of pool {id} must agree with its records"
-            );
-            Invariant.Require(
-                pool.Bytes == expected.Bytes,
-                $"the size of the catalog of pool {id} must agree with its records"
-            );
+            CheckPoolIndexes(id, pool, expected: rebuilt.Pools[id]);
         }
     }
 
@@ -125,20 +109,36 @@ internal static class CatalogInvariants
         }
     }
 
+    private static void CheckPoolIndexes(long id, PoolCatalog pool, PoolCatalog expected)
+    {
+        Invariant.Require(
+            pool.Names.SequenceEqual(expected.Names),
+            $"the names in pool {id} must agree with its records"
+        );
+        Invariant.Require(
+            pool.Trash.SequenceEqual(expected.Trash),
+            $"the trash of pool {id} must agree with its records"
+        );
+        Invariant.Require(
+            pool.Unsettled.SequenceEqual(expected.Unsettled),
+            $"the unsettled volumes of pool {id} must agree with its records"
+        );
+        Invariant.Require(
+            pool.Bytes == expected.Bytes,
+            $"the size of the catalog of pool {id} must agree with its records"
+        );
+    }
+
+    /// <summary>Checks that a log entry has changed a volume only in permitted ways.</summary>
+    /// <param name="earlier">The volume before the entry.</param>
+    /// <param name="pool">The catalog of its pool after the entry.</param>
+    /// <param name="map">The map after the entry.</param>
     private static void CheckVolume(CatalogVolume earlier, PoolCatalog pool, OsdMap map)
     {
         VolumeKey key = earlier.Key;
         if (!pool.Volumes.TryGetValue(key.Id, out CatalogVolume? volume))
         {
-            NamespaceTrashInfo? removal = map.Namespaces.GetValueOrDefault(key.Namespace)?.Removal;
-            Invariant.Require(
-                removal is { IsBeingDeleted: true },
-                $"volume {key} may leave the catalog only to be purged"
-            );
-            Invariant.Require(
-                !map.Snapshots.ContainsKey(key.Namespace),
-                $"the snapshots of volume {key} must be removed when it is purged"
-            );
+            CheckPurgeStarted(key, map);
             return;
         }
 
@@ -161,6 +161,20 @@ internal static class CatalogInvariants
         Invariant.Require(
             !hasEnteredTrash || !isLocked,
             $"the writers of volume {key} must be fenced when it is removed"
+        );
+    }
+
+    /// <summary>Checks a volume that has left the catalog.</summary>
+    private static void CheckPurgeStarted(VolumeKey key, OsdMap map)
+    {
+        NamespaceTrashInfo? removal = map.Namespaces.GetValueOrDefault(key.Namespace)?.Removal;
+        Invariant.Require(
+            removal is { IsBeingDeleted: true },
+            $"volume {key} may leave the catalog only to be purged"
+        );
+        Invariant.Require(
+            !map.Snapshots.ContainsKey(key.Namespace),
+            $"the snapshots of volume {key} must be removed when it is purged"
         );
     }
 

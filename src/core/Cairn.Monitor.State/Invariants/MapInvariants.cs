@@ -15,6 +15,13 @@ internal static class MapInvariants
             $"a change of map {before.Epoch} must create exactly one epoch"
         );
 
+        CheckPools(before, after);
+        CheckLocks(after);
+        CheckSnapshots(before, after);
+    }
+
+    private static void CheckPools(OsdMap before, OsdMap after)
+    {
         HashSet<string> poolNames = [];
         foreach (Pool pool in after.Pools.Values)
         {
@@ -23,7 +30,10 @@ internal static class MapInvariants
             Invariant.Require(pool.Id <= after.MaxPoolId, $"pool {pool.Id} must have an ID that has been assigned");
             CheckPool(before, pool);
         }
+    }
 
+    private static void CheckLocks(OsdMap after)
+    {
         foreach (NamespaceState state in after.Namespaces.Values)
         {
             Invariant.Require(
@@ -32,7 +42,10 @@ internal static class MapInvariants
             );
             CheckLock(state);
         }
+    }
 
+    private static void CheckSnapshots(OsdMap before, OsdMap after)
+    {
         foreach ((NamespaceId id, SnapshotSet snapshots) in after.Snapshots)
         {
             Invariant.Require(

@@ -169,13 +169,20 @@ internal static class CertificateHandler
             return refusal;
         }
 
+        StoreRevokedKey(draft, entity, command.KeyId);
+        return ChangeResult.Ok($"revoked certificate {id} for {entity}");
+    }
+
+    private static void StoreRevokedKey(Draft draft, string entity, ulong keyId)
+    {
+        RevocationList revocations = draft.Map.Revocations;
+
         // The holder of this certificate may have created any of the entity's tokens, so they are revoked too.
         revocations = revocations with
         {
-            Keys = revocations.Keys.Add((entity, command.KeyId)),
+            Keys = revocations.Keys.Add((entity, keyId)),
             JoinTokens = revocations.JoinTokens.RemoveAll(token => token.CreatedBy == entity || token.Via == entity),
         };
         draft.Map = draft.Map with { Revocations = revocations };
-        return ChangeResult.Ok($"revoked certificate {id} for {entity}");
     }
 }

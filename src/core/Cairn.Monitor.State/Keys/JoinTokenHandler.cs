@@ -57,19 +57,7 @@ internal static class JoinTokenHandler
             return ChangeResult.Exists("this join token already exists");
         }
 
-        JoinTokenEntry token = new()
-        {
-            TokenHash = requested.TokenHash,
-            Entity = requested.Entity,
-            Hosts = { requested.Hosts },
-            KeepExisting = requested.KeepExisting,
-            CreatedBy = requested.CreatedBy,
-            UntilMs = draft.ClockMs + (long)command.DurationMs,
-            ParentHash = requested.ParentHash,
-            Confirmed = command.Confirm,
-            Via = requested.Via,
-        };
-
+        JoinTokenEntry token = CreateEntry(draft, command, requested);
         StoreTokens(draft, tokens.Add(token));
         return ChangeResult.Ok($"created a join token for {requested.Entity}");
     }
@@ -126,6 +114,23 @@ internal static class JoinTokenHandler
         {
             StoreTokens(draft, tokens.RemoveAll(IsDead));
         }
+    }
+
+    /// <summary>Builds the entry to store from the known fields of the requested one, and sets its expiry.</summary>
+    private static JoinTokenEntry CreateEntry(Draft draft, AuthCreateToken command, JoinTokenEntry requested)
+    {
+        return new JoinTokenEntry
+        {
+            TokenHash = requested.TokenHash,
+            Entity = requested.Entity,
+            Hosts = { requested.Hosts },
+            KeepExisting = requested.KeepExisting,
+            CreatedBy = requested.CreatedBy,
+            UntilMs = draft.ClockMs + (long)command.DurationMs,
+            ParentHash = requested.ParentHash,
+            Confirmed = command.Confirm,
+            Via = requested.Via,
+        };
     }
 
     private static void StoreTokens(Draft draft, ImmutableArray<JoinTokenEntry> tokens)

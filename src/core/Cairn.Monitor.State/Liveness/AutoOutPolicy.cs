@@ -26,12 +26,37 @@ public static class AutoOutPolicy
             return [];
         }
 
-        // The OSDs are considered in order of ID, and each one that is chosen leaves one fewer in for the next.
-        var changes = ImmutableArray.CreateBuilder<OsdMarkOut>();
         int totalOsds = map.Osds.Count(osd => osd is { Destroyed: false });
         int remainingIn = map.Osds.Count(osd => osd is { In: true });
-        HashSet<OsdId> inMaintenance = [.. state.InMaintenance];
         Dictionary<int, bool> isSubtreeDownByHost = [];
+        var changes = ImmutableArray.CreateBuilder<OsdMarkOut>();
+        foreach (OsdMarkOut candidate in FindOverdueOsds(state, map, options, nowMs))
+        {
+            // If an entire subtree, such as a rack, is down, the outage is probably temporary.
+            if (IsInDownSubtree(map, new OsdId(candidate.Osd), options, isSubtreeDownByHost))
+            {
+                continue;
+            }
+
+            // If too few OSDs stayed in, the recovered data would overwhelm them.
+            bool wouldLeaveTooFewIn = remainingIn - 1 < options.MinInRatio * totalOsds;
+            if (!wouldLeaveTooFewIn)
+            {
+                changes.Add(candidate);
+                remainingIn--;
+            }
+        }
+
+        return changes.ToImmutable();
+    }
+
+    /// <summary>
+    /// Lists, in order of ID, the OSDs that are still in after being down for the interval, except for those that an
+    /// administrator keeps in.
+    /// </summary>
+    private static IEnumerable<OsdMarkOut> FindOverdueOsds(MonitorState state, OsdMap map, LivenessOptions options, long nowMs)
+    {
+        HashSet<OsdId> inMaintenance = [.. state.InMaintenance];
         for (int i = 0; i < map.Osds.Length; i++)
         {
             OsdState? osdState = map.Osds[i];
@@ -49,26 +74,13 @@ public static class AutoOutPolicy
                 continue;
             }
 
-            // If an entire subtree is down, the outage is probably temporary. If too few OSDs stayed in, the recovered
-            // data would overwhelm them.
-            bool wouldLeaveTooFewIn = remainingIn - 1 < options.MinInRatio * totalOsds;
-            if (IsInDownSubtree(map, osd, options, isSubtreeDownByHost) || wouldLeaveTooFewIn)
+            yield return new OsdMarkOut
             {
-                continue;
-            }
-
-            remainingIn--;
-            changes.Add(
-                new OsdMarkOut
-                {
-                    Osd = i,
-                    DownAt = osdState.DownAt.Value,
-                    Reason = $"down for {downForMs / 1000} s",
-                }
-            );
+                Osd = i,
+                DownAt = osdState.DownAt.Value,
+                Reason = $"down for {downForMs / 1000} s",
+            };
         }
-
-        return changes.ToImmutable();
     }
 
     private static bool IsDisabled(OsdMap map, LivenessOptions options) =>

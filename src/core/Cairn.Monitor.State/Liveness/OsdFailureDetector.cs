@@ -146,17 +146,29 @@ public sealed class OsdFailureDetector
             }
         }
 
-        // Reporters in the same failure domain, such as a host, count as one.
-        int reporterDomains = received
-            .Keys.Where(reporter => !markedDown.Contains(reporter))
-            .Select(reporter => FailureDomainResolver.GetDomain(map, reporter, options.ReporterSubtreeType))
-            .Distinct()
-            .Count();
+        int reporterDomains = CountReporterDomains(map, options, received.Keys.Except(markedDown));
         if (!HasEnoughReporters(map, options, osd, reporterDomains))
         {
             return null;
         }
 
+        return CreateMarkDownFromReports(map, options, osd, received, reporterDomains);
+    }
+
+    /// <summary>Counts the reporters. Those in the same failure domain, such as a host, count as one.</summary>
+    private static int CountReporterDomains(OsdMap map, LivenessOptions options, IEnumerable<OsdId> reporters)
+    {
+        return reporters
+            .Select(reporter => FailureDomainResolver.GetDomain(map, reporter, options.ReporterSubtreeType))
+            .Distinct()
+            .Count();
+    }
+
+    /// <summary>
+    /// Builds the change for an OSD that enough peers have reported, with the cause that they indicate.
+    /// </summary>
+    private static OsdMarkDown CreateMarkDownFromReports(OsdMap map, LivenessOptions options, OsdId osd, SortedDictionary<OsdId, ReceivedReport> received, int reporterDomains)
+    {
         // A refused connection shows that the host is reachable but the process has exited.
         if (received.Values.Any(static report => report.Kind == FailureKind.ConnectionRefused))
         {

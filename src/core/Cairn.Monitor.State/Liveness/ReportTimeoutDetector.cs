@@ -49,32 +49,40 @@ public sealed class ReportTimeoutDetector
         var changes = ImmutableArray.CreateBuilder<OsdMarkDown>();
         foreach ((OsdId osd, long silentForMs) in silent)
         {
-            OsdId? reporter = failures.FindReporter(osd, reporting);
+            OsdId? confirmingPeer = failures.FindReporter(osd, reporting);
 
             // The OSD was watched if one of its heartbeat peers would have noticed a failure when it went silent.
             long silentSinceMs = nowMs - silentForMs;
-            bool wasWatched =
-                watchedSinceMs.TryGetValue(osd.Value, out long watchStartMs) && watchStartMs <= silentSinceMs;
+            bool wasWatched = watchedSinceMs.TryGetValue(osd.Value, out long watchStartMs) && watchStartMs <= silentSinceMs;
 
-            string reason = $"no report to the monitors for {silentForMs / 1000} s";
-            if (reporter is not null)
+            string? reason = GetMarkDownReason(silentForMs, confirmingPeer, wasWatched, options);
+            if (reason is not null)
             {
-                reason += $", and {reporter.Value} reports no heartbeat reply";
+                changes.Add(OsdFailureDetector.CreateMarkDown(map, osd, DownCause.Unresponsive, reason));
             }
-            else if (!wasWatched)
-            {
-                reason += ", and no heartbeat peer is available to confirm the failure";
-            }
-            else if (silentForMs < options.StatsTimeoutMs)
-            {
-                // A peer would have noticed a failure and has reported none, so the OSD gets the longer timeout.
-                continue;
-            }
-
-            changes.Add(OsdFailureDetector.CreateMarkDown(map, osd, DownCause.Unresponsive, reason));
         }
 
         return changes.ToImmutable();
+    }
+
+    /// <summary>Returns why an OSD that has stopped reporting is marked down now, or null if it stays up.</summary>
+    /// <param name="confirmingPeer">A peer that has reported the OSD as failed, or null.</param>
+    /// <param name="wasWatched">Whether a peer would have noticed a failure.</param>
+    private static string? GetMarkDownReason(long silentForMs, OsdId? confirmingPeer, bool wasWatched, LivenessOptions options)
+    {
+        string silence = $"no report to the monitors for {silentForMs / 1000} s";
+        if (confirmingPeer is not null)
+        {
+            return $"{silence}, and {confirmingPeer.Value} reports no heartbeat reply";
+        }
+
+        if (!wasWatched)
+        {
+            return $"{silence}, and no heartbeat peer is available to confirm the failure";
+        }
+
+        // The peers have reported no failure, so the OSD gets the longer timeout.
+        return silentForMs < options.StatsTimeoutMs ? null : silence;
     }
 
     /// <summary>
@@ -126,12 +134,7 @@ public sealed class ReportTimeoutDetector
                 continue;
             }
 
-            if (!_incarnations.TryGetValue(osd, out Incarnation incarnation) || incarnation.UpFrom != state.UpFrom)
-            {
-                incarnation = new Incarnation(state.UpFrom, FirstSeenMs: nowMs);
-                _incarnations[osd] = incarnation;
-            }
-
+            Incarnation incarnation = TrackIncarnation(osd, state, nowMs);
             Invariant.Require(nowMs >= incarnation.FirstSeenMs, "report timeouts require a monotonic clock");
 
             // A process cannot have been silent for longer than this leader has known it.
@@ -141,6 +144,20 @@ public sealed class ReportTimeoutDetector
         }
 
         return reportAges;
+    }
+
+    /// <summary>
+    /// Returns the current run of an OSD's process, and records it if this leader has not seen it yet.
+    /// </summary>
+    private Incarnation TrackIncarnation(OsdId osd, OsdState state, long nowMs)
+    {
+        if (!_incarnations.TryGetValue(osd, out Incarnation incarnation) || incarnation.UpFrom != state.UpFrom)
+        {
+            incarnation = new Incarnation(state.UpFrom, FirstSeenMs: nowMs);
+            _incarnations[osd] = incarnation;
+        }
+
+        return incarnation;
     }
 
     /// <summary>The epoch in which an OSD came up, and the time at which this leader first saw it up.</summary>

@@ -121,6 +121,11 @@ public static class ClusterMetrics
         used.Add(stats.Sum(static s => (double)s.UsedBytes));
         usedRaw.Add(stats.Sum(static s => (double)s.CapacityBytes - s.AvailableBytes));
 
+        AddCapacityByDeviceClass(page, input, stats);
+    }
+
+    private static void AddCapacityByDeviceClass(MetricPage page, HealthInput input, OsdStat[] stats)
+    {
         MetricFamily classTotal = page.AddGauge(
             "ceph_cluster_by_class_total_bytes",
             "Total capacity in bytes of all OSDs that are marked in, by device class."

@@ -16,15 +16,7 @@ internal static class OsdMapMetrics
         AddReportedMetrics(page, input);
         AddReportAgeMetrics(page, input, nowMs);
         AddDiskMetrics(page, input);
-        foreach (string name in OsdMapFlagNames.Names)
-        {
-            OsdMapFlags flag = OsdMapFlagNames.Find(name)!.Value;
-            MetricFamily family = page.AddGauge(
-                $"ceph_osd_flag_{name.Replace('-', '_')}",
-                $"Whether the {name} flag is set."
-            );
-            family.Add(input.Map.Flags.HasFlag(flag) ? 1 : 0);
-        }
+        AddFlagMetrics(page, input);
 
         page.AddGauge("ceph_osd_nearfull_ratio", "Usage ratio at which an OSD is considered nearly full.")
             .Add(input.Map.NearfullRatio);
@@ -39,6 +31,19 @@ internal static class OsdMapMetrics
 
     /// <summary>Returns the host part of an address, such as "10.0.0.1" for "10.0.0.1:6800".</summary>
     public static string GetHostFromAddress(string address) => address[..Math.Max(0, address.LastIndexOf(':'))];
+
+    private static void AddFlagMetrics(MetricPage page, HealthInput input)
+    {
+        foreach (string name in OsdMapFlagNames.Names)
+        {
+            OsdMapFlags flag = OsdMapFlagNames.Find(name)!.Value;
+            MetricFamily family = page.AddGauge(
+                $"ceph_osd_flag_{name.Replace('-', '_')}",
+                $"Whether the {name} flag is set."
+            );
+            family.Add(input.Map.Flags.HasFlag(flag) ? 1 : 0);
+        }
+    }
 
     /// <summary>Adds what the map says about each OSD: whether it is up and in, its weight, and its metadata.</summary>
     private static void AddOsdStateMetrics(MetricPage page, HealthInput input)

@@ -37,18 +37,7 @@ internal static class NamespaceLockHandler
             return ChangeResult.Invalid("the lock owner's host and endpoint names must be printable");
         }
 
-        var writer = new NamespaceWriter(
-            command.Entity,
-            command.Incarnation,
-            command.Host,
-            draft.StampUnixMs,
-            draft.NextEpoch
-        )
-        {
-            Endpoint = command.Endpoint,
-            IsShared = command.Shared,
-            HasHandle = hasCatalog && command.HasOpenedVersion,
-        };
+        NamespaceWriter writer = CreateWriter(draft, command, hasHandle: hasCatalog && command.HasOpenedVersion);
         ImmutableArray<NamespaceWriter> keptWriters = command.KeepWriters ? GetOtherWriters(state, writer) : [];
         if (keptWriters.Length >= MaxWriters)
         {
@@ -58,12 +47,8 @@ internal static class NamespaceLockHandler
             );
         }
 
-        // If the content stays the same, the clients of the displaced servers do not become stale.
         bool preservesContent = hasCatalog && command.PreservesContent;
-        ImmutableArray<PreviousServer> previousServers = preservesContent
-            ? GetPreviousServersAfterReleasingAll(state)
-            : PreviousServer.UpdateAfterAcquire(state, writer, keptWriters);
-        NamespaceState next = state with { Writers = keptWriters.Add(writer), PreviousServers = previousServers };
+        NamespaceState next = AddWriter(state, writer, keptWriters, preservesContent);
         if (hasCatalog && !MapBudget.AllowsLockChange(draft.Map, state, next))
         {
             return ChangeResult.Refused(
@@ -90,6 +75,24 @@ internal static class NamespaceLockHandler
         var id = new NamespaceId(command.Pool, command.Namespace);
         NamespaceState state = draft.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
         NamespaceWriter? writer = state.FindWriter(command.Entity, command.Incarnation);
+        RemoveWriterAndEndpoint(draft, state, writer, command);
+
+        string name = NamespaceValidator.FormatName(draft.Map, id);
+        if (writer is null)
+        {
+            return ChangeResult.Ok($"{command.Entity}:{command.Incarnation} does not hold the lock on {name}");
+        }
+
+        return ChangeResult.Ok($"released the lock held by {writer} on {name}");
+    }
+
+    /// <summary>
+    /// Removes the writer, and the entry that remembers a previous server at the endpoint that it has left. The map
+    /// changes only if either exists.
+    /// </summary>
+    /// <param name="writer">The caller's entry among the writers, or null if it does not hold the lock.</param>
+    private static void RemoveWriterAndEndpoint(Draft draft, NamespaceState state, NamespaceWriter? writer, NamespaceRelease command)
+    {
         NamespaceState updated = state;
         if (writer is not null)
         {
@@ -111,14 +114,37 @@ internal static class NamespaceLockHandler
         {
             draft.SetNamespace(updated);
         }
+    }
 
-        string name = NamespaceValidator.FormatName(draft.Map, id);
-        if (writer is null)
+    /// <summary>
+    /// Returns the state in which only the new writer and the kept ones hold the lock. Displaced writers that are
+    /// servers are remembered, so that their clients can be recognized as stale.
+    /// </summary>
+    /// <param name="preservesContent">
+    /// Whether the new writer leaves the content as it is, so that no client becomes stale.
+    /// </param>
+    private static NamespaceState AddWriter(NamespaceState state, NamespaceWriter writer, ImmutableArray<NamespaceWriter> keptWriters, bool preservesContent)
+    {
+        ImmutableArray<PreviousServer> previousServers = preservesContent
+            ? GetPreviousServersAfterReleasingAll(state)
+            : PreviousServer.UpdateAfterAcquire(state, writer, keptWriters);
+        return state with { Writers = keptWriters.Add(writer), PreviousServers = previousServers };
+    }
+
+    private static NamespaceWriter CreateWriter(Draft draft, NamespaceAcquire command, bool hasHandle)
+    {
+        return new NamespaceWriter(
+            command.Entity,
+            command.Incarnation,
+            command.Host,
+            draft.StampUnixMs,
+            draft.NextEpoch
+        )
         {
-            return ChangeResult.Ok($"{command.Entity}:{command.Incarnation} does not hold the lock on {name}");
-        }
-
-        return ChangeResult.Ok($"released the lock held by {writer} on {name}");
+            Endpoint = command.Endpoint,
+            IsShared = command.Shared,
+            HasHandle = hasHandle,
+        };
     }
 
     /// <summary>Runs the checks of an acquisition in order, and stops at the first that fails.</summary>

@@ -35,18 +35,7 @@ internal static class DrainEditor
             return;
         }
 
-        // All other operations mark their OSDs out, and remember which were in so that canceling can undo that. A
-        // target that was inherited from an earlier operation may have the flag already.
-        foreach (OperationTarget target in operation.Targets)
-        {
-            target.WasIn |= draft.GetOsd(new OsdId(target.Osd))!.In;
-        }
-
-        if (osds.Length > 0)
-        {
-            OsdOut markOut = new() { Osds = { osds.Select(static osd => osd.Value) } };
-            OsdStateHandler.MarkOut(draft, markOut);
-        }
+        MarkOut(draft, operation, osds);
     }
 
     /// <summary>Restores the CRUSH weights of the targets, and marks in those that the operation marked out.</summary>
@@ -65,6 +54,22 @@ internal static class DrainEditor
             {
                 OsdStateHandler.MarkIn(draft, new OsdIn { Osds = { target.Osd } });
             }
+        }
+    }
+
+    /// <summary>Marks an operation's OSDs out, and remembers which were in, so that canceling can undo that.</summary>
+    private static void MarkOut(Draft draft, OperationRecord operation, OsdId[] osds)
+    {
+        // A target that was inherited from an earlier operation may have the flag already.
+        foreach (OperationTarget target in operation.Targets)
+        {
+            target.WasIn |= draft.GetOsd(new OsdId(target.Osd))!.In;
+        }
+
+        if (osds.Length > 0)
+        {
+            OsdOut markOut = new() { Osds = { osds.Select(static osd => osd.Value) } };
+            OsdStateHandler.MarkOut(draft, markOut);
         }
     }
 

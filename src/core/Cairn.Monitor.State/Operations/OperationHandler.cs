@@ -154,16 +154,7 @@ internal static class OperationHandler
             return;
         }
 
-        // The last step drops the previous CA and keeps the current one. Any other ending is an abort.
-        bool hasDroppedOldCa = before is not null && !before.Previous.IsEmpty && before.Current == after.Current;
-        if (hasDroppedOldCa)
-        {
-            End(draft, operation, OperationPhase.Completed, outcome: "");
-        }
-        else
-        {
-            End(draft, operation, OperationPhase.Canceled, $"aborted by {entity}");
-        }
+        EndCaRotation(draft, operation, before, after, entity);
     }
 
     /// <summary>
@@ -201,6 +192,23 @@ internal static class OperationHandler
     /// <summary>Whether a request replaces an OSD without draining it, because it says so or the OSD is down.</summary>
     public static bool SkipsDrain(OsdMap map, OperationStart start, OsdId[] osds) =>
         start.Kind == OperationKind.Replace && (start.SkipDrain || !map.IsUp(osds[0]));
+
+    /// <summary>
+    /// Records whether the rotation was completed or aborted, from the trusted CAs before and after it ended.
+    /// </summary>
+    private static void EndCaRotation(Draft draft, OperationRecord operation, TrustedCaList? before, TrustedCaList after, string entity)
+    {
+        // The last step drops the previous CA and keeps the current one. Any other ending is an abort.
+        bool hasDroppedOldCa = before is not null && !before.Previous.IsEmpty && before.Current == after.Current;
+        if (hasDroppedOldCa)
+        {
+            End(draft, operation, OperationPhase.Completed, outcome: "");
+        }
+        else
+        {
+            End(draft, operation, OperationPhase.Canceled, $"aborted by {entity}");
+        }
+    }
 
     private static IEnumerable<OsdId> GetOsdsOfHost(OsdMap map, string hostName)
     {

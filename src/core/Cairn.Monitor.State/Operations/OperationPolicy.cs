@@ -117,8 +117,8 @@ public static class OperationPolicy
     }
 
     /// <summary>
-    /// Checks whether an operation can start, and fills in the fields of the command that the leader decides:
-    /// <c>Pgs</c> and <c>ZeroWeight</c>.
+    /// Checks whether an operation can start, and fills in the fields of the command that the leader decides: the
+    /// number of PGs on its OSDs, and whether a replacement also needs a CRUSH weight of zero.
     /// </summary>
     /// <returns>The refusal, or null if the command can be proposed.</returns>
     internal static ChangeResult? CheckStart(MonitorState state, Command command, ClusterObservation seen)
@@ -142,6 +142,19 @@ public static class OperationPolicy
             return null;
         }
 
+        return CheckNewOperation(state, command, osds, draft, seen);
+    }
+
+    /// <summary>
+    /// Checks that an operation removes no host that runs a monitor, and that the data of its OSDs can be drained or
+    /// discarded. It may set <c>ZeroWeight</c> in the command.
+    /// </summary>
+    /// <param name="draft">The result of a trial run of the command.</param>
+    /// <returns>The refusal, or null if the operation can start.</returns>
+    private static ChangeResult? CheckNewOperation(MonitorState state, Command command, OsdId[] osds, Draft draft, ClusterObservation seen)
+    {
+        OsdMap map = state.Map!;
+        OperationStart start = command.OperationStart;
         string? monitorBlocker = CheckNoMonitorOnHost(map, start.Host, osds, seen);
         if (monitorBlocker is not null)
         {

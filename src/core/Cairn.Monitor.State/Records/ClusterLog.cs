@@ -68,14 +68,7 @@ public sealed record ClusterLog
     /// <summary>Trims the records that are too old or exceed the size limit.</summary>
     internal ClusterLog Trim(long maxBytes, long maxAgeMs, long clockMs)
     {
-        ClusterLog log = this;
-        foreach (string name in Topics.Keys)
-        {
-            while (log.HasExpiredRecord(name, maxAgeMs, clockMs))
-            {
-                log = log.WithoutOldest(name);
-            }
-        }
+        ClusterLog log = WithoutExpired(maxAgeMs, clockMs);
 
         // The records of OSD changes can take up to half of the log, and only newer ones displace them.
         long maxOsdBytes = maxBytes / 2;
@@ -111,6 +104,20 @@ public sealed record ClusterLog
         {
             Newest = newest,
         };
+    }
+
+    private ClusterLog WithoutExpired(long maxAgeMs, long clockMs)
+    {
+        ClusterLog log = this;
+        foreach (string name in Topics.Keys)
+        {
+            while (log.HasExpiredRecord(name, maxAgeMs, clockMs))
+            {
+                log = log.WithoutOldest(name);
+            }
+        }
+
+        return log;
     }
 
     private static string GetTopic(ClusterRecord record)

@@ -58,7 +58,10 @@ public sealed class HealthLogPolicy
         return changes.ToImmutable();
     }
 
-    /// <summary>Tracks the episodes of one check, and returns the record to log for it, or null.</summary>
+    /// <summary>
+    /// Returns the record that brings the log up to date with one health check, or null if none is due. It also counts
+    /// the episodes that the log omits. An episode lasts from when the check is raised until it clears.
+    /// </summary>
     /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
     /// <param name="isProvisional">
     /// Whether the report is from a new leader, and may lack checks that are still raised.
@@ -79,11 +82,11 @@ public sealed class HealthLogPolicy
         bool isRaisedInLog = logged is not null && logged.Severity != HealthSeverity.HealthOk;
         if (isRaisedInLog)
         {
-            change = GetChangeOfRaisedCheck(logged!, check, isProvisional, isRateLimited);
+            change = GetChangeIfLoggedAsRaised(logged!, check, isProvisional, isRateLimited);
         }
         else if (unlogged is not null)
         {
-            change = GetChangeOfClearedCheck(unlogged, check, isProvisional, isRateLimited, nowMs);
+            change = GetChangeIfLoggedAsCleared(unlogged, check, isProvisional, isRateLimited, nowMs);
         }
 
         if (change is not null)
@@ -119,7 +122,7 @@ public sealed class HealthLogPolicy
     /// Whether the report is from a new leader, and may lack checks that are still raised.
     /// </param>
     /// <param name="isRateLimited">Whether the check is flapping and was logged recently.</param>
-    private static HealthRecord? GetChangeOfRaisedCheck(
+    private static HealthRecord? GetChangeIfLoggedAsRaised(
         HealthRecord logged,
         HealthCheck? check,
         bool isProvisional,
@@ -153,7 +156,7 @@ public sealed class HealthLogPolicy
     /// Whether the report is from a new leader, and may lack checks that are still raised.
     /// </param>
     /// <param name="isRateLimited">Whether the check is flapping and was logged recently.</param>
-    private static HealthRecord? GetChangeOfClearedCheck(
+    private static HealthRecord? GetChangeIfLoggedAsCleared(
         UnloggedEpisodes unlogged,
         HealthCheck? check,
         bool isProvisional,
@@ -161,34 +164,36 @@ public sealed class HealthLogPolicy
         long nowMs
     )
     {
-        HealthRecord record;
         if (check is null)
         {
-            if (isRateLimited || isProvisional)
-            {
-                return null;
-            }
-
-            // All of the episodes have ended, so the record only counts them.
-            record = CreateRecord(unlogged.Last);
-            record.Severity = HealthSeverity.HealthOk;
-            record.OmittedEpisodes = unlogged.Count;
+            return isRateLimited || isProvisional ? null : CreateRecordOfEndedEpisodes(unlogged);
         }
-        else
+
+        bool isShortEpisode = nowMs - unlogged.LastSeenFromMs < LongEpisodeMs;
+        if (isRateLimited && isShortEpisode)
         {
-            bool isShortEpisode = nowMs - unlogged.LastSeenFromMs < LongEpisodeMs;
-            if (isRateLimited && isShortEpisode)
-            {
-                return null;
-            }
-
-            // The record logs the current episode, and counts the earlier ones.
-            record = CreateRecord(check);
-            record.OmittedEpisodes = unlogged.Count - 1;
+            return null;
         }
 
-        record.OmittedSinceUnixMs = record.OmittedEpisodes > 0 ? unlogged.FirstSinceUnixMs : 0;
+        // The record logs the current episode, and counts the earlier ones.
+        HealthRecord record = CreateRecord(check);
+        SetOmittedEpisodes(record, unlogged.Count - 1, unlogged.FirstSinceUnixMs);
         return record;
+    }
+
+    /// <summary>Creates a record that shows the check as cleared, and only counts its unlogged episodes.</summary>
+    private static HealthRecord CreateRecordOfEndedEpisodes(UnloggedEpisodes unlogged)
+    {
+        HealthRecord record = CreateRecord(unlogged.Last);
+        record.Severity = HealthSeverity.HealthOk;
+        SetOmittedEpisodes(record, unlogged.Count, unlogged.FirstSinceUnixMs);
+        return record;
+    }
+
+    private static void SetOmittedEpisodes(HealthRecord record, uint count, long firstSinceUnixMs)
+    {
+        record.OmittedEpisodes = count;
+        record.OmittedSinceUnixMs = count > 0 ? firstSinceUnixMs : 0;
     }
 
     private static HealthRecord CreateClearedRecord(HealthRecord raised) =>
@@ -220,33 +225,57 @@ public sealed class HealthLogPolicy
     /// </returns>
     private UnloggedEpisodes? TrackEpisodes(string code, ClusterRecord? last, HealthCheck? check, long nowMs)
     {
-        // A record accounts for all episodes before it, so the count starts again whenever a new one has been logged.
-        ulong lastNumber = last?.Number ?? 0;
+        ulong lastRecordNumber = last?.Number ?? 0;
+        ForgetEpisodesIfLogged(code, lastRecordNumber);
+        if (check is null)
+        {
+            ForgetEpisodeIfCountedTwice(code, last);
+        }
+        else
+        {
+            CountEpisodeIfNew(code, check, lastRecordNumber, nowMs);
+        }
+
+        return _unlogged.GetValueOrDefault(code);
+    }
+
+    /// <summary>
+    /// Restarts the count if the check has a new record, because that accounts for all episodes before it.
+    /// </summary>
+    private void ForgetEpisodesIfLogged(string code, ulong lastRecordNumber)
+    {
         UnloggedEpisodes? unlogged = _unlogged.GetValueOrDefault(code);
-        if (unlogged is not null && unlogged.AfterRecord != lastNumber)
+        if (unlogged is not null && unlogged.AfterRecord != lastRecordNumber)
         {
             _unlogged.Remove(code);
-            unlogged = null;
         }
+    }
 
-        // Each episode has its own start time, so a different time means a new episode.
-        if (check is not null && check.SinceUnixMs != unlogged?.Last.SinceUnixMs)
+    /// <summary>Counts the episode of a raised check, unless its start time shows that it has been counted.</summary>
+    private void CountEpisodeIfNew(string code, HealthCheck check, ulong lastRecordNumber, long nowMs)
+    {
+        UnloggedEpisodes? earlier = _unlogged.GetValueOrDefault(code);
+        if (check.SinceUnixMs == earlier?.Last.SinceUnixMs)
         {
-            uint count = (unlogged?.Count ?? 0) + 1;
-            long firstSinceUnixMs = unlogged?.FirstSinceUnixMs ?? check.SinceUnixMs;
-            unlogged = new UnloggedEpisodes(lastNumber, count, firstSinceUnixMs, check, nowMs);
-            _unlogged[code] = unlogged;
+            return;
         }
 
-        // A follower may receive a report that is older than the record that cleared the check. It has then counted an
-        // episode that is already in the log.
-        if (check is null && unlogged is { Count: 1 } && unlogged.FirstSinceUnixMs == last?.Health.SinceUnixMs)
+        uint count = (earlier?.Count ?? 0) + 1;
+        long firstSinceUnixMs = earlier?.FirstSinceUnixMs ?? check.SinceUnixMs;
+        _unlogged[code] = new UnloggedEpisodes(lastRecordNumber, count, firstSinceUnixMs, check, nowMs);
+    }
+
+    /// <summary>
+    /// Drops a single episode that is already in the log. A follower counts such an episode if it receives a report
+    /// that is older than the record that cleared the check.
+    /// </summary>
+    private void ForgetEpisodeIfCountedTwice(string code, ClusterRecord? last)
+    {
+        UnloggedEpisodes? unlogged = _unlogged.GetValueOrDefault(code);
+        if (unlogged is { Count: 1 } && unlogged.FirstSinceUnixMs == last?.Health.SinceUnixMs)
         {
             _unlogged.Remove(code);
-            return null;
         }
-
-        return unlogged;
     }
 
     /// <summary>The episodes of a check that began after the record with the number <c>AfterRecord</c>.</summary>

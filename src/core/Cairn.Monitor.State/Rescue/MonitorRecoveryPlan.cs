@@ -38,12 +38,12 @@ public sealed class MonitorRecoveryPlan
     private const long MaxClockLagMs = 30L * 86_400_000;
 
     private readonly MonitorState _saved;
-    private readonly RecoveredMaps? _maps;
+    private readonly RecoveredMaps? _osdMaps;
 
     private MonitorRecoveryPlan(MonitorState saved, RecoveredMaps? maps, bool isDivergent)
     {
         _saved = saved;
-        _maps = maps;
+        _osdMaps = maps;
         IsDivergent = isDivergent;
     }
 
@@ -56,7 +56,7 @@ public sealed class MonitorRecoveryPlan
     public bool IsClockLost => _saved.Map is null || IsDivergent;
 
     /// <summary>The map to continue from.</summary>
-    public OsdMap Map => _maps?.Newest ?? _saved.Map!;
+    public OsdMap Map => _osdMaps?.Newest ?? _saved.Map!;
 
     /// <summary>The clients that stored a secret after the state was saved.</summary>
     public string[] ClientsWithLostSecrets
@@ -95,24 +95,13 @@ public sealed class MonitorRecoveryPlan
 
         // The saved state is preferred only if it is a later state of the same history as the OSDs' newest map.
         bool isSavedNewer = saved.Epoch > newest.Newest.Epoch && IsConsistentWith(saved, newest.Newest.Version);
-
-        // The map of every OSD must be part of the history that the recovery continues.
-        foreach ((string where, MapVersion map) in others)
-        {
-            bool isInHistory = isSavedNewer ? IsConsistentWith(saved, map) : newest.DescendsFrom(map);
-            if (!isInHistory)
-            {
-                throw new DivergentMapException(
-                    $"{where} has map {map}, which diverges from the map history of {newest.Source} "
-                        + $"(latest map {newest.Newest.Version})"
-                );
-            }
-        }
-
         if (isSavedNewer)
         {
+            RequireOneHistory(newest, others, isInHistory: map => IsConsistentWith(saved, map));
             return new MonitorRecoveryPlan(saved, maps: null, isDivergent: false);
         }
+
+        RequireOneHistory(newest, others, isInHistory: map => newest.DescendsFrom(map));
 
         // The OSDs' maps are used. If they do not descend from the saved map, much of the saved state is discarded.
         bool isDivergent = saved.Map is not null && !newest.DescendsFrom(saved.Map.Version);
@@ -148,6 +137,21 @@ public sealed class MonitorRecoveryPlan
             ClockMs = clockMs,
             ActiveFeatureLevel = Math.Max(_saved.ActiveFeatureLevel, map.RequiredOsdLevel),
         };
+    }
+
+    /// <summary>Requires that the map of every OSD is part of the history that the recovery continues.</summary>
+    private static void RequireOneHistory(RecoveredMaps newest, IEnumerable<(string Where, MapVersion Map)> osdMaps, Func<MapVersion, bool> isInHistory)
+    {
+        foreach ((string where, MapVersion map) in osdMaps)
+        {
+            if (!isInHistory(map))
+            {
+                throw new DivergentMapException(
+                    $"{where} has map {map}, which diverges from the map history of {newest.Source} "
+                        + $"(latest map {newest.Newest.Version})"
+                );
+            }
+        }
     }
 
     /// <summary>Returns a cluster time that is early enough. See <see cref="MaxClockLagMs"/>.</summary>
@@ -189,26 +193,42 @@ public sealed class MonitorRecoveryPlan
     private MapHistory BuildHistory()
     {
         // Without maps from the OSDs, the recovery continues from the saved state alone.
-        if (_maps is null)
+        if (_osdMaps is null)
         {
             return _saved.History;
         }
 
-        // The saved history is extended if it starts no later than the recovered maps, and leaves no gap before them.
-        // Otherwise the history starts with the oldest recovered map.
-        bool continuesSaved =
-            !IsDivergent
-            && _saved.Map is not null
-            && _saved.History.Oldest <= _maps.Oldest.Epoch
-            && _saved.Epoch.Next >= _maps.Oldest.Epoch;
-        OsdMap previous = continuesSaved ? _saved.Map! : _maps.Oldest;
-        MapHistory history = continuesSaved ? _saved.History : MapHistory.Create(previous);
-
-        Epoch newestKnown = history.Newest;
-        foreach (OsdMap next in _maps.Maps.SkipWhile(map => map.Epoch <= newestKnown))
+        if (CanExtendSavedHistory(_osdMaps.Oldest.Epoch))
         {
-            history = history.Append(previous, next);
-            previous = next;
+            return AppendNewerMaps(_saved.History, _saved.Map!, _osdMaps);
+        }
+
+        return AppendNewerMaps(MapHistory.Create(_osdMaps.Oldest), _osdMaps.Oldest, _osdMaps);
+    }
+
+    /// <summary>
+    /// Whether the saved history leads to the OSDs' maps, starts no later than they do, and leaves no gap.
+    /// </summary>
+    private bool CanExtendSavedHistory(Epoch oldestOnOsds)
+    {
+        if (IsDivergent || _saved.Map is null)
+        {
+            return false;
+        }
+
+        return _saved.History.Oldest <= oldestOnOsds && _saved.Epoch.Next >= oldestOnOsds;
+    }
+
+    /// <summary>
+    /// Appends the recovered maps that are newer than the history, which ends with <paramref name="last"/>.
+    /// </summary>
+    private static MapHistory AppendNewerMaps(MapHistory history, OsdMap last, RecoveredMaps recovered)
+    {
+        Epoch newestKnown = history.Newest;
+        foreach (OsdMap next in recovered.Maps.SkipWhile(map => map.Epoch <= newestKnown))
+        {
+            history = history.Append(last, next);
+            last = next;
         }
 
         return history;
@@ -218,7 +238,7 @@ public sealed class MonitorRecoveryPlan
     private MapDigestHistory BuildDigests()
     {
         MapDigestHistory digests = IsDivergent ? MapDigestHistory.None : _saved.Digests;
-        ImmutableArray<OsdMap> maps = _maps?.Maps ?? [Map];
+        ImmutableArray<OsdMap> maps = _osdMaps?.Maps ?? [Map];
         foreach (OsdMap map in maps)
         {
             digests = digests.WithMap(map);

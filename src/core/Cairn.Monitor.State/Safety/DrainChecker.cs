@@ -123,7 +123,7 @@ internal static class DrainChecker
             .Osds.Where(static stat => stat.CapacityBytes > 0)
             .ToDictionary(static stat => new OsdId(stat.Osd));
         Dictionary<OsdId, double> logicalBytesByOsd = SumLogicalBytesByOsd(map, seen.Pgs);
-        Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(map);
+        Func<PgId, OsdId[]> getEventualOsds = SafetyPolicy.GetEventualPlacement(map);
 
         // Each PG is charged to the OSDs that will hold it. Those that do not have a complete replica yet are
         // receivers.
@@ -133,7 +133,7 @@ internal static class DrainChecker
         {
             OsdId[] holders = [.. view.CompleteReplicas];
             double replicaBytes = EstimateReplicaBytes(GetLogicalBytes(map, view), holders, stats, logicalBytesByOsd);
-            foreach (OsdId target in place(view.Pg).Where(stats.ContainsKey))
+            foreach (OsdId target in getEventualOsds(view.Pg).Where(stats.ContainsKey))
             {
                 eventualBytes[target] = eventualBytes.GetValueOrDefault(target) + replicaBytes;
                 if (!holders.Contains(target))
@@ -149,7 +149,7 @@ internal static class DrainChecker
         }
 
         // The tuples are compared by utilization first.
-        return receivers.Max(osd => (eventualBytes[osd] / stats[osd].CapacityBytes, osd));
+        return receivers.Max(osd => (Utilization: eventualBytes[osd] / stats[osd].CapacityBytes, Osd: osd));
     }
 
     /// <summary>

@@ -100,13 +100,25 @@ internal static class MaintenanceChecker
             return null;
         }
 
+        string? problem = FindEndangeredPg(map, markedIn, requested, stopping);
+        return problem is null ? null : problem + others.Describe(map);
+    }
+
+    /// <summary>
+    /// Describes the first PG on a requested OSD that would have too few running OSDs, or returns null.
+    /// </summary>
+    /// <param name="markedIn">
+    /// The map in which the stopping OSDs that were marked out automatically are in again.
+    /// </param>
+    private static string? FindEndangeredPg(OsdMap map, OsdMap markedIn, OsdId[] requested, OsdId[] stopping)
+    {
         Func<PgId, OsdId[]> place = SafetyPolicy.GetEventualPlacement(markedIn);
         foreach (PgId pg in map.EnumeratePgs())
         {
             string? problem = OkToStopChecker.CheckPlacement(map, pg, place(pg), requested, stopping);
             if (problem is not null)
             {
-                return problem + others.Describe(map);
+                return problem;
             }
         }
 

@@ -43,27 +43,7 @@ public static class OkToStopChecker
             }
         }
 
-        if (endangered.Count > 0)
-        {
-            return SafetyVerdict.CreateUnsafe(
-                ErrorCode.UnsafeToStop,
-                $"{endangered.Count} PG(s) would become inactive; for example, {endangered[0]}",
-                [.. endangered, .. alreadyInactive]
-            );
-        }
-
-        if (alreadyInactive.Count > 0)
-        {
-            return SafetyVerdict.CreateUnsafe(
-                ErrorCode.PgUnavailable,
-                $"{alreadyInactive.Count} PG(s) are already inactive, "
-                    + "and their recovery might depend on the specified OSDs; "
-                    + $"for example, {alreadyInactive[0]}",
-                [.. alreadyInactive]
-            );
-        }
-
-        return SafetyVerdict.Safe;
+        return CreateVerdict(endangered, alreadyInactive);
     }
 
     /// <summary>
@@ -96,6 +76,34 @@ public static class OkToStopChecker
 
         return $"pg {pg} would be mapped to only {remaining} OSD(s) that keep running, "
             + $"but its pool's min_size is {minSize}";
+    }
+
+    /// <summary>
+    /// Summarizes the descriptions of the PGs that would become inactive, and of those that already are.
+    /// </summary>
+    private static SafetyVerdict CreateVerdict(List<string> endangered, List<string> alreadyInactive)
+    {
+        if (endangered.Count > 0)
+        {
+            return SafetyVerdict.CreateUnsafe(
+                ErrorCode.UnsafeToStop,
+                $"{endangered.Count} PG(s) would become inactive; for example, {endangered[0]}",
+                [.. endangered, .. alreadyInactive]
+            );
+        }
+
+        if (alreadyInactive.Count > 0)
+        {
+            return SafetyVerdict.CreateUnsafe(
+                ErrorCode.PgUnavailable,
+                $"{alreadyInactive.Count} PG(s) are already inactive, "
+                    + "and their recovery might depend on the specified OSDs; "
+                    + $"for example, {alreadyInactive[0]}",
+                [.. alreadyInactive]
+            );
+        }
+
+        return SafetyVerdict.Safe;
     }
 
     /// <summary>Checks that a PG keeps min_size complete replicas, if a member of its acting set is stopping.</summary>

@@ -22,6 +22,7 @@ namespace Cairn.Monitor.State.Safety;
 /// </remarks>
 public static class SafetyPolicy
 {
+    /// <summary>Classifies a command for the leader's safety check.</summary>
     /// <returns>
     /// Null if the command is not destructive; otherwise whether it has the flag that skips its check.
     /// </returns>
@@ -165,10 +166,8 @@ public static class SafetyPolicy
         // The monitors must keep their quorum, even without those on hosts that are in maintenance.
         if (verdict.Reason is null && monitors.Count > 0)
         {
-            string[] members = [.. seen.Monitors.Where(static m => !m.IsJoining).Select(static m => m.Name)];
-            string[] inQuorum = [.. seen.Monitors.Where(static m => m.IsInQuorum).Select(static m => m.Name)];
             string[] stopping = [.. monitors.Union(seen.GetColocatedMonitors(map, others.InMaintenance))];
-            verdict = QuorumSafetyChecker.Check(members, inQuorum, stopping);
+            verdict = CheckQuorumWithout(stopping, seen);
         }
 
         if (verdict.Reason is null)
@@ -228,20 +227,13 @@ public static class SafetyPolicy
         HashSet<OsdId> stopping = [.. stoppingOsds.All];
         foreach (PgId pg in after.EnumeratePgs())
         {
-            // A PG that is below min_size is accepted here as long as it has OSDs and none of them is about to stop.
             OsdId[] targets = GetUpOsds(after, pg);
             int staying = targets.Count(osd => !stopping.Contains(osd));
             int minSize = after.Pools[pg.Pool].MinSize;
-            bool areAllStaying = staying > 0 && staying == targets.Length;
-            if (staying >= minSize || areAllStaying)
-            {
-                continue;
-            }
 
-            // A PG that gets no worse is accepted. A PG that a split creates is compared with one of the existing PGs.
-            PgId oldPg = new(pg.Pool, pg.Seed % before.Pools[pg.Pool].PgNum);
-            int stayingBefore = GetUpOsds(before, oldPg).Count(osd => !stopping.Contains(osd));
-            if (staying >= stayingBefore)
+            // Below min_size, a PG is still accepted if none of its OSDs is about to stop, or if it gets no worse.
+            bool areAllStaying = staying > 0 && staying == targets.Length;
+            if (staying >= minSize || areAllStaying || staying >= CountStayingBefore(before, pg, stopping))
             {
                 continue;
             }
@@ -256,6 +248,23 @@ public static class SafetyPolicy
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// Counts the up OSDs that a PG has in the old map and that are not about to stop. For a PG that a split creates,
+    /// one of the existing PGs is counted instead.
+    /// </summary>
+    private static int CountStayingBefore(OsdMap before, PgId pg, HashSet<OsdId> stopping)
+    {
+        PgId oldPg = new(pg.Pool, pg.Seed % before.Pools[pg.Pool].PgNum);
+        return GetUpOsds(before, oldPg).Count(osd => !stopping.Contains(osd));
+    }
+
+    private static SafetyVerdict CheckQuorumWithout(string[] stopping, ClusterObservation seen)
+    {
+        string[] members = [.. seen.Monitors.Where(static m => !m.IsJoining).Select(static m => m.Name)];
+        string[] inQuorum = [.. seen.Monitors.Where(static m => m.IsInQuorum).Select(static m => m.Name)];
+        return QuorumSafetyChecker.Check(members, inQuorum, stopping);
     }
 
     /// <summary>Returns the up set of a PG, without the positions that have no OSD.</summary>

@@ -96,6 +96,12 @@ internal static class EncryptionHandler
             );
         }
 
+        return StoreRecoveryKey(draft, key, isReplacement);
+    }
+
+    /// <summary>Stores a recovery key as unconfirmed, and starts a rotation of the disk keys.</summary>
+    private static ChangeResult StoreRecoveryKey(Draft draft, ByteString key, bool isReplacement)
+    {
         draft.Map = draft.Map.WithEncryption(policy =>
         {
             policy.RecoveryKey = key;

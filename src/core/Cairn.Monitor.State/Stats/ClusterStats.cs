@@ -147,7 +147,7 @@ public sealed class ClusterStats
         _individualMappings = 0;
 
         OsdMap map = clusterMapping.Map;
-        bool[] isFresh = FindFreshOsds(map, nowMs, staleAfterMs);
+        bool[] hasOsdReportedRecently = FindFreshOsds(map, nowMs, staleAfterMs);
         var views = new PgView[map.Pools.Values.Sum(static pool => pool.PgNum)];
         int next = 0;
         foreach (Pool pool in map.Pools.Values)
@@ -156,7 +156,7 @@ public sealed class ClusterStats
             PoolMapping mappings = clusterMapping[pool.Id];
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                views[next] = RefreshView(map, new PgId(pool.Id, seed), reports, mappings, isFresh);
+                views[next] = RefreshView(map, new PgId(pool.Id, seed), reports, mappings, hasOsdReportedRecently);
                 next++;
             }
         }
@@ -181,48 +181,53 @@ public sealed class ClusterStats
     /// <summary>Returns, indexed by OSD ID, whether each OSD has reported recently.</summary>
     private bool[] FindFreshOsds(OsdMap map, long nowMs, long staleAfterMs)
     {
-        bool[] isFresh = new bool[map.Osds.Length];
+        bool[] hasOsdReportedRecently = new bool[map.Osds.Length];
         foreach ((OsdId osd, CachedReport report) in _osds)
         {
-            if (osd.Value < isFresh.Length)
+            if (osd.Value < hasOsdReportedRecently.Length)
             {
-                isFresh[osd.Value] = nowMs - report.AtMs <= staleAfterMs;
+                hasOsdReportedRecently[osd.Value] = nowMs - report.AtMs <= staleAfterMs;
             }
         }
 
-        return isFresh;
+        return hasOsdReportedRecently;
     }
 
     /// <summary>
     /// Returns the current view of a PG, and caches it. Most PGs have not changed since the last call, and reusing
     /// their views saves hundreds of thousands of allocations.
     /// </summary>
-    private PgView RefreshView(OsdMap map, PgId pg, PoolPgStats reports, PoolMapping mappings, bool[] isFresh)
+    private PgView RefreshView(OsdMap map, PgId pg, PoolPgStats reports, PoolMapping mappings, bool[] hasOsdReportedRecently)
     {
         PgStat? stat = reports.Stats[pg.Seed];
         PgView? cached = reports.Views[pg.Seed];
         bool hasSameMapping = cached is not null && mappings.IsUnchanged(pg.Seed, cached.Mapping);
         PgMapping mapping = hasSameMapping ? cached!.Mapping : mappings[pg.Seed];
-        bool hasSameInputs =
-            cached is not null && ReferenceEquals(cached.Stat, stat) && ReferenceEquals(cached.Mapping, mapping);
+        PgView? reusable = IsBuiltFrom(cached, stat, mapping) ? cached : null;
 
         string state = "unknown";
         if (stat is not null)
         {
             // A report whose up set or acting set differs from the mapping is shown as peering. If the cached view has
             // any other state, this report need not be compared with this mapping again.
-            bool setsVerified = hasSameInputs && cached!.State != Peering;
-            state = GetEffectivePgState(map, mapping, stat, isFresh, setsVerified);
+            bool areOsdSetsKnownToMatch = reusable is not null && reusable.State != Peering;
+            state = GetEffectivePgState(map, mapping, stat, hasOsdReportedRecently, areOsdSetsKnownToMatch);
         }
 
-        if (hasSameInputs && cached!.State == state)
+        if (reusable is not null && reusable.State == state)
         {
-            return cached;
+            return reusable;
         }
 
         PgView view = new(pg, stat, state, _stateParser.Parse(state), mapping);
         reports.Views[pg.Seed] = view;
         return view;
+    }
+
+    /// <summary>Whether a view exists, and was built from this very report and mapping.</summary>
+    private static bool IsBuiltFrom(PgView? view, PgStat? stat, PgMapping mapping)
+    {
+        return view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping);
     }
 
     private PoolPgStats GetReports(Pool pool)
@@ -240,10 +245,10 @@ public sealed class ClusterStats
     /// <summary>
     /// Returns the reported state of a PG, unless the map or the report's age shows it to be outdated.
     /// </summary>
-    /// <param name="setsVerified">
+    /// <param name="areOsdSetsKnownToMatch">
     /// Whether the sets in this report were already verified against this mapping, and need not be compared again.
     /// </param>
-    private string GetEffectivePgState(OsdMap map, PgMapping mapping, PgStat stat, bool[] isFresh, bool setsVerified)
+    private string GetEffectivePgState(OsdMap map, PgMapping mapping, PgStat stat, bool[] hasOsdReportedRecently, bool areOsdSetsKnownToMatch)
     {
         if (!mapping.ActingPrimary.IsValid)
         {
@@ -257,7 +262,7 @@ public sealed class ClusterStats
             return Peering;
         }
 
-        if (!setsVerified && !HasSameSets(mapping, stat))
+        if (!areOsdSetsKnownToMatch && !HasSameSets(mapping, stat))
         {
             return Peering;
         }
@@ -268,7 +273,7 @@ public sealed class ClusterStats
             return Peering;
         }
 
-        return isFresh[reporter.Value] ? stat.State : _stateParser.AddStalePrefix(stat.State);
+        return hasOsdReportedRecently[reporter.Value] ? stat.State : _stateParser.AddStalePrefix(stat.State);
     }
 
     /// <summary>Records the report of one PG, unless it is outdated or does not come from the PG's primary.</summary>
@@ -291,15 +296,10 @@ public sealed class ClusterStats
             return;
         }
 
+        // Mapping the PG for every report is too slow, so only the first report from an OSD is verified.
         if (!isSamePrimary)
         {
-            // Only a PG's primary can report for it. Mapping the PG for every report is too slow, so only the first
-            // report from an OSD is verified. Its later epochs are ignored here, so that a former primary cannot lock
-            // out its successor by reporting ever newer ones.
-            PgMapping mapping = MapPg(map, clusterMapping, id);
-            bool isPrimaryInMap = mapping.ActingPrimary.Value == pg.ActingPrimary;
-            bool predatesPreviousPrimary = pg.ReportedEpoch < reports.PrimarySince[pg.Seed];
-            if (!isPrimaryInMap || predatesPreviousPrimary)
+            if (!IsFromCurrentPrimary(map, clusterMapping, pg, reports))
             {
                 return;
             }
@@ -314,6 +314,19 @@ public sealed class ClusterStats
         // Each primary counts from zero, so the counters of different primaries cannot be compared.
         AddToRates(isSamePrimary ? previous : null, pg, nowMs);
         reports.Store(pg);
+    }
+
+    /// <summary>
+    /// Whether the first report of an OSD for a PG comes from the primary in the map, and is not older than the first
+    /// report of the previous primary. The later reports of that one do not count, so that it cannot lock out its
+    /// successor by reporting ever newer epochs.
+    /// </summary>
+    private bool IsFromCurrentPrimary(OsdMap map, ClusterMapping? clusterMapping, PgStat pg, PoolPgStats reports)
+    {
+        PgMapping mapping = MapPg(map, clusterMapping, new PgId(pg.Pool, pg.Seed));
+        bool isPrimaryInMap = mapping.ActingPrimary.Value == pg.ActingPrimary;
+        bool predatesPreviousPrimary = pg.ReportedEpoch < reports.PrimarySince[pg.Seed];
+        return isPrimaryInMap && !predatesPreviousPrimary;
     }
 
     /// <summary>Maps a PG with the cached CRUSH results if there are any, and otherwise by running CRUSH.</summary>

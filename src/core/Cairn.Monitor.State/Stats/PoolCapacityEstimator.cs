@@ -17,14 +17,7 @@ public static class PoolCapacityEstimator
     /// </returns>
     public static ulong? GetAvailableBytes(OsdMap map, ClusterStats stats, IReadOnlyCollection<PgView> pgs)
     {
-        Dictionary<OsdId, uint> pgsByOsd = [];
-        foreach (OsdId osd in pgs.SelectMany(static view => view.Mapping.Acting))
-        {
-            if (osd.IsValid)
-            {
-                pgsByOsd[osd] = pgsByOsd.GetValueOrDefault(osd) + 1;
-            }
-        }
+        Dictionary<OsdId, uint> pgsByOsd = CountPgsByOsd(pgs);
 
         double bytesUntilFirstOsdIsFull = double.PositiveInfinity;
         foreach ((OsdId osd, uint pgsOnOsd) in pgsByOsd)
@@ -52,5 +45,19 @@ public static class PoolCapacityEstimator
         // In an erasure-coded pool, an OSD stores only one shard of each of its PGs.
         Pool pool = map.Pools[pgs.First().Pg.Pool];
         return (ulong)(bytesUntilFirstOsdIsFull * Math.Max(1, pool.DataShards));
+    }
+
+    private static Dictionary<OsdId, uint> CountPgsByOsd(IReadOnlyCollection<PgView> pgs)
+    {
+        Dictionary<OsdId, uint> pgsByOsd = [];
+        foreach (OsdId osd in pgs.SelectMany(static view => view.Mapping.Acting))
+        {
+            if (osd.IsValid)
+            {
+                pgsByOsd[osd] = pgsByOsd.GetValueOrDefault(osd) + 1;
+            }
+        }
+
+        return pgsByOsd;
     }
 }

@@ -72,9 +72,7 @@ public sealed class RecoveryEstimator
             return;
         }
 
-        // Copies that have no OSD yet, for example while one is down but still in, are not being recovered.
-        double unplacedCopies = (double)Math.Max(0, size - stat.Up.Count) * stat.Objects;
-        double remainingCopies = Math.Max(0, stat.ObjectsDegraded - unplacedCopies) + stat.ObjectsMisplaced;
+        double remainingCopies = CountCopiesToRecover(stat, size);
         if (remainingCopies == 0 && !_backlogs.ContainsKey(pg))
         {
             return;
@@ -119,6 +117,24 @@ public sealed class RecoveryEstimator
             return new RecoveryEstimate(bytes, RemainingMs: null);
         }
 
+        double remainingMs = ExtrapolateRemainingMs();
+        return new RecoveryEstimate(bytes, (long)Math.Clamp(remainingMs, 1, MaxEstimateMs));
+    }
+
+    /// <summary>Counts the degraded and misplaced object copies of a PG, which are its backlog.</summary>
+    private static double CountCopiesToRecover(PgStat stat, int poolSize)
+    {
+        // Copies that have no OSD yet, for example while one is down but still in, are not being recovered.
+        double unplacedCopies = (double)Math.Max(0, poolSize - stat.Up.Count) * stat.Objects;
+        return Math.Max(0, stat.ObjectsDegraded - unplacedCopies) + stat.ObjectsMisplaced;
+    }
+
+    /// <summary>
+    /// Scales the time that the completed work took to the remaining work, both for the whole cluster and for the
+    /// busiest OSD, and returns the longer time.
+    /// </summary>
+    private double ExtrapolateRemainingMs()
+    {
         Dictionary<RecoveryParticipant, double> remainingWorkByParticipant = [];
         double remainingWork = 0;
         foreach (PgBacklog backlog in _backlogs.Values)
@@ -131,8 +147,7 @@ public sealed class RecoveryEstimator
         // Both ratios are multiples of the time that the completed work took.
         double clusterRatio = remainingWork / _completedWork;
         double busiestOsdRatio = remainingWorkByParticipant.Values.Max() / _completedWorkByParticipant.Values.Max();
-        double remainingMs = Math.Max(clusterRatio, busiestOsdRatio) * _completedWorkDurationMs;
-        return new RecoveryEstimate(bytes, (long)Math.Clamp(remainingMs, 1, MaxEstimateMs));
+        return Math.Max(clusterRatio, busiestOsdRatio) * _completedWorkDurationMs;
     }
 
     /// <summary>Discards the measurements of the previous recovery, because a new one is starting.</summary>

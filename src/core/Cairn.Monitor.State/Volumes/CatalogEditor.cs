@@ -148,7 +148,8 @@ internal sealed class CatalogEditor : CatalogView
     /// Drops the selected handles, removes the temporary snapshots that they own, and returns the stored volume.
     /// </summary>
     /// <param name="mayReconnect">
-    /// Whether a server's clients may reconnect. If so, the server's handle is kept as a tombstone.
+    /// Whether a server's clients may reconnect. If so, the server's handle is kept as a tombstone, which is
+    /// a handle that is marked as lapsed.
     /// </param>
     public CatalogVolume DropHandles(
         CatalogVolume volume,
@@ -159,13 +160,11 @@ internal sealed class CatalogEditor : CatalogView
         VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
         VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
 
-        // A tombstone is a handle that is marked as lapsed. The new ones come first, so that the limit drops the
-        // oldest.
+        // The new tombstones come first, so that the limit drops the oldest.
         List<VolumeHandle> tombstones = [];
         if (mayReconnect)
         {
-            IEnumerable<VolumeHandle> ofServers = dropped.Where(static h => h.Snapshot == 0 && h.Endpoint.Length > 0);
-            tombstones.AddRange(ofServers.Select(static h => new VolumeHandle(h) { Lapsed = true }));
+            tombstones.AddRange(CreateServerTombstones(dropped));
         }
 
         tombstones.AddRange(kept.Where(static h => h.Lapsed));
@@ -173,15 +172,7 @@ internal sealed class CatalogEditor : CatalogView
         IEnumerable<VolumeHandle> live = kept.Where(static h => !h.Lapsed);
         volume = Put(volume with { Handles = [.. live, .. LimitTombstones(tombstones)] });
 
-        // A catalog that is not loaded comes from a backup. Its snapshot may have been committed since, and any change
-        // would make it look newer than the volume directory. Loading removes the snapshots that are still temporary.
-        if (!Catalog.Pools[volume.Pool].IsLoaded)
-        {
-            return volume;
-        }
-
-        ulong[] ownedSnapshots = [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)];
-        return RemoveSnapshots(volume, ownedSnapshots);
+        return RemoveOwnedSnapshots(volume, dropped);
     }
 
     /// <summary>
@@ -394,6 +385,27 @@ internal sealed class CatalogEditor : CatalogView
 
         Pool claimed = current with { Flags = current.Flags | PoolFlags.VolumeCatalog, LastChange = Draft.NextEpoch };
         Map = Map with { Pools = Map.Pools.SetItem(pool, claimed) };
+    }
+
+    /// <summary>Removes the temporary snapshots that the dropped handles own, and returns the stored volume.</summary>
+    private CatalogVolume RemoveOwnedSnapshots(CatalogVolume volume, VolumeHandle[] dropped)
+    {
+        // A catalog that is not loaded comes from a backup. Its snapshot may have been committed since, and any change
+        // would make it look newer than the volume directory. Loading removes the snapshots that are still temporary.
+        if (!Catalog.Pools[volume.Pool].IsLoaded)
+        {
+            return volume;
+        }
+
+        ulong[] ownedSnapshots = [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)];
+        return RemoveSnapshots(volume, ownedSnapshots);
+    }
+
+    /// <summary>Returns a tombstone for each handle with which a server exports the current content.</summary>
+    private static IEnumerable<VolumeHandle> CreateServerTombstones(VolumeHandle[] dropped)
+    {
+        IEnumerable<VolumeHandle> ofServers = dropped.Where(static h => h.Snapshot == 0 && h.Endpoint.Length > 0);
+        return ofServers.Select(static h => new VolumeHandle(h) { Lapsed = true });
     }
 
     /// <summary>Keeps only the first tombstone of each endpoint, and only a limited number for each entity.</summary>

@@ -105,23 +105,7 @@ public static class CatalogLoader
             return [new Change { CatalogLoad = empty }];
         }
 
-        List<Change> changes = [];
-        int offset = 0;
-        foreach (VolumeState[] part in volumes.Chunk(VolumesPerChange))
-        {
-            CatalogLoad load = new()
-            {
-                Pool = pool,
-                Offset = (uint)offset,
-                Volumes = { part },
-                Last = offset + part.Length == volumes.Count,
-                Version = directoryVersion,
-            };
-            changes.Add(new Change { CatalogLoad = load });
-            offset += part.Length;
-        }
-
-        return changes;
+        return SplitIntoParts(pool, volumes, directoryVersion);
     }
 
     internal static ChangeResult Enable(Draft draft)
@@ -177,6 +161,27 @@ public static class CatalogLoader
             ErrorCode.Refused,
             "the namespace belongs to a volume; use 'cairn volume snapshot' instead"
         );
+    }
+
+    private static List<Change> SplitIntoParts(long pool, IReadOnlyList<VolumeState> volumes, ulong directoryVersion)
+    {
+        List<Change> changes = [];
+        int offset = 0;
+        foreach (VolumeState[] part in volumes.Chunk(VolumesPerChange))
+        {
+            CatalogLoad load = new()
+            {
+                Pool = pool,
+                Offset = (uint)offset,
+                Volumes = { part },
+                Last = offset + part.Length == volumes.Count,
+                Version = directoryVersion,
+            };
+            changes.Add(new Change { CatalogLoad = load });
+            offset += part.Length;
+        }
+
+        return changes;
     }
 
     /// <returns>The version of a directory, or 0 if its entry is missing or invalid.</returns>
@@ -310,19 +315,37 @@ public static class CatalogLoader
         PoolCatalog pool = editor.Catalog.Pools[volume.Pool];
         VolumeRecord record = volume.Record.Clone();
 
-        // A client may have forged the record, so its versions are capped, and its fences and its links to other
-        // volumes through moves are dropped.
         if (pool.IsUntrusted)
         {
-            record.Version = Math.Min(record.Version, MaxLoadedVersion);
-            record.ValidFrom = Math.Min(record.ValidFrom, MaxLoadedVersion);
-            record.Fences.Clear();
-            record.Former.Clear();
-            record.Job?.MoveSource = null;
+            SanitizeUntrusted(record);
         }
 
-        // If the map lists the volume as removed, that takes precedence over the directory.
-        NamespaceTrashInfo? removal = editor.GetLock(volume).Removal;
+        ReconcileTrash(editor, record, editor.GetLock(volume).Removal);
+        if (record.Trash is null)
+        {
+            record.Name = ChooseUnusedName(pool, record);
+        }
+
+        editor.Put(volume with { Record = record });
+    }
+
+    /// <summary>
+    /// Caps the versions of a record that a client may have forged, and drops its fences and its links to other volumes
+    /// through moves.
+    /// </summary>
+    private static void SanitizeUntrusted(VolumeRecord record)
+    {
+        record.Version = Math.Min(record.Version, MaxLoadedVersion);
+        record.ValidFrom = Math.Min(record.ValidFrom, MaxLoadedVersion);
+        record.Fences.Clear();
+        record.Former.Clear();
+        record.Job?.MoveSource = null;
+    }
+
+    /// <summary>Corrects the trash state of a loaded record in place.</summary>
+    /// <param name="removal">The removal that the map lists for the volume, which takes precedence, or null.</param>
+    private static void ReconcileTrash(CatalogEditor editor, VolumeRecord record, NamespaceTrashInfo? removal)
+    {
         if (removal is not null)
         {
             record.Trash = new VolumeTrashInfo { RemovedUnixMs = removal.TrashedUnixMs, PurgeAtMs = removal.PurgeAtMs };
@@ -333,13 +356,6 @@ public static class CatalogLoader
             long earliestPurgeMs = editor.Draft.ClockMs + (long)VolumeTrashHandler.DefaultRetentionMs;
             record.Trash.PurgeAtMs = Math.Max(record.Trash.PurgeAtMs, earliestPurgeMs);
         }
-
-        if (record.Trash is null)
-        {
-            record.Name = ChooseUnusedName(pool, record);
-        }
-
-        editor.Put(volume with { Record = record });
     }
 
     /// <summary>

@@ -253,52 +253,23 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <param name="snapshot">The snapshot that is read, or 0 for the current content.</param>
     public VolumeAncestry GetAncestors(CatalogVolume volume, ulong snapshot = 0)
     {
-        List<CatalogVolume> ancestors = [];
-        int neededCount = 0;
-        string ownDamage = volume.Record.Damage;
-        VolumeRecord child = volume.Record;
-        ulong childSnapshot = snapshot;
-        while (child.Parent is not null)
+        List<CatalogVolume> ancestors = ListUsableAncestors(volume);
+        int neededCount = CountNeededAncestors(volume, snapshot, ancestors);
+        if (neededCount <= ancestors.Count)
         {
-            VolumeParent link = child.Parent;
-
-            // A parent is needed if the whole chain below it is, and its child has not been flattened (which sets the
-            // parent overlap to 0).
-            bool isChildNeeded = neededCount == ancestors.Count;
-            bool isParentNeeded = isChildNeeded && SizeHistory.GetAtSnapshot(child, childSnapshot).ParentSize > 0;
-
-            if (IsLoading(link.Pool))
-            {
-                // Any record of the parent comes from a backup, and may have an outdated size.
-                return new VolumeAncestry(
-                    ancestors,
-                    neededCount,
-                    ownDamage,
-                    PendingPool: isParentNeeded ? link.Pool : null
-                );
-            }
-
-            // The limit on the length of the chain also ends a cycle of forged links.
-            CatalogVolume? parent = FindIntactParent(child);
-            if (parent is null || ancestors.Count == VolumeRecord.MaxAncestors)
-            {
-                string damage = isParentNeeded
-                    ? $"its parent snapshot in {GetPoolName(link.Pool)} is missing or corrupt"
-                    : ownDamage;
-                return new VolumeAncestry(ancestors, neededCount, damage, PendingPool: null);
-            }
-
-            ancestors.Add(parent);
-            if (isParentNeeded)
-            {
-                neededCount++;
-            }
-
-            child = parent.Record;
-            childSnapshot = link.Snapshot;
+            return new VolumeAncestry(ancestors, neededCount, volume.Record.Damage, PendingPool: null);
         }
 
-        return new VolumeAncestry(ancestors, neededCount, ownDamage, PendingPool: null);
+        // The content reads from the parent at which the list ends.
+        CatalogVolume lastUsable = ancestors.LastOrDefault() ?? volume;
+        long parentPool = lastUsable.Record.Parent.Pool;
+        if (IsLoading(parentPool))
+        {
+            return new VolumeAncestry(ancestors, ancestors.Count, volume.Record.Damage, PendingPool: parentPool);
+        }
+
+        string damage = $"its parent snapshot in {GetPoolName(parentPool)} is missing or corrupt";
+        return new VolumeAncestry(ancestors, ancestors.Count, damage, PendingPool: null);
     }
 
     /// <summary>
@@ -343,16 +314,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
         // Any other caller needs capabilities for the volume and for each of those ancestors.
         RequireObjectAccess(volume, isWrite ? Access.Read | Access.Write : Access.Read);
-        foreach (CatalogVolume ancestor in ancestry.All.Take(ancestry.Needed))
-        {
-            Require(
-                VolumeAccess.Read,
-                ancestor.Pool,
-                ancestor.Record.Id,
-                $"read an ancestor of the clone '{GetPath(volume)}'"
-            );
-            RequireObjectAccess(ancestor, Access.Read);
-        }
+        RequireAncestorAccess(volume, ancestry);
     }
 
     /// <summary>Requires that the volume is not the read-only copy of a mirrored volume.</summary>
@@ -506,6 +468,21 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return new CatalogVolume(volume.Pool, redacted);
     }
 
+    /// <summary>Requires that the caller may read every ancestor that a clone needs.</summary>
+    private void RequireAncestorAccess(CatalogVolume volume, VolumeAncestry ancestry)
+    {
+        foreach (CatalogVolume ancestor in ancestry.All.Take(ancestry.Needed))
+        {
+            Require(
+                VolumeAccess.Read,
+                ancestor.Pool,
+                ancestor.Record.Id,
+                $"read an ancestor of the clone '{GetPath(volume)}'"
+            );
+            RequireObjectAccess(ancestor, Access.Read);
+        }
+    }
+
     private static bool IsClient(string entity) => entity.StartsWith("client.", StringComparison.Ordinal);
 
     private static string FormatUser(VolumeHandle handle)
@@ -572,6 +549,53 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
         bool matches = parent.Record.ObjectSize == clone.ObjectSize && GetSnapshots(parent).Contains(link.Snapshot);
         return matches ? parent : null;
+    }
+
+    /// <summary>
+    /// Follows the parent links until one is unusable or leads to a pool that is still being loaded, whose records come
+    /// from a backup and may be outdated.
+    /// </summary>
+    private List<CatalogVolume> ListUsableAncestors(CatalogVolume volume)
+    {
+        List<CatalogVolume> ancestors = [];
+        VolumeRecord child = volume.Record;
+        while (child.Parent is not null && !IsLoading(child.Parent.Pool))
+        {
+            // The limit on the length of the chain also ends a cycle of forged links.
+            CatalogVolume? parent = FindIntactParent(child);
+            if (parent is null || ancestors.Count == VolumeRecord.MaxAncestors)
+            {
+                break;
+            }
+
+            ancestors.Add(parent);
+            child = parent.Record;
+        }
+
+        return ancestors;
+    }
+
+    /// <summary>
+    /// Counts the ancestors that the content reads from, which ends at the first flattened volume in the chain. The
+    /// count exceeds the listed ancestors by one if the last of them still reads from its parent.
+    /// </summary>
+    private static int CountNeededAncestors(CatalogVolume volume, ulong snapshot, List<CatalogVolume> ancestors)
+    {
+        int count = 0;
+        ulong childSnapshot = snapshot;
+        foreach (CatalogVolume child in ancestors.Prepend(volume))
+        {
+            VolumeParent? link = child.Record.Parent;
+            if (link is null || SizeHistory.GetAtSnapshot(child.Record, childSnapshot).ParentSize == 0)
+            {
+                break;
+            }
+
+            count++;
+            childSnapshot = link.Snapshot;
+        }
+
+        return count;
     }
 
     private bool IsIntactClone(CatalogVolume clone)

@@ -199,7 +199,7 @@ public sealed record VolumeCatalog
     }
 
     /// <summary>Returns the handles that are only in the first sequence. They are compared by reference.</summary>
-    private static VolumeHandle[] Subtract(IEnumerable<VolumeHandle> first, IEnumerable<VolumeHandle> second) =>
+    private static VolumeHandle[] ExceptByReference(IEnumerable<VolumeHandle> first, IEnumerable<VolumeHandle> second) =>
         [.. first.Except<VolumeHandle>(second, ReferenceEqualityComparer.Instance)];
 
     /// <param name="after">The volume, or null to remove it.</param>
@@ -212,37 +212,53 @@ public sealed record VolumeCatalog
     }
 
     /// <summary>
-    /// Updates <see cref="Released"/> after a volume was added, changed or removed. That can affect its own removed
-    /// snapshots, and the one that it was cloned from. This catalog already contains the change.
+    /// Updates <see cref="Released"/>, the removed snapshots that no clone needs any longer, after a volume was added,
+    /// changed or removed. This catalog already contains the change.
     /// </summary>
     /// <param name="before">The volume before the change, or null if it was added.</param>
     /// <param name="after">The volume after the change, or null if it was removed.</param>
     private VolumeCatalog IndexReleased(CatalogVolume? before, CatalogVolume? after)
     {
-        ImmutableSortedSet<VolumeSnapshotKey> released = Released;
-        void Reevaluate(VolumeSnapshotKey key) => released = IsReleased(key) ? released.Add(key) : released.Remove(key);
-
+        List<VolumeSnapshotKey> affected = [.. GetParentSnapshots(before, after)];
         bool haveSnapshotsChanged = !ReferenceEquals(before?.Snapshots, after?.Snapshots);
-        foreach (CatalogVolume volume in new[] { before, after }.OfType<CatalogVolume>())
+        if (haveSnapshotsChanged)
         {
-            if (haveSnapshotsChanged)
-            {
-                foreach (ulong snapshot in volume.RemovedSnapshots)
-                {
-                    Reevaluate(new VolumeSnapshotKey(volume.Key, snapshot));
-                }
-            }
-
-            if (volume.Record.Parent is not null)
-            {
-                Reevaluate(VolumeSnapshotKey.Of(volume.Record.Parent));
-            }
+            affected.AddRange(GetRemovedSnapshots(before));
+            affected.AddRange(GetRemovedSnapshots(after));
         }
 
-        return this with
+        ImmutableSortedSet<VolumeSnapshotKey> released = Released;
+        foreach (VolumeSnapshotKey key in affected)
         {
-            Released = released,
-        };
+            released = IsReleased(key) ? released.Add(key) : released.Remove(key);
+        }
+
+        return this with { Released = released };
+    }
+
+    /// <summary>Returns the snapshots that a clone depends on before and after a change.</summary>
+    private static IEnumerable<VolumeSnapshotKey> GetParentSnapshots(CatalogVolume? before, CatalogVolume? after)
+    {
+        if (before is not null && before.Record.Parent is not null)
+        {
+            yield return VolumeSnapshotKey.Of(before.Record.Parent);
+        }
+
+        if (after is not null && after.Record.Parent is not null)
+        {
+            yield return VolumeSnapshotKey.Of(after.Record.Parent);
+        }
+    }
+
+    /// <summary>Returns the snapshots of a volume that were removed, but are kept for their clones.</summary>
+    private static IEnumerable<VolumeSnapshotKey> GetRemovedSnapshots(CatalogVolume? volume)
+    {
+        if (volume is null)
+        {
+            return [];
+        }
+
+        return volume.RemovedSnapshots.Select(snapshot => new VolumeSnapshotKey(volume.Key, snapshot));
     }
 
     private bool IsReleased(VolumeSnapshotKey key)
@@ -273,7 +289,8 @@ public sealed record VolumeCatalog
     }
 
     /// <summary>
-    /// Updates the indexes only for the handles that have changed, because a volume may have thousands.
+    /// Updates the handle counts and the indexes of sessions and export names after a volume's handles have changed.
+    /// Only the differences are processed, because a volume may have thousands of handles.
     /// </summary>
     private VolumeCatalog ReindexHandles(
         VolumeKey volume,
@@ -283,8 +300,8 @@ public sealed record VolumeCatalog
     {
         // Both arrays usually start with the same handles, which need no comparison.
         int prefixLength = before.AsSpan().CommonPrefixLength(after.AsSpan(), ReferenceEqualityComparer.Instance);
-        VolumeHandle[] removed = Subtract(before.Skip(prefixLength), after.Skip(prefixLength));
-        VolumeHandle[] added = Subtract(after.Skip(prefixLength), before.Skip(prefixLength));
+        VolumeHandle[] removed = ExceptByReference(before.Skip(prefixLength), after.Skip(prefixLength));
+        VolumeHandle[] added = ExceptByReference(after.Skip(prefixLength), before.Skip(prefixLength));
 
         VolumeCatalog next = this;
         foreach (VolumeHandle handle in removed)
@@ -297,44 +314,45 @@ public sealed record VolumeCatalog
             next = next.CountHandle(handle, isAdded: true).IndexHandle(volume, handle, isAdded: true);
         }
 
-        return removed.Length == 0 ? next : next.RestoreSharedEntries(volume, removed, remaining: after);
+        if (removed.Length == 0)
+        {
+            return next;
+        }
+
+        // Removing a handle drops the volume from the entries of its session and its export name, although a remaining
+        // handle may have the same ones.
+        next = next.ReindexSharedSessions(volume, removed, remaining: after);
+        return next.ReindexSharedExportNames(volume, removed, remaining: after);
     }
 
     /// <summary>
-    /// A removed handle may have shared its session or export name with one that remains. This adds the volume to those
-    /// index entries again.
+    /// Lists the volume again under each session that has both a removed handle and a remaining live one.
     /// </summary>
-    private VolumeCatalog RestoreSharedEntries(
-        VolumeKey volume,
-        VolumeHandle[] removed,
-        ImmutableArray<VolumeHandle> remaining
-    )
+    private VolumeCatalog ReindexSharedSessions(VolumeKey volume, VolumeHandle[] removed, ImmutableArray<VolumeHandle> remaining)
     {
-        HashSet<VolumeSession> sessionsToRestore = [.. removed.Select(VolumeSession.Of)];
-        HashSet<string> exportsToRestore =
-        [
-            .. removed.Select(static h => h.ExportName).Where(static name => name.Length > 0),
-        ];
-
-        VolumeCatalog next = this;
-
-        // Each entry is restored only once, by the first handle that shares it. A tombstone has no session entry.
-        foreach (VolumeHandle handle in remaining)
+        IEnumerable<VolumeSession> liveSessions = remaining.Where(static h => !h.Lapsed).Select(VolumeSession.Of);
+        var sessions = Sessions;
+        foreach (VolumeSession session in liveSessions.Intersect(removed.Select(VolumeSession.Of)))
         {
-            bool restoresExport = exportsToRestore.Remove(handle.ExportName);
-            bool restoresSession = false;
-            if (!handle.Lapsed)
-            {
-                restoresSession = sessionsToRestore.Remove(VolumeSession.Of(handle));
-            }
-
-            if (restoresExport || restoresSession)
-            {
-                next = next.IndexHandle(volume, handle, isAdded: true);
-            }
+            sessions = UpdateIndex(sessions, session, volume, isAdded: true);
         }
 
-        return next;
+        return this with { Sessions = sessions };
+    }
+
+    /// <summary>
+    /// Lists the volume again under each export name that both a removed and a remaining handle have.
+    /// </summary>
+    private VolumeCatalog ReindexSharedExportNames(VolumeKey volume, VolumeHandle[] removed, ImmutableArray<VolumeHandle> remaining)
+    {
+        IEnumerable<string> removedNames = removed.Select(static h => h.ExportName).Where(static n => n.Length > 0);
+        var exports = Exports;
+        foreach (string name in remaining.Select(static h => h.ExportName).Intersect(removedNames))
+        {
+            exports = UpdateIndex(exports, name, volume, isAdded: true);
+        }
+
+        return this with { Exports = exports };
     }
 
     /// <summary>Adds or removes the index entries for a volume's parent and for its former locations.</summary>

@@ -30,24 +30,11 @@ internal static class VolumeCreateHandler
         }
 
         ClaimName(editor, pool, name);
-        if (catalog.Volumes.Count >= MaxVolumes)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.LimitExceeded,
-                $"pool '{editor.GetPoolName(pool)}' already has {MaxVolumes} volumes, including those in the trash"
-            );
-        }
+        RequireRoomForVolume(editor, pool, catalog);
 
         VolumeRecord record = CreateRecord(editor, command, create, id);
         CatalogVolume volume = new(pool, record);
-
-        // A volume that is being purged has left the catalog, but still has state in the map.
-        bool isIdInUse = catalog.Volumes.ContainsKey(id) || !editor.GetLock(volume).IsEmpty;
-        if (isIdInUse)
-        {
-            throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the command ID has been used before");
-        }
-
+        RequireUnusedId(editor, catalog, volume, id);
         editor.ClaimDirectory(pool);
 
         // Updating the volume adds it to the catalog, and gives it its first version.
@@ -98,6 +85,27 @@ internal static class VolumeCreateHandler
         while (editor.FindByFormerPath(path) is { } moved)
         {
             editor.Update(moved, record => ClearFormerPath(record, path));
+        }
+    }
+
+    private static void RequireUnusedId(CatalogEditor editor, PoolCatalog catalog, CatalogVolume volume, string id)
+    {
+        // A volume that is being purged has left the catalog, but still has state in the map.
+        bool isIdInUse = catalog.Volumes.ContainsKey(id) || !editor.GetLock(volume).IsEmpty;
+        if (isIdInUse)
+        {
+            throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the command ID has been used before");
+        }
+    }
+
+    private static void RequireRoomForVolume(CatalogEditor editor, long pool, PoolCatalog catalog)
+    {
+        if (catalog.Volumes.Count >= MaxVolumes)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"pool '{editor.GetPoolName(pool)}' already has {MaxVolumes} volumes, including those in the trash"
+            );
         }
     }
 

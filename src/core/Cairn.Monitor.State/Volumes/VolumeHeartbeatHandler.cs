@@ -22,44 +22,61 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     public VolumeReply Answer(CatalogView view, VolumeCommand command, long nowMs)
     {
         VolumeSession session = new(view.Entity, command.Client.Id);
+        IEnumerable<HandleReport> reports = command.Heartbeat.Handles.Where(static h => h.Volume is not null);
+        ReportedHandle[] handles = [.. reports.Select(report => Resolve(view.Catalog, session, report))];
+        VolumeReply reply = CreateReply(view, handles, command.Client.Host);
 
         // A confirmation lists only some of the handles, so it says nothing about the others.
-        bool isRegular = !command.Heartbeat.Confirm;
-        VolumeReply reply = new() { VerifiedEpoch = view.Map.Epoch.Value };
-        Dictionary<VolumeKey, string> waitReasons = [];
-        long recordBytes = 0;
-        foreach (HandleReport report in command.Heartbeat.Handles.Where(static h => h.Volume is not null))
+        if (command.Heartbeat.Confirm)
         {
-            ReportedHandle handle = Resolve(view.Catalog, session, report);
-
-            // A handle that is valid and up to date has no status, and is left out of the reply.
-            HandleStatus? status = CheckValidity(view, handle, command.Client.Host)
-                ?? CheckForUpdate(handle, isReplyFull: recordBytes >= MaxRecordBytes);
-            if (status is not null)
-            {
-                status.Number = report.Number;
-                reply.Handles.Add(status);
-                recordBytes += GetRecordBytes(status);
-            }
-
-            if (handle.IsRegistered && isRegular)
-            {
-                loads.Record(handle.Key, session, report.Number, report.Load, nowMs);
-            }
-
-            if (handle.IsRegistered && report.WaitReason.Length > 0)
-            {
-                waitReasons[handle.Key] = Sanitize(report.WaitReason);
-            }
+            return reply;
         }
 
-        if (isRegular && view.Catalog.Sessions.ContainsKey(session))
+        ReportedHandle[] registered = [.. handles.Where(static h => h.IsRegistered)];
+        foreach (ReportedHandle handle in registered)
         {
-            sessions.RecordHeartbeat(session, waitReasons, nowMs);
-            reply.Handles.AddRange(FindStrayHandles(view.Catalog, session, command.Heartbeat));
+            loads.Record(handle.Key, session, handle.Report.Number, handle.Report.Load, nowMs);
+        }
+
+        if (view.Catalog.Sessions.ContainsKey(session))
+        {
+            sessions.RecordHeartbeat(session, GetWaitReasons(registered), nowMs);
+            reply.Handles.AddRange(FindUnreportedHandles(view.Catalog, session, command.Heartbeat));
         }
 
         return reply;
+    }
+
+    /// <summary>Creates a reply with a status for each handle that is not both valid and up to date.</summary>
+    private static VolumeReply CreateReply(CatalogView view, ReportedHandle[] handles, string host)
+    {
+        VolumeReply reply = new() { VerifiedEpoch = view.Map.Epoch.Value };
+        long recordBytes = 0;
+        foreach (ReportedHandle handle in handles)
+        {
+            bool isReplyFull = recordBytes >= MaxRecordBytes;
+            HandleStatus? status = CheckValidity(view, handle, host) ?? CheckForUpdate(handle, isReplyFull);
+            if (status is not null)
+            {
+                status.Number = handle.Report.Number;
+                reply.Handles.Add(status);
+                recordBytes += GetRecordBytes(status);
+            }
+        }
+
+        return reply;
+    }
+
+    /// <summary>Returns why the process's I/O is blocked, for each volume on which it is.</summary>
+    private static Dictionary<VolumeKey, string> GetWaitReasons(ReportedHandle[] handles)
+    {
+        Dictionary<VolumeKey, string> waitReasons = [];
+        foreach (ReportedHandle handle in handles.Where(static h => h.Report.WaitReason.Length > 0))
+        {
+            waitReasons[handle.Key] = Sanitize(handle.Report.WaitReason);
+        }
+
+        return waitReasons;
     }
 
     private static ReportedHandle Resolve(VolumeCatalog catalog, VolumeSession session, HandleReport report)
@@ -168,7 +185,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     /// <summary>
     /// Finds the handles that the process has in the catalog but did not report. It should close them.
     /// </summary>
-    private static IEnumerable<HandleStatus> FindStrayHandles(
+    private static IEnumerable<HandleStatus> FindUnreportedHandles(
         VolumeCatalog catalog,
         VolumeSession session,
         VolumeHeartbeat heartbeat

@@ -76,15 +76,7 @@ internal static class VolumeJobHandler
 
         // The job is null after a flatten in the background. Any other job that is recorded then stays unfinished.
         VolumeJob? job = FindJobToFinish(volume.Record, finish.Kind);
-        SnapshotSet snapshots = editor.GetSnapshots(volume);
-        volume = editor.Update(volume, record =>
-        {
-            SetFinalSizes(record, snapshots, finish.Kind);
-            if (job is not null)
-            {
-                record.Job = null;
-            }
-        });
+        volume = StoreFinalRecord(editor, volume, finish.Kind, job);
 
         // Readers must fetch the new record: after a flatten, a missing object no longer means that the data is in the
         // parent.
@@ -95,13 +87,8 @@ internal static class VolumeJobHandler
             volume = CompleteSnapshots(editor, volume, job);
         }
 
-        // A handle that was opened for the job ends with it. A writer that flattened in the background keeps its lock.
-        bool hasJobHandle = volume.Handles.Any(h => h.RunsJob && VolumeOpenHandler.IsSame(editor, command, h));
-        if (hasJobHandle)
-        {
-            editor.SetLock(lockState with { Writers = lockState.Writers.Remove(writer) });
-            editor.DropHandles(volume, h => VolumeOpenHandler.IsSame(editor, command, h));
-        }
+        NamespaceState lockWithoutCaller = lockState with { Writers = lockState.Writers.Remove(writer) };
+        CloseJobHandle(editor, command, volume, lockWithoutCaller);
 
         return $"completed the operation on volume '{editor.GetPath(volume)}'";
     }
@@ -124,6 +111,35 @@ internal static class VolumeJobHandler
         editor.RequireUnpublished(volume, command.Force, action);
         editor.RequireClosed(volume, static h => h.Snapshot == 0, command.Force, action);
         return editor.Invalidate(volume);
+    }
+
+    /// <summary>Stores the volume with its final sizes and without the finished job, and returns it.</summary>
+    /// <param name="job">The recorded job that has finished, or null to leave the record's job as it is.</param>
+    private static CatalogVolume StoreFinalRecord(CatalogEditor editor, CatalogVolume volume, VolumeJobKind kind, VolumeJob? job)
+    {
+        SnapshotSet snapshots = editor.GetSnapshots(volume);
+        return editor.Update(volume, record =>
+        {
+            SetFinalSizes(record, snapshots, kind);
+            if (job is not null)
+            {
+                record.Job = null;
+            }
+        });
+    }
+
+    /// <summary>
+    /// Closes the caller's handle and releases its lock, if the handle was opened for the job. A writer that has
+    /// flattened in the background keeps both.
+    /// </summary>
+    private static void CloseJobHandle(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, NamespaceState lockWithoutCaller)
+    {
+        bool hasJobHandle = volume.Handles.Any(h => h.RunsJob && VolumeOpenHandler.IsSame(editor, command, h));
+        if (hasJobHandle)
+        {
+            editor.SetLock(lockWithoutCaller);
+            editor.DropHandles(volume, h => VolumeOpenHandler.IsSame(editor, command, h));
+        }
     }
 
     /// <summary>Checks the preconditions that the kinds of job have in common.</summary>
@@ -214,8 +230,8 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>
-    /// Prepares the restore of a snapshot: fills in the job's target and undo snapshots, invalidates the volume's
-    /// handles, and gives the volume the sizes that it had at the target.
+    /// Prepares the restore of a snapshot: invalidates the volume's handles, and gives it the sizes that it had at that
+    /// snapshot. The job gets the snapshot to restore, and an undo snapshot, which has the last consistent content.
     /// </summary>
     /// <returns>The stored volume.</returns>
     private static CatalogVolume BeginRestore(
@@ -381,8 +397,15 @@ internal static class VolumeJobHandler
             editor.Reply.Snapshot = endSnapshot;
         }
 
-        // The undo snapshot of a restore is kept for the user. That of an import is known by its name, and has served
-        // its purpose once the import is complete, or a restore has returned to it.
+        return RemoveUndoSnapshotIfObsolete(editor, volume, job);
+    }
+
+    /// <summary>
+    /// Removes the snapshot of the content before a diff import, once that import is complete or a restore has returned
+    /// to that content. The undo snapshot of a restore is kept for the user.
+    /// </summary>
+    private static CatalogVolume RemoveUndoSnapshotIfObsolete(CatalogEditor editor, CatalogVolume volume, VolumeJob job)
+    {
         string undoName = volume.GetSnapshot(job.UndoSnapshot).Name;
         bool isFromImport = undoName.StartsWith(BeforeImportPrefix, StringComparison.Ordinal);
         bool isCompletedOrUndone = job.Kind == VolumeJobKind.ImportDiff || job.Snapshot == job.UndoSnapshot;

@@ -116,7 +116,13 @@ internal static class VolumeLockHandler
     {
         CatalogVolume? volume = editor.GetPool(key.Pool).Volumes.GetValueOrDefault(key.Id);
         editor.RequireValidHandle(volume, snapshot: 0, command.OpenedVersion, command.Host);
+        RequireCanWrite(editor, key, volume, command);
+        RequireLockAvailable(editor, volume, command);
+    }
 
+    /// <summary>Requires that the volume's publications, which assign it to hosts, allow the caller to write.</summary>
+    private static void RequireCanWrite(CatalogEditor editor, VolumeKey key, CatalogVolume volume, NamespaceAcquire command)
+    {
         // The caller's access was checked before the command entered the log, and the volume may have been unpublished
         // since.
         Publication? publication = editor.FindPublication(volume);
@@ -135,8 +141,14 @@ internal static class VolumeLockHandler
                 $"cannot write to volume '{editor.GetPath(volume)}': {editor.DescribePublications(volume)}"
             );
         }
+    }
 
-        // A lock that is held can normally be taken over, except by a flatten job or if it is a strict lock.
+    /// <summary>
+    /// Requires that the lock is free or can be taken over. A takeover is normally allowed. It is restricted for a
+    /// flatten job, which preserves the content, and for a volume with a strict lock.
+    /// </summary>
+    private static void RequireLockAvailable(CatalogEditor editor, CatalogVolume volume, NamespaceAcquire command)
+    {
         bool isLocked = !editor.GetLock(volume).Writers.IsEmpty;
         if (!isLocked)
         {
@@ -237,24 +249,32 @@ internal static class VolumeLockHandler
             return isOnHost && (handle.Snapshot == 0 || handle.OwnsSnapshot);
         }
 
-        // If the list of fences is full, making room invalidates the handles that any host opened before validFrom. The
-        // command is refused if that would affect a host that is not being fenced.
         ulong validFrom = GetValidFromAfterFence(volume, host);
+        RequireNoBystanders(editor, volume, host, validFrom, IsToBeFenced);
+
+        volume = AddFence(editor, volume, host, validFrom);
+        Evict(editor, volume, IsToBeFenced, w => w.Host == host || w.Entity == host);
+        return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
+    }
+
+    /// <summary>
+    /// Requires that fencing a host invalidates no handle of another host. That can happen if the list of fences is
+    /// full, because making room invalidates every handle that was opened before <paramref name="validFrom"/>.
+    /// </summary>
+    private static void RequireNoBystanders(CatalogView view, CatalogVolume volume, string host, ulong validFrom, Func<VolumeHandle, bool> isToBeFenced)
+    {
         VolumeHandle[] bystanders = volume
-            .LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !IsToBeFenced(h))
+            .LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !isToBeFenced(h))
             .ToArray();
         if (bystanders.Length > 0)
         {
+            string path = view.GetPath(volume);
             throw new VolumeRefusedException(
                 ErrorCode.LimitExceeded,
                 $"cannot fence {host} from volume '{path}': {MaxFences} other hosts have been fenced "
                     + $"since it was opened on {CatalogView.FormatUsers(bystanders)}; close and reopen it there first"
             );
         }
-
-        volume = AddFence(editor, volume, host, validFrom);
-        Evict(editor, volume, IsToBeFenced, w => w.Host == host || w.Entity == host);
-        return $"fenced {host} from volume '{path}' ({editor.Reply.Evicted} open handle(s))";
     }
 
     /// <summary>

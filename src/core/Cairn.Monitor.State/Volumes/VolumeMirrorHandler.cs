@@ -33,14 +33,7 @@ internal static class VolumeMirrorHandler
         }
 
         CatalogVolume volume = editor.Find(target, VolumeAccess.Use, "mirror this volume");
-        ulong currentVersion = volume.Record.Mirror?.Version ?? 0;
-        if (currentVersion != wanted.Version)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.ConcurrentChange,
-                $"the role of '{editor.GetPath(volume)}' has just changed"
-            );
-        }
+        RequireMirrorVersion(editor, volume, wanted.Version);
 
         // A secondary copy is read-only, so a volume that becomes one must lose its writers in the same step.
         bool wasWritable = create is null && !volume.Record.IsSecondary;
@@ -54,6 +47,18 @@ internal static class VolumeMirrorHandler
         editor.Update(volume, record => record.Mirror = CreateStoredState(wanted, record.Version));
         editor.Reply.Id = volume.Record.Id;
         return $"updated the mirror of volume '{editor.GetPath(volume)}'";
+    }
+
+    private static void RequireMirrorVersion(CatalogEditor editor, CatalogVolume volume, ulong expectedVersion)
+    {
+        ulong currentVersion = volume.Record.Mirror?.Version ?? 0;
+        if (currentVersion != expectedVersion)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.ConcurrentChange,
+                $"the role of '{editor.GetPath(volume)}' has just changed"
+            );
+        }
     }
 
     private static bool IsValid(VolumeMirrorState mirror)

@@ -13,7 +13,7 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal static class VolumeMoveHandler
 {
-    private const int MaxFormer = 64;
+    private const int MaxFormerLocations = 64;
 
     /// <summary>
     /// The old data outlasts the time that the volume directory of the new pool normally needs to record the move.
@@ -47,7 +47,7 @@ internal static class VolumeMoveHandler
         if (requested.Paused)
         {
             RequireMovable(editor, source, destination.Pool, isBlockingHandle: h =>
-                !IsOwnCopySource(editor, command, h)
+                !IsCallersTemporarySnapshot(editor, command, h)
             );
             VolumeCreateHandler.RequireUnusedName(editor, destination.Pool, destination.Name);
             SuspendClients(editor, source);
@@ -81,13 +81,7 @@ internal static class VolumeMoveHandler
 
         if (!command.Force)
         {
-            // Clients that do not have the volume open are checked too. They include the certificates of NBD clients,
-            // and the hosts to which a virtual machine may migrate. The backup service is given access afterward, if a
-            // policy needs that.
-            IEnumerable<string> clients = editor.Map.Auth.Keys.Where(static client =>
-                client != ClientCaps.BackupService
-            );
-            RequireAccess(editor, source, pool, clients, advice: ", or use --force if they do not need it");
+            RequireAllClientsKeepAccess(editor, source, pool);
         }
 
         CatalogVolume copy = CreateCopy(editor, command, source, pool, id);
@@ -145,11 +139,40 @@ internal static class VolumeMoveHandler
         CopyLock(editor, source, copy);
         MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
 
-        // The source goes to the trash without its handles and former locations, which belong to the moved volume.
+        TrashSource(editor, source);
+        CatalogVolume moved = ReplaceCopyRecord(editor, source, copy, snapshots, oldPath);
+        editor.Reply.Id = moved.Key.Id;
+        return $"moved volume '{oldPath}' to '{editor.GetPath(moved)}'";
+    }
+
+    /// <summary>
+    /// Requires that no client loses access by the move, even if it does not have the volume open, such as an NBD
+    /// client or a host to which a virtual machine may migrate. The backup service is exempt, because it is given
+    /// access afterward if a policy needs that.
+    /// </summary>
+    private static void RequireAllClientsKeepAccess(CatalogEditor editor, CatalogVolume source, long pool)
+    {
+        IEnumerable<string> clients = editor.Map.Auth.Keys.Where(static client =>
+            client != ClientCaps.BackupService
+        );
+        RequireClientsKeepAccess(editor, source, pool, clients, advice: ", or use --force if they do not need it");
+    }
+
+    /// <summary>
+    /// Moves the source to the trash without its handles and former locations, which the moved volume gets.
+    /// </summary>
+    private static void TrashSource(CatalogEditor editor, CatalogVolume source)
+    {
         CatalogVolume remains = editor.Update(source with { Handles = [] }, static record => record.Former.Clear());
         VolumeTrashHandler.MoveToTrash(editor, remains, RetentionMs);
+    }
 
-        // The source's record replaces the copy's. It lists the old location, so that clients can follow the move.
+    /// <summary>
+    /// Stores the source's record and handles in place of the copy's, under the new name. The record lists the old
+    /// location, so that clients can follow the move.
+    /// </summary>
+    private static CatalogVolume ReplaceCopyRecord(CatalogEditor editor, CatalogVolume source, CatalogVolume copy, SnapshotCopy[] snapshots, string oldPath)
+    {
         FormerVolume former = new()
         {
             Pool = source.Pool,
@@ -157,14 +180,12 @@ internal static class VolumeMoveHandler
             Path = oldPath,
         };
         CatalogVolume moved = CreateMoved(source, copy.Key, snapshots);
-        moved = editor.Update(moved, record =>
+        return editor.Update(moved, record =>
         {
-            record.Name = newName;
+            record.Name = copy.Record.Job.MoveSource.Name;
             record.Former.Add(former);
             SizeHistory.Prune(record, editor.GetSnapshots(copy));
         });
-        editor.Reply.Id = moved.Key.Id;
-        return $"moved volume '{oldPath}' to '{editor.GetPath(moved)}'";
     }
 
     /// <summary>
@@ -254,9 +275,9 @@ internal static class VolumeMoveHandler
             );
         }
 
-        RequireMovable(editor, source, copy.Pool, isBlockingHandle: h => !IsOwnCopySource(editor, command, h));
+        RequireMovable(editor, source, copy.Pool, isBlockingHandle: h => !IsCallersTemporarySnapshot(editor, command, h));
 
-        bool isPaused = source.LiveHandles.Any(h => h.Pace is { Paused: true } && IsOwn(editor, command, h));
+        bool isPaused = source.LiveHandles.Any(h => h.Pace is { Paused: true } && BelongsToCaller(editor, command, h));
         bool hasAllSnapshots = snapshots.All(static s => s.Copy != 0);
         if (!isPaused || !hasAllSnapshots)
         {
@@ -301,7 +322,7 @@ internal static class VolumeMoveHandler
         VolumeRecord record = new(source.Record) { Id = key.Id, Parent = null };
 
         // The first former location is never dropped, because it identifies the volume permanently.
-        if (record.Former.Count >= MaxFormer)
+        if (record.Former.Count >= MaxFormerLocations)
         {
             record.Former.RemoveAt(1);
         }
@@ -321,14 +342,20 @@ internal static class VolumeMoveHandler
 
             if (source.Snapshots.TryGetValue(snapshot.Source, out SnapshotRecord? old))
             {
-                // A named snapshot remembers the ID with which it was created.
-                bool isFirstMove = old.Original == 0 && old.Name.Length > 0;
-                ulong original = isFirstMove ? snapshot.Source : old.Original;
-                moved.Snapshots.Add(new SnapshotRecord(old) { Snapshot = snapshot.Copy, Original = original });
+                moved.Snapshots.Add(CreateMovedSnapshot(old, snapshot));
             }
         }
 
         return CatalogVolume.FromWire(moved);
+    }
+
+    /// <summary>Returns a snapshot's record under the ID of its copy.</summary>
+    private static SnapshotRecord CreateMovedSnapshot(SnapshotRecord old, SnapshotCopy snapshot)
+    {
+        // A named snapshot remembers the ID with which it was created.
+        bool isFirstMove = old.Original == 0 && old.Name.Length > 0;
+        ulong original = isFirstMove ? snapshot.Source : old.Original;
+        return new SnapshotRecord(old) { Snapshot = snapshot.Copy, Original = original };
     }
 
     private static void MoveSchedule(CatalogEditor editor, NamespaceId from, NamespaceId to, SnapshotCopy[] snapshots)
@@ -378,12 +405,12 @@ internal static class VolumeMoveHandler
     }
 
     /// <summary>Whether the handle belongs to the process that sent the command.</summary>
-    private static bool IsOwn(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
+    private static bool BelongsToCaller(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
         VolumeSession.Of(handle) == new VolumeSession(view.Entity, command.Client.Id);
 
     /// <summary>Whether the handle is on a temporary snapshot from which the mover copies.</summary>
-    private static bool IsOwnCopySource(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
-        handle.OwnsSnapshot && IsOwn(view, command, handle);
+    private static bool IsCallersTemporarySnapshot(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
+        handle.OwnsSnapshot && BelongsToCaller(view, command, handle);
 
     /// <summary>
     /// Requires that nothing prevents moving the volume to a pool: an unfinished job, clones, publications, a full
@@ -426,14 +453,14 @@ internal static class VolumeMoveHandler
         }
 
         IEnumerable<VolumeHandle> users = editor.GetUsers(source).Where(static h => h.Snapshot == 0);
-        RequireAccess(editor, source, pool, users.Select(static h => h.Entity), advice: "");
+        RequireClientsKeepAccess(editor, source, pool, users.Select(static h => h.Entity), advice: "");
     }
 
     /// <summary>
     /// Requires that none of these clients has less access to the volume after it is moved to the pool.
     /// </summary>
     /// <param name="advice">The text to append to the refusal.</param>
-    private static void RequireAccess(
+    private static void RequireClientsKeepAccess(
         CatalogEditor editor,
         CatalogVolume source,
         long pool,

@@ -39,12 +39,7 @@ internal static class VolumeOpenHandler
         );
 
         // Snapshot 0 stands for the current content.
-        ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
-        if (snapshot == 0 && volume.Pace is { Paused: true })
-        {
-            throw new VolumeRefusedException(ErrorCode.VolumeBusy, $"volume '{editor.GetPath(volume)}' is being moved");
-        }
-
+        ulong snapshot = FindSnapshotToOpen(editor, command, volume);
         VolumeHandle handle = new()
         {
             Snapshot = snapshot,
@@ -61,12 +56,7 @@ internal static class VolumeOpenHandler
         }
         else
         {
-            if (snapshot == 0)
-            {
-                editor.RequireConsistent(volume);
-            }
-
-            editor.RequireReadable(volume, snapshot, isWrite: handle.Writable);
+            RequireCanOpen(editor, volume, handle);
         }
 
         volume = DropReplacedHandles(editor, command, volume, snapshot);
@@ -169,6 +159,21 @@ internal static class VolumeOpenHandler
             volume = editor.Update(volume, static r => r.Formatting = false);
         }
 
+        SetIdentity(editor, command, handle);
+        handle.OpenedVersion = openedVersion ?? volume.Record.Version;
+
+        // The next epoch may include a later command of this entry that invalidates the handle, so only the previous
+        // one is verified.
+        editor.Reply.VerifiedEpoch = editor.Draft.PreviousMap.Epoch.Value;
+        editor.Reply.OpenedVersion = handle.OpenedVersion;
+        editor.Reply.Id = volume.Record.Id;
+        editor.Reply.Snapshot = handle.Snapshot;
+        return editor.Put(volume with { Handles = volume.Handles.Add(handle) });
+    }
+
+    /// <summary>Records in a handle who opened it, under which number, and when.</summary>
+    private static void SetIdentity(CatalogEditor editor, VolumeCommand command, VolumeHandle handle)
+    {
         // Copy only the known fields. The caller's message may have unknown fields of any size, which must not enter
         // the replicated state.
         handle.Client = new VolumeClientInfo
@@ -181,15 +186,31 @@ internal static class VolumeOpenHandler
         handle.Entity = editor.Entity;
         handle.Number = command.Handle;
         handle.SinceUnixMs = editor.Draft.StampUnixMs;
-        handle.OpenedVersion = openedVersion ?? volume.Record.Version;
+    }
 
-        // The next epoch may include a later command of this entry that invalidates the handle, so only the previous
-        // one is verified.
-        editor.Reply.VerifiedEpoch = editor.Draft.PreviousMap.Epoch.Value;
-        editor.Reply.OpenedVersion = handle.OpenedVersion;
-        editor.Reply.Id = volume.Record.Id;
-        editor.Reply.Snapshot = handle.Snapshot;
-        return editor.Put(volume with { Handles = volume.Handles.Add(handle) });
+    /// <summary>
+    /// Returns the command's snapshot, or 0 for the current content, which cannot be opened while a move has paused it.
+    /// </summary>
+    private static ulong FindSnapshotToOpen(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
+    {
+        ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
+        if (snapshot == 0 && volume.Pace is { Paused: true })
+        {
+            throw new VolumeRefusedException(ErrorCode.VolumeBusy, $"volume '{editor.GetPath(volume)}' is being moved");
+        }
+
+        return snapshot;
+    }
+
+    /// <summary>Requires that a new handle can use its content, and that the caller has access to it.</summary>
+    private static void RequireCanOpen(CatalogEditor editor, CatalogVolume volume, VolumeHandle handle)
+    {
+        if (handle.Snapshot == 0)
+        {
+            editor.RequireConsistent(volume);
+        }
+
+        editor.RequireReadable(volume, handle.Snapshot, isWrite: handle.Writable);
     }
 
     /// <summary>
@@ -204,13 +225,13 @@ internal static class VolumeOpenHandler
     )
     {
         VolumeOpen open = command.Open;
-        bool IsPredecessor(VolumeHandle other) => other.Snapshot == snapshot && WasServedHere(editor, command, other);
+        bool IsPredecessor(VolumeHandle other) => other.Snapshot == snapshot && IsFromEarlierServerAtEndpoint(editor, command, other);
 
         // A new handle takes its export name from any other volume that an earlier server here exported under it.
         bool isNameReused = false;
         if (!open.HasOpenedVersion)
         {
-            isNameReused = ForgetExportName(editor, volume, open.ExportName, h => WasServedHere(editor, command, h));
+            isNameReused = ForgetExportName(editor, volume, open.ExportName, h => IsFromEarlierServerAtEndpoint(editor, command, h));
         }
 
         // A resuming client continues with what it has cached, so it must get the same volume with the same content.
@@ -222,24 +243,32 @@ internal static class VolumeOpenHandler
                 throw CreateStaleClientError(editor, volume, reason);
             }
 
-            foreach (VolumeHandle old in volume.Handles.Where(IsPredecessor))
-            {
-                string? reason = editor.GetInvalidationReason(volume, snapshot, old.OpenedVersion, old.Client.Host);
-                if (reason is not null)
-                {
-                    throw CreateStaleClientError(editor, volume, reason);
-                }
-            }
+            RequireStillValid(editor, volume, volume.Handles.Where(IsPredecessor));
         }
 
         return editor.DropHandles(volume, h => IsPredecessor(h) || IsSame(editor, command, h));
     }
 
     /// <summary>
+    /// Refuses a resuming client if a handle of an earlier server at its endpoint has been invalidated.
+    /// </summary>
+    private static void RequireStillValid(CatalogEditor editor, CatalogVolume volume, IEnumerable<VolumeHandle> predecessors)
+    {
+        foreach (VolumeHandle old in predecessors)
+        {
+            string? reason = editor.GetInvalidationReason(volume, old.Snapshot, old.OpenedVersion, old.Client.Host);
+            if (reason is not null)
+            {
+                throw CreateStaleClientError(editor, volume, reason);
+            }
+        }
+    }
+
+    /// <summary>
     /// Whether the handle is a tombstone at the caller's endpoint, or belongs to another process there. Only one server
     /// can listen at an endpoint, so such a process is dead.
     /// </summary>
-    private static bool WasServedHere(CatalogView view, VolumeCommand command, VolumeHandle handle)
+    private static bool IsFromEarlierServerAtEndpoint(CatalogView view, VolumeCommand command, VolumeHandle handle)
     {
         string endpoint = command.Open.Endpoint;
         bool isSameServer = endpoint.Length > 0 && handle.Endpoint == endpoint && handle.Entity == view.Entity;

@@ -101,22 +101,7 @@ internal static class VolumePublishHandler
         NamespaceState[] published = FindPublishedNamespaces(editor, entity);
         int volumeCount = published.Count(state => state.FindPublication(entity) is not null);
 
-        // Each volume in the catalog is unpublished as if by a command, which also fences the client.
-        foreach (NamespaceState state in published)
-        {
-            CatalogVolume? volume = editor.Catalog.FindByNamespace(state.Id);
-            if (volume is null)
-            {
-                continue;
-            }
-
-            string[] hosts = Withdraw(editor, volume, entity);
-            if (hosts.Length > 0)
-            {
-                volume = editor.IncreaseVersion(volume);
-                VolumeLockHandler.FenceUnpublished(editor, volume, hosts);
-            }
-        }
+        UnpublishAndFence(editor, published, entity);
 
         // The remaining publications are in pools whose catalog has not been loaded yet.
         foreach (NamespaceState state in FindPublishedNamespaces(editor, entity))
@@ -142,6 +127,28 @@ internal static class VolumePublishHandler
 
         editor.Update(volume, r => r.Formatting = command.MarkFormatting.Formatting);
         return "";
+    }
+
+    /// <summary>
+    /// Unpublishes each of these volumes that is in the catalog, as a command would, and fences the client.
+    /// </summary>
+    private static void UnpublishAndFence(CatalogEditor editor, NamespaceState[] published, string entity)
+    {
+        foreach (NamespaceState state in published)
+        {
+            CatalogVolume? volume = editor.Catalog.FindByNamespace(state.Id);
+            if (volume is null)
+            {
+                continue;
+            }
+
+            string[] hosts = Withdraw(editor, volume, entity);
+            if (hosts.Length > 0)
+            {
+                volume = editor.IncreaseVersion(volume);
+                VolumeLockHandler.FenceUnpublished(editor, volume, hosts);
+            }
+        }
     }
 
     /// <summary>
@@ -280,20 +287,26 @@ internal static class VolumePublishHandler
                 continue;
             }
 
-            // The entry is replaced by one with the new count, or dropped if no published clone needs the snapshot.
-            var publications = state.Publications.RemoveAll(p => ReferenceEquals(p, oldEntry));
-            if (cloneCount > 0)
-            {
-                Publication newEntry = new()
-                {
-                    Entity = clone.Entity,
-                    Snapshot = ancestor.Snapshot,
-                    Clones = cloneCount,
-                };
-                publications = publications.Add(newEntry);
-            }
-
-            editor.SetLock(state with { Publications = publications });
+            editor.SetLock(WithCloneCount(state, clone.Entity, ancestor.Snapshot, cloneCount));
         }
+    }
+
+    /// <summary>Replaces a host's entry for a snapshot by one with this count, or drops it if the count is 0.</summary>
+    private static NamespaceState WithCloneCount(NamespaceState state, string host, ulong snapshot, uint cloneCount)
+    {
+        Publication? oldEntry = state.FindPublication(host, snapshot);
+        var publications = state.Publications.RemoveAll(p => ReferenceEquals(p, oldEntry));
+        if (cloneCount > 0)
+        {
+            Publication newEntry = new()
+            {
+                Entity = host,
+                Snapshot = snapshot,
+                Clones = cloneCount,
+            };
+            publications = publications.Add(newEntry);
+        }
+
+        return state with { Publications = publications };
     }
 }

@@ -73,19 +73,10 @@ public sealed class VolumeService
             return result;
         }
 
-        // A group snapshot is about all targets. Any other command is about the one volume that its reply names.
-        bool isSnapshotCommit = command.SnapshotCommit is not null;
-        IEnumerable<VolumeKey> keys = isSnapshotCommit
-            ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id)).Distinct()
-            : command.Volumes.Take(1).Select(t => new VolumeKey(t.Pool, reply.Id));
-
-        // Of the snapshots, only the one that the reply names is described.
-        Func<SnapshotRecord, bool>? includeSnapshot = reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot;
-
         CatalogView view = new(state.Map!, state.Volumes, entity);
         CommandResult completed = result.Clone();
         long bytes = 0;
-        foreach (VolumeKey key in keys)
+        foreach (VolumeKey key in GetVolumesToDescribe(command, reply))
         {
             // The result may be the cached one of another command with the same ID, so it does not prove access to
             // these targets.
@@ -95,15 +86,7 @@ public sealed class VolumeService
                 continue;
             }
 
-            VolumeDescription description = view.Describe(volume, includeSnapshot);
-            if (isSnapshotCommit)
-            {
-                // The command has checked that the records alone fit into a reply, so the larger parts are left out.
-                // Only a replayed command ID can reach the limit.
-                description.Ancestors.Clear();
-                description.Handles.Clear();
-            }
-
+            VolumeDescription description = DescribeForReply(view, volume, command, reply);
             completed.Volume.Volumes.Add(description);
             bytes += description.CalculateSize();
             if (bytes >= MaxReplyBytes)
@@ -188,6 +171,32 @@ public sealed class VolumeService
         }
 
         return changes;
+    }
+
+    /// <summary>Describes a volume with only the snapshot that the reply names, if any.</summary>
+    private static VolumeDescription DescribeForReply(CatalogView view, CatalogVolume volume, VolumeCommand command, VolumeReply reply)
+    {
+        Func<SnapshotRecord, bool>? includeSnapshot = reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot;
+        VolumeDescription description = view.Describe(volume, includeSnapshot);
+
+        // A group snapshot has checked only that the records fit into a reply, so the larger parts are left out. Only a
+        // replayed command ID can then reach the limit.
+        if (command.SnapshotCommit is not null)
+        {
+            description.Ancestors.Clear();
+            description.Handles.Clear();
+        }
+
+        return description;
+    }
+
+    /// <summary>Returns all targets of a group snapshot, or else the one volume that the reply names.</summary>
+    private static IEnumerable<VolumeKey> GetVolumesToDescribe(VolumeCommand command, VolumeReply reply)
+    {
+        bool isSnapshotCommit = command.SnapshotCommit is not null;
+        return isSnapshotCommit
+            ? command.Volumes.Select(static t => new VolumeKey(t.Pool, t.Id)).Distinct()
+            : command.Volumes.Take(1).Select(t => new VolumeKey(t.Pool, reply.Id));
     }
 
     /// <summary>

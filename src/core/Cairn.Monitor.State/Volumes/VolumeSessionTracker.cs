@@ -17,12 +17,12 @@ internal sealed class VolumeSessionTracker
     /// <summary>
     /// Bounds the volumes on which one entity's handles expire in one entry, during which no other command is applied.
     /// </summary>
-    private const int MaxExpiriesPerTick = 200;
+    private const int MaxExpiringVolumesPerEntity = 200;
 
     private readonly SortedDictionary<VolumeSession, SessionState> _sessions = [];
 
     /// <summary>The numbers of the handles that ran jobs at the last evaluation.</summary>
-    private ILookup<VolumeSession, ulong> _jobs = Array.Empty<ulong>().ToLookup(static _ => default(VolumeSession));
+    private ILookup<VolumeSession, ulong> _jobHandlesBySession = Array.Empty<ulong>().ToLookup(static _ => default(VolumeSession));
 
     private long _lastTickMs = long.MinValue / 2;
 
@@ -98,10 +98,13 @@ internal sealed class VolumeSessionTracker
         }
     }
 
+    /// <summary>
+    /// Counts a client process as seen now if it is new or has started a job since the previous tick.
+    /// </summary>
     private void RecordNewSessionsAndJobs(VolumeCatalog catalog, long nowMs)
     {
-        ILookup<VolumeSession, ulong> previousJobs = _jobs;
-        _jobs = FindJobs(catalog);
+        ILookup<VolumeSession, ulong> previousJobs = _jobHandlesBySession;
+        _jobHandlesBySession = FindJobs(catalog);
         foreach (VolumeSession session in catalog.Sessions.Keys)
         {
             if (!_sessions.TryGetValue(session, out SessionState? state))
@@ -112,7 +115,7 @@ internal sealed class VolumeSessionTracker
 
             // Starting a job is a sign of life. A process whose earlier handles were short-lived has had no reason to
             // send heartbeats.
-            bool hasNewJob = _jobs[session].Except(previousJobs[session]).Any();
+            bool hasNewJob = _jobHandlesBySession[session].Except(previousJobs[session]).Any();
             if (hasNewJob)
             {
                 _sessions[session] = state with { SeenMs = nowMs };
@@ -131,11 +134,11 @@ internal sealed class VolumeSessionTracker
         foreach ((VolumeSession session, var volumes) in catalog.Sessions)
         {
             long silentMs = nowMs - _sessions[session].SeenMs;
-            long timeoutMs = _jobs.Contains(session) ? VolumeService.JobTimeoutMs : VolumeService.SessionTimeoutMs;
+            long timeoutMs = _jobHandlesBySession.Contains(session) ? VolumeService.JobTimeoutMs : VolumeService.SessionTimeoutMs;
 
             // The sessions that exceed their entity's share of this tick expire in a later one.
             int alreadyExpiring = expiringVolumesByEntity.GetValueOrDefault(session.Entity);
-            if (silentMs <= timeoutMs || alreadyExpiring >= MaxExpiriesPerTick)
+            if (silentMs <= timeoutMs || alreadyExpiring >= MaxExpiringVolumesPerEntity)
             {
                 continue;
             }

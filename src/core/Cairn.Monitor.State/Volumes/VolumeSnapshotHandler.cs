@@ -67,29 +67,12 @@ internal static class VolumeSnapshotHandler
         string name = command.SnapshotCommit.Name;
         CatalogVolume[] volumes = FindAll(editor, command, name, VolumeAccess.Use);
 
-        // The reply will include the record of each volume, so they must fit into it with room to spare.
-        long recordBytes = volumes.Sum(static v => (long)v.Record.CalculateSize());
-        if (recordBytes > VolumeService.MaxReplyBytes / 2)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.LimitExceeded,
-                "the records of these volumes are too large for one group snapshot"
-            );
-        }
+        RequireRecordsFitInReply(volumes);
 
         foreach (CatalogVolume volume in volumes)
         {
             VolumeHandle handle = FindOwningHandle(editor, command, volume);
-
-            // An unfinished import will give this name to its end snapshot, so RequireConsistent refuses the command
-            // with a description of that import.
-            bool isNameReserved = name.Length > 0 && volume.Record.Job?.NewSnapshot == name;
-            if (isNameReserved)
-            {
-                editor.RequireConsistent(volume);
-            }
-
-            editor.RequireSnapshotName(volume, name);
+            RequireNameAvailable(editor, volume, name);
             CatalogVolume named = volume.WithSnapshot(handle.Snapshot, record =>
             {
                 record.Name = name;
@@ -121,10 +104,7 @@ internal static class VolumeSnapshotHandler
         bool isDeferred = command.SnapshotRemoveDeferred is not null;
         IReadOnlyList<string> labels = (command.SnapshotRemove ?? command.SnapshotRemoveDeferred!).Snapshots;
 
-        // A backup service may remove its own snapshots with read access. Any other removal needs a manager.
-        bool isPlainRemoval = !command.Force && !isDeferred && labels.Count > 0;
-        bool isBackup = isPlainRemoval && labels.All(label => editor.IsBackupSnapshot(target, label));
-        VolumeAccess needed = isBackup ? VolumeAccess.Read : VolumeAccess.Manage;
+        VolumeAccess needed = GetAccessForRemoval(editor, command, labels);
         CatalogVolume volume = editor.Find(target, needed, "remove snapshots", orIfKept: true);
         if (labels.Count > SnapshotHandler.MaxRemovalsPerCommand)
         {
@@ -203,20 +183,7 @@ internal static class VolumeSnapshotHandler
         }
 
         NamespaceId id = volume.Key.Namespace;
-        SnapshotSchedule? schedule = editor.Map.SnapshotSchedules.GetValueOrDefault(id);
-        if (schedule is null)
-        {
-            editor.RequireSnapshotCapacity([volume.Pool]);
-
-            // A new schedule adopts the snapshots that an earlier one has left.
-            IEnumerable<SnapshotRecord> adopted = volume.Snapshots.Values.Where(static s => s.Scheduled);
-            schedule = new SnapshotSchedule(id, rules) { SnapshotIds = [.. adopted.Select(static s => s.Snapshot)] };
-        }
-        else
-        {
-            schedule = schedule with { Rules = rules };
-        }
-
+        SnapshotSchedule schedule = BuildSchedule(editor, volume, rules);
         editor.EditMap(map => map with { SnapshotSchedules = map.SnapshotSchedules.SetItem(id, schedule) });
 
         // The reply reports how many of the existing snapshots the next run will remove.
@@ -278,6 +245,66 @@ internal static class VolumeSnapshotHandler
     /// copies of an unfinished move.
     /// </summary>
     public static bool IsVisible(SnapshotRecord snapshot) => !snapshot.Temporary && snapshot.CopyOf == 0;
+
+    /// <summary>Returns the volume's schedule with these rules, or a new schedule if it has none.</summary>
+    private static SnapshotSchedule BuildSchedule(CatalogEditor editor, CatalogVolume volume, ImmutableArray<RetentionRule> rules)
+    {
+        NamespaceId id = volume.Key.Namespace;
+        SnapshotSchedule? schedule = editor.Map.SnapshotSchedules.GetValueOrDefault(id);
+        if (schedule is null)
+        {
+            editor.RequireSnapshotCapacity([volume.Pool]);
+
+            // A new schedule adopts the snapshots that an earlier one has left.
+            IEnumerable<SnapshotRecord> adopted = volume.Snapshots.Values.Where(static s => s.Scheduled);
+            schedule = new SnapshotSchedule(id, rules) { SnapshotIds = [.. adopted.Select(static s => s.Snapshot)] };
+        }
+        else
+        {
+            schedule = schedule with { Rules = rules };
+        }
+
+        return schedule;
+    }
+
+    private static void RequireRecordsFitInReply(CatalogVolume[] volumes)
+    {
+        // The reply will include the record of each volume, so they must fit into it with room to spare.
+        long recordBytes = volumes.Sum(static v => (long)v.Record.CalculateSize());
+        if (recordBytes > VolumeService.MaxReplyBytes / 2)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                "the records of these volumes are too large for one group snapshot"
+            );
+        }
+    }
+
+    /// <summary>Requires that no snapshot has this name, and that no unfinished import has reserved it.</summary>
+    private static void RequireNameAvailable(CatalogEditor editor, CatalogVolume volume, string name)
+    {
+        // An unfinished import will give this name to its end snapshot, so RequireConsistent refuses the command
+        // with a description of that import.
+        bool isNameReserved = name.Length > 0 && volume.Record.Job?.NewSnapshot == name;
+        if (isNameReserved)
+        {
+            editor.RequireConsistent(volume);
+        }
+
+        editor.RequireSnapshotName(volume, name);
+    }
+
+    /// <summary>
+    /// A backup service may remove its own snapshots with read access. Any other removal needs a manager.
+    /// </summary>
+    private static VolumeAccess GetAccessForRemoval(CatalogEditor editor, VolumeCommand command, IReadOnlyList<string> labels)
+    {
+        VolumeTarget target = command.Volumes[0];
+        bool isDeferred = command.SnapshotRemoveDeferred is not null;
+        bool isPlainRemoval = !command.Force && !isDeferred && labels.Count > 0;
+        bool isBackup = isPlainRemoval && labels.All(label => editor.IsBackupSnapshot(target, label));
+        return isBackup ? VolumeAccess.Read : VolumeAccess.Manage;
+    }
 
     /// <summary>Removes the volume's schedule, and marks its snapshots so that a future schedule adopts them.</summary>
     private static void StopSchedule(CatalogEditor editor, CatalogVolume volume)

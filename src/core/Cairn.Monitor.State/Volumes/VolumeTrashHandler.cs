@@ -50,13 +50,7 @@ internal static class VolumeTrashHandler
         volume = MoveToTrash(editor, volume, retentionMs);
         if (isDeferred)
         {
-            // The retention period starts only when no snapshot needs the volume, which may be the case at once.
-            CatalogVolume kept = editor.Update(volume, record =>
-            {
-                record.Trash.PurgeAtMs = NeverMs;
-                record.Trash.RetentionAfterSnapshotsMs = retentionMs;
-            });
-            ReleaseIfUnneeded(editor, kept);
+            KeepForSnapshots(editor, volume, retentionMs);
         }
 
         editor.Reply.Id = volume.Record.Id;
@@ -121,15 +115,7 @@ internal static class VolumeTrashHandler
             "restore volumes from the trash"
         );
         string path = editor.GetPath(volume);
-        if (volume.Record.Trash.PurgeAtMs <= editor.Draft.ClockMs)
-        {
-            throw new VolumeRefusedException(ErrorCode.Refused, $"cannot restore volume '{path}': it is being purged");
-        }
-
-        if (editor.Catalog.Moves.ContainsKey(volume.Key))
-        {
-            throw new VolumeRefusedException(ErrorCode.Refused, $"cannot restore volume '{path}': it has been moved");
-        }
+        RequireRestorable(editor, volume, path);
 
         string name = command.Undelete.NewName.Length > 0 ? command.Undelete.NewName : volume.Record.Name;
         if (editor.GetPool(volume.Pool).Names.ContainsKey(name))
@@ -191,19 +177,7 @@ internal static class VolumeTrashHandler
                 continue;
             }
 
-            // Each volume that is being purged takes room in the map, so their number is limited.
-            int purgingCount = draft.Map.Namespaces.Values.Count(n =>
-                n.Id.Pool == id && n.Removal is { IsBeingDeleted: true }
-            );
-            CatalogView view = new(draft.Map, draft.Volumes);
-            IEnumerable<CatalogVolume> purgeable = pool
-                .Trash.TakeWhile(entry => entry.PurgeAtMs <= draft.ClockMs)
-                .Select(entry => pool.Volumes[entry.Id])
-                .Where(volume => !MayHaveClones(view, volume));
-            foreach (CatalogVolume volume in purgeable.Take(MaxPurging - purgingCount))
-            {
-                StartPurging(draft, volume);
-            }
+            StartPurgingInPool(draft, id, pool);
         }
     }
 
@@ -215,6 +189,49 @@ internal static class VolumeTrashHandler
             RequireRemovablePool(editor, pool, command);
             editor.EditCatalog(catalog => catalog.WithoutPool(pool.Id));
         });
+    }
+
+    private static void RequireRestorable(CatalogEditor editor, CatalogVolume volume, string path)
+    {
+        if (volume.Record.Trash.PurgeAtMs <= editor.Draft.ClockMs)
+        {
+            throw new VolumeRefusedException(ErrorCode.Refused, $"cannot restore volume '{path}': it is being purged");
+        }
+
+        if (editor.Catalog.Moves.ContainsKey(volume.Key))
+        {
+            throw new VolumeRefusedException(ErrorCode.Refused, $"cannot restore volume '{path}': it has been moved");
+        }
+    }
+
+    /// <summary>Keeps a volume in the trash until no snapshot needs it, and then for the retention period.</summary>
+    private static void KeepForSnapshots(CatalogEditor editor, CatalogVolume volume, ulong retentionMs)
+    {
+        // The retention period starts only when no snapshot needs the volume, which may be the case at once.
+        CatalogVolume kept = editor.Update(volume, record =>
+        {
+            record.Trash.PurgeAtMs = NeverMs;
+            record.Trash.RetentionAfterSnapshotsMs = retentionMs;
+        });
+        ReleaseIfUnneeded(editor, kept);
+    }
+
+    /// <summary>Starts to purge the expired volumes in a pool's trash, except for those that may have clones.</summary>
+    private static void StartPurgingInPool(Draft draft, long id, PoolCatalog pool)
+    {
+        // Each volume that is being purged takes room in the map, so their number is limited.
+        int purgingCount = draft.Map.Namespaces.Values.Count(n =>
+            n.Id.Pool == id && n.Removal is { IsBeingDeleted: true }
+        );
+        CatalogView view = new(draft.Map, draft.Volumes);
+        IEnumerable<CatalogVolume> purgeable = pool
+            .Trash.TakeWhile(entry => entry.PurgeAtMs <= draft.ClockMs)
+            .Select(entry => pool.Volumes[entry.Id])
+            .Where(volume => !MayHaveClones(view, volume));
+        foreach (CatalogVolume volume in purgeable.Take(MaxPurging - purgingCount))
+        {
+            StartPurging(draft, volume);
+        }
     }
 
     /// <summary>
@@ -237,6 +254,9 @@ internal static class VolumeTrashHandler
         return retentionMs;
     }
 
+    /// <summary>
+    /// Removes a volume from the catalog, and marks its namespace in the map, so that the OSDs delete its objects.
+    /// </summary>
     private static void StartPurging(Draft draft, CatalogVolume volume)
     {
         Invariant.Require(
