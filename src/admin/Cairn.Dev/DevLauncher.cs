@@ -57,7 +57,13 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         await AddOsdsToMapAsync(monitorConnection, osdUuids, cancellationToken);
         await creatingOsdStores;
         cluster = StartDaemons(cluster, cluster.Osds);
-        await WaitForOsdsAsync(cluster, [.. cluster.Osds], epochAtStart: Epoch.None, monitorConnection, cancellationToken);
+        await WaitForOsdsAsync(
+            cluster,
+            [.. cluster.Osds],
+            epochAtStart: Epoch.None,
+            monitorConnection,
+            cancellationToken
+        );
         return cluster;
     }
 
@@ -70,7 +76,9 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
 
     private static Task CreateMonitorStoresAsync(DevCluster cluster, CancellationToken cancellationToken) =>
         Task.WhenAll(
-            cluster.Monitors.Select(m => DaemonProcessRunner.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken))
+            cluster.Monitors.Select(m =>
+                DaemonProcessRunner.MkfsAsync(cluster, m, ["--new-cluster"], cancellationToken)
+            )
         );
 
     private static Task CreateOsdStoresAsync(

@@ -69,7 +69,13 @@ public sealed class RedundantPgTempFinder
     /// Computes a PG's up set in the buffer. CRUSH runs only if its result is not cached, and that result is then added
     /// to the cache.
     /// </summary>
-    private static ReadOnlySpan<int> ComputeUpSet(OsdMap map, Pool pool, PgId pg, ImmutableDictionary<PgId, int[]>.Builder crushResults, int[] buffer)
+    private static ReadOnlySpan<int> ComputeUpSet(
+        OsdMap map,
+        Pool pool,
+        PgId pg,
+        ImmutableDictionary<PgId, int[]>.Builder crushResults,
+        int[] buffer
+    )
     {
         if (!crushResults.TryGetValue(pg, out int[]? raw))
         {

@@ -162,7 +162,11 @@ internal static class CsiCommandLine
     }
 
     /// <summary>Starts the server for the controller's CSI services.</summary>
-    private static Task<WebApplication> ListenAsControllerAsync(ParseResult parsed, ServiceClient monitors, ILogger logger)
+    private static Task<WebApplication> ListenAsControllerAsync(
+        ParseResult parsed,
+        ServiceClient monitors,
+        ILogger logger
+    )
     {
         ClusterVolumes cluster = new(monitors);
         string[] pools = [.. parsed.GetRequiredValue(Pools).Distinct()];

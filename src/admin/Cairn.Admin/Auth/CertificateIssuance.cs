@@ -224,7 +224,10 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
                 KeepExisting = request.KeepOld,
                 Confirm = request.Confirm,
             };
-            CommandResult result = await adminConnection.ExecuteCommandAsync(new() { AuthIssue = issue }, cancellationToken);
+            CommandResult result = await adminConnection.ExecuteCommandAsync(
+                new() { AuthIssue = issue },
+                cancellationToken
+            );
             return result.Generation;
         }
         catch (AdminException e) when (e.Reason == ErrorCode.MonitorUnreachable && !request.KeepOld)
@@ -282,7 +285,10 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
 
     private static Task<ProbeReply>[] StartProbes(MonitorConnection connection, CancellationToken cancellationToken)
     {
-        CallOptions call = new(deadline: connection.Time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
+        CallOptions call = new(
+            deadline: connection.Time.GetDeadline(ProbeTimeout),
+            cancellationToken: cancellationToken
+        );
         return [.. connection.Clients.Select(m => m.ProbeAsync(new ProbeRequest(), call).ResponseAsync)];
     }
 

@@ -99,7 +99,9 @@ public sealed class HostAdmin
         List<DiskListing> listings = [];
         foreach (Host[] batch in hosts.Chunk(MaxConcurrentHosts))
         {
-            IEnumerable<Task<DiskListing>> queries = batch.Select(host => ListHostDisksAsync(map, host, cancellationToken));
+            IEnumerable<Task<DiskListing>> queries = batch.Select(host =>
+                ListHostDisksAsync(map, host, cancellationToken)
+            );
             DiskListing[] results = await Task.WhenAll(queries);
             listings.AddRange(results);
         }

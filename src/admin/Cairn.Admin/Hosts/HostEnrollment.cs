@@ -43,7 +43,14 @@ internal static class HostEnrollment
             foreach ((string host, EntityName client) in hosts.Zip(clients))
             {
                 // The enrollment is listed at once, so that its token is withdrawn if adding the claims fails.
-                Enrollment enrollment = await CreateEnrollmentAsync(monitors, map, host, client, options, cancellationToken);
+                Enrollment enrollment = await CreateEnrollmentAsync(
+                    monitors,
+                    map,
+                    host,
+                    client,
+                    options,
+                    cancellationToken
+                );
                 enrollments.Add(enrollment);
                 await AddDaemonClaimsAsync(monitors, enrollment, options.Lifetime, cancellationToken);
             }
@@ -260,7 +267,10 @@ internal static class HostEnrollment
     private static string[] FindMonitorsAtOsdAddresses(OsdMap map, string host)
     {
         HashSet<string?> addresses = [.. GetOsdsOnHost(map, host).Select(o => RemovePort(map.GetOsd(o)!.AdminAddress))];
-        return [.. map.Monitors.Members.Where(m => addresses.Contains(RemovePort(m.Address))).Select(static m => m.Name)];
+        return
+        [
+            .. map.Monitors.Members.Where(m => addresses.Contains(RemovePort(m.Address))).Select(static m => m.Name),
+        ];
     }
 
     private static IEnumerable<OsdId> GetOsdsOnHost(OsdMap map, string host) =>

@@ -75,7 +75,9 @@ public static class LockedCommandRunner
     {
         TaskCompletionSource exited = new();
         Process process = await StartOnOwnThreadAsync(command, fencingToken, exited.Task).ConfigureAwait(false);
-        _ = process.WaitForExitAsync(CancellationToken.None).ContinueWith(_ => exited.SetResult(), TaskScheduler.Default);
+        _ = process
+            .WaitForExitAsync(CancellationToken.None)
+            .ContinueWith(_ => exited.SetResult(), TaskScheduler.Default);
         return process;
     }
 
@@ -102,7 +104,11 @@ public static class LockedCommandRunner
     /// Starts the program so that it dies with this process. The kernel kills the program when the thread that has
     /// started it ends, so a dedicated thread starts it and then waits for <paramref name="exited"/>.
     /// </summary>
-    private static Task<Process> StartOnOwnThreadAsync(IReadOnlyList<string> command, ObjectVersion fencingToken, Task exited)
+    private static Task<Process> StartOnOwnThreadAsync(
+        IReadOnlyList<string> command,
+        ObjectVersion fencingToken,
+        Task exited
+    )
     {
         TaskCompletionSource<Process> started = new(TaskCreationOptions.RunContinuationsAsynchronously);
         Thread parent = new(StartAndWait) { IsBackground = true };

@@ -63,7 +63,11 @@ internal static class MonitorBackupFile
     }
 
     /// <summary>Creates a file that only its owner can access, and flushes it to disk.</summary>
-    private static async Task WriteNewPrivateFileAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    private static async Task WriteNewPrivateFileAsync(
+        string path,
+        ReadOnlyMemory<byte> bytes,
+        CancellationToken cancellationToken
+    )
     {
         FileStreamOptions options = new()
         {

@@ -162,7 +162,10 @@ public sealed class OperationAdmin
     {
         if (operation.State != OperationState.Completed)
         {
-            throw new AdminException(ErrorCode.ConcurrentChange, $"operation {id} did not complete: {operation.Status}");
+            throw new AdminException(
+                ErrorCode.ConcurrentChange,
+                $"operation {id} did not complete: {operation.Status}"
+            );
         }
     }
 

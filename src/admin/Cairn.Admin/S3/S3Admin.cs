@@ -91,7 +91,12 @@ public sealed class S3Admin
     }
 
     /// <summary>Creates or updates the gateways' client. It keeps the OSD grants that it already has.</summary>
-    private async Task GrantGatewayAccessAsync(AuthAdmin auth, BucketStore store, long dataPoolId, CancellationToken cancellationToken)
+    private async Task GrantGatewayAccessAsync(
+        AuthAdmin auth,
+        BucketStore store,
+        long dataPoolId,
+        CancellationToken cancellationToken
+    )
     {
         List<string> grants = await GetOsdGrantsAsync(store, dataPoolId, cancellationToken);
         await auth.EditGrantsAsync(

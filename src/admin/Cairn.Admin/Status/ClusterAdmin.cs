@@ -143,7 +143,11 @@ public sealed class ClusterAdmin
     }
 
     /// <param name="toleratesOutage">Whether unreachable monitors yield no records instead of an exception.</param>
-    private async Task<List<ClusterRecord>> ReadRecordsAsync(RecordFilter request, bool toleratesOutage, CancellationToken cancellationToken)
+    private async Task<List<ClusterRecord>> ReadRecordsAsync(
+        RecordFilter request,
+        bool toleratesOutage,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
@@ -432,7 +436,10 @@ public sealed class ClusterAdmin
         // The last query of a wait still gets enough time to be answered.
         double seconds = Math.Clamp(remaining.TotalSeconds, MinQuerySeconds, MaxQuerySeconds);
         using CancellationTokenSource timeLimit = new(TimeSpan.FromSeconds(seconds), _monitors.Time);
-        using var timeLimitOrCaller = CancellationTokenSource.CreateLinkedTokenSource(timeLimit.Token, cancellationToken);
+        using var timeLimitOrCaller = CancellationTokenSource.CreateLinkedTokenSource(
+            timeLimit.Token,
+            cancellationToken
+        );
         try
         {
             return await getBlocker(timeLimitOrCaller.Token);

@@ -53,7 +53,10 @@ internal static class SupportBundleCollector
     }
 
     /// <summary>Starts adding a file for each report.</summary>
-    private static List<Task> StartReports(SupportBundleWriter bundle, IReadOnlyDictionary<string, Func<Task<string>>> reports)
+    private static List<Task> StartReports(
+        SupportBundleWriter bundle,
+        IReadOnlyDictionary<string, Func<Task<string>>> reports
+    )
     {
         List<Task> collectors = [];
         foreach ((string name, Func<Task<string>> createReport) in reports)

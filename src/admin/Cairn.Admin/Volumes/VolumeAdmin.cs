@@ -67,7 +67,11 @@ public sealed class VolumeAdmin
         return await attacher.AttachAsync($"{path}", options, cancellationToken);
     }
 
-    private async Task FormatLuksIfEmptyAsync(VolumePath path, VolumeAttachOptions options, CancellationToken cancellationToken)
+    private async Task FormatLuksIfEmptyAsync(
+        VolumePath path,
+        VolumeAttachOptions options,
+        CancellationToken cancellationToken
+    )
     {
         VolumePool pool = await OpenPoolAsync(path.Pool, cancellationToken);
 
@@ -112,7 +116,12 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>Lists the volumes of one pool by name, each with the reason why its I/O is blocked, if any.</summary>
-    private async Task<List<VolumeReport>> ListPoolAsync(VolumePool volumes, string pool, OsdMap map, CancellationToken cancellationToken)
+    private async Task<List<VolumeReport>> ListPoolAsync(
+        VolumePool volumes,
+        string pool,
+        OsdMap map,
+        CancellationToken cancellationToken
+    )
     {
         // Finding the reason is expensive, so it is done only on demand: many pools have no volumes.
         Lazy<string?> blockedReason = new(() => GetBlockedIoReason(map, pool));
@@ -156,7 +165,12 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>Counts the space that a volume's snapshots use and, if the volume is readable, its own.</summary>
-    private async Task<SpaceCounts> CountSpaceAsync(VolumePool volumes, VolumeReport report, bool isPoolBlocked, CancellationToken cancellationToken)
+    private async Task<SpaceCounts> CountSpaceAsync(
+        VolumePool volumes,
+        VolumeReport report,
+        bool isPoolBlocked,
+        CancellationToken cancellationToken
+    )
     {
         // Counting needs I/O to the pool, so it gets less time while that is blocked.
         TimeSpan timeout = isPoolBlocked ? OutageTimeout : UsageTimeout;

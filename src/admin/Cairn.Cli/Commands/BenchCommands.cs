@@ -261,7 +261,13 @@ internal static class BenchCommands
     private static Parameter<long> CreateObjectSizeOption() => Bytes("--size", "Object size.", "4MiB", MaxObjectSize);
 
     private static Parameter<int> CreateNamespacesOption() =>
-        Integer("--namespaces", "Number of namespaces to spread the objects over.", defaultValue: 1, min: 1, max: 10_000);
+        Integer(
+            "--namespaces",
+            "Number of namespaces to spread the objects over.",
+            defaultValue: 1,
+            min: 1,
+            max: 10_000
+        );
 
     private static Parameter<int> CreateThreadsOption() =>
         Integer(

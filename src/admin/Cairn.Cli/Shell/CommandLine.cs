@@ -58,7 +58,11 @@ internal static class CommandLine
         }
     }
 
-    private static Invocation.Configuration CreateConfiguration(CairnAdmin? admin, TextWriter output, TextWriter error) =>
+    private static Invocation.Configuration CreateConfiguration(
+        CairnAdmin? admin,
+        TextWriter output,
+        TextWriter error
+    ) =>
         new(admin)
         {
             Output = output,

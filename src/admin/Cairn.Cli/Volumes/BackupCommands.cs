@@ -550,9 +550,8 @@ internal static class BackupCommands
             $"the records of backup {id} are missing, so it will be removed with its data"
         );
 
-        IEnumerable<string> emptyChainWarnings = FindChainsWithoutBackups(adoption).Select(static chain =>
-            $"no backup's ID starts with {chain}, so all of data/{chain} will be deleted"
-        );
+        IEnumerable<string> emptyChainWarnings = FindChainsWithoutBackups(adoption)
+            .Select(static chain => $"no backup's ID starts with {chain}, so all of data/{chain} will be deleted");
 
         return
         [

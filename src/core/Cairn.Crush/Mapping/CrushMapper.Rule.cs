@@ -135,7 +135,15 @@ public sealed partial class CrushMapper
                 int positions = Math.Min(wanted, chosen.Length - count);
                 Span<int> chosenPart = chosen.Slice(count, positions);
                 Span<int> leavesPart = leaves.Slice(count, positions);
-                ChooseIndep(ref context, node, choice, chosenPart, firstPosition: 0, endPosition: positions, leavesPart);
+                ChooseIndep(
+                    ref context,
+                    node,
+                    choice,
+                    chosenPart,
+                    firstPosition: 0,
+                    endPosition: positions,
+                    leavesPart
+                );
                 count += positions;
             }
         }

@@ -281,7 +281,8 @@ internal static class GrantParser
     }
 
     /// <summary>Returns the access that a volume profile gives, which is none for an unknown name.</summary>
-    private static VolumeAccess GetVolumeAccess(string profile) => profile switch
+    private static VolumeAccess GetVolumeAccess(string profile) =>
+        profile switch
         {
             "volumes-read-only" or "volumes-backup" => VolumeAccess.Read,
             "volumes" => VolumeAccess.Use,

@@ -60,7 +60,11 @@ public static class PgAutoscaler
 
     /// <summary>Gives a due plan a wait reason, which makes it no longer due, unless it can run now.</summary>
     /// <param name="clusterWaitReason">Why no pool can be scaled now, or null if one can.</param>
-    private static PoolScalingPlan PostponeIfBlocked(PoolScalingPlan plan, PoolScalingPlan chosenPlan, string? clusterWaitReason)
+    private static PoolScalingPlan PostponeIfBlocked(
+        PoolScalingPlan plan,
+        PoolScalingPlan chosenPlan,
+        string? clusterWaitReason
+    )
     {
         if (!plan.IsDue)
         {

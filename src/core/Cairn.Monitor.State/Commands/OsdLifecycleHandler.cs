@@ -145,7 +145,13 @@ internal static class OsdLifecycleHandler
         }
 
         // The new disk takes over the ID of a destroyed OSD, along with the rest of its state.
-        OsdState recreated = destroyed with { Uuid = uuid, Destroyed = false, New = true, CreatedIn = draft.NextEpoch };
+        OsdState recreated = destroyed with
+        {
+            Uuid = uuid,
+            Destroyed = false,
+            New = true,
+            CreatedIn = draft.NextEpoch,
+        };
         draft.SetOsd(osd, recreated);
         return ChangeResult.Ok($"recreated osd.{id}") with { Osd = id };
     }

@@ -63,12 +63,7 @@ internal static class DiskHealth
     private static string? DescribeSlowWritesOrReads(OsdStat stat, ulong[] commitsUs, ulong[] readsUs)
     {
         // An OSD is listed only once, so its reads are compared only if its writes are not slow.
-        string? comparison = DescribeHighLatency(
-            stat.SustainedCommitLatencyUs,
-            commitsUs,
-            "write",
-            MinCommitLatencyUs
-        );
+        string? comparison = DescribeHighLatency(stat.SustainedCommitLatencyUs, commitsUs, "write", MinCommitLatencyUs);
         comparison ??= DescribeHighLatency(stat.SustainedReadLatencyUs, readsUs, "read", MinReadLatencyUs);
         return comparison;
     }

@@ -89,7 +89,8 @@ public sealed class HealthHistory
     /// <summary>Compares one check in two reports. Null means that it was not raised.</summary>
     private static IEnumerable<HealthChange> GetChanges(HealthCheck? before, HealthCheck? after)
     {
-        bool wasClearedAndRaisedAgain = before is not null && after is not null && before.SinceUnixMs < after.SinceUnixMs;
+        bool wasClearedAndRaisedAgain =
+            before is not null && after is not null && before.SinceUnixMs < after.SinceUnixMs;
         if (wasClearedAndRaisedAgain)
         {
             return [new HealthChange(before, After: null), new HealthChange(Before: null, after)];

@@ -168,10 +168,7 @@ internal static class CatalogInvariants
     private static void CheckPurgeStarted(VolumeKey key, OsdMap map)
     {
         NamespaceTrashInfo? removal = map.Namespaces.GetValueOrDefault(key.Namespace)?.Removal;
-        Invariant.Require(
-            removal is { IsBeingDeleted: true },
-            $"volume {key} may leave the catalog only to be purged"
-        );
+        Invariant.Require(removal is { IsBeingDeleted: true }, $"volume {key} may leave the catalog only to be purged");
         Invariant.Require(
             !map.Snapshots.ContainsKey(key.Namespace),
             $"the snapshots of volume {key} must be removed when it is purged"

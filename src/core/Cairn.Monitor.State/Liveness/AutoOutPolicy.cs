@@ -54,7 +54,12 @@ public static class AutoOutPolicy
     /// Lists, in order of ID, the OSDs that are still in after being down for the interval, except for those that an
     /// administrator keeps in.
     /// </summary>
-    private static IEnumerable<OsdMarkOut> FindOverdueOsds(MonitorState state, OsdMap map, LivenessOptions options, long nowMs)
+    private static IEnumerable<OsdMarkOut> FindOverdueOsds(
+        MonitorState state,
+        OsdMap map,
+        LivenessOptions options,
+        long nowMs
+    )
     {
         HashSet<OsdId> inMaintenance = [.. state.InMaintenance];
         for (int i = 0; i < map.Osds.Length; i++)

@@ -167,7 +167,13 @@ public sealed class OsdFailureDetector
     /// <summary>
     /// Builds the change for an OSD that enough peers have reported, with the cause that they indicate.
     /// </summary>
-    private static OsdMarkDown CreateMarkDownFromReports(OsdMap map, LivenessOptions options, OsdId osd, SortedDictionary<OsdId, ReceivedReport> received, int reporterDomains)
+    private static OsdMarkDown CreateMarkDownFromReports(
+        OsdMap map,
+        LivenessOptions options,
+        OsdId osd,
+        SortedDictionary<OsdId, ReceivedReport> received,
+        int reporterDomains
+    )
     {
         // A refused connection shows that the host is reachable but the process has exited.
         if (received.Values.Any(static report => report.Kind == FailureKind.ConnectionRefused))

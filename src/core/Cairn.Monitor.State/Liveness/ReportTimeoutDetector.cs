@@ -53,7 +53,8 @@ public sealed class ReportTimeoutDetector
 
             // The OSD was watched if one of its heartbeat peers would have noticed a failure when it went silent.
             long silentSinceMs = nowMs - silentForMs;
-            bool wasWatched = watchedSinceMs.TryGetValue(osd.Value, out long watchStartMs) && watchStartMs <= silentSinceMs;
+            bool wasWatched =
+                watchedSinceMs.TryGetValue(osd.Value, out long watchStartMs) && watchStartMs <= silentSinceMs;
 
             string? reason = GetMarkDownReason(silentForMs, confirmingPeer, wasWatched, options);
             if (reason is not null)
@@ -68,7 +69,12 @@ public sealed class ReportTimeoutDetector
     /// <summary>Returns why an OSD that has stopped reporting is marked down now, or null if it stays up.</summary>
     /// <param name="confirmingPeer">A peer that has reported the OSD as failed, or null.</param>
     /// <param name="wasWatched">Whether a peer would have noticed a failure.</param>
-    private static string? GetMarkDownReason(long silentForMs, OsdId? confirmingPeer, bool wasWatched, LivenessOptions options)
+    private static string? GetMarkDownReason(
+        long silentForMs,
+        OsdId? confirmingPeer,
+        bool wasWatched,
+        LivenessOptions options
+    )
     {
         string silence = $"no report to the monitors for {silentForMs / 1000} s";
         if (confirmingPeer is not null)

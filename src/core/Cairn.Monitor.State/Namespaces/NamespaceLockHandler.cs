@@ -91,7 +91,12 @@ internal static class NamespaceLockHandler
     /// changes only if either exists.
     /// </summary>
     /// <param name="writer">The caller's entry among the writers, or null if it does not hold the lock.</param>
-    private static void RemoveWriterAndEndpoint(Draft draft, NamespaceState state, NamespaceWriter? writer, NamespaceRelease command)
+    private static void RemoveWriterAndEndpoint(
+        Draft draft,
+        NamespaceState state,
+        NamespaceWriter? writer,
+        NamespaceRelease command
+    )
     {
         NamespaceState updated = state;
         if (writer is not null)
@@ -123,7 +128,12 @@ internal static class NamespaceLockHandler
     /// <param name="preservesContent">
     /// Whether the new writer leaves the content as it is, so that no client becomes stale.
     /// </param>
-    private static NamespaceState AddWriter(NamespaceState state, NamespaceWriter writer, ImmutableArray<NamespaceWriter> keptWriters, bool preservesContent)
+    private static NamespaceState AddWriter(
+        NamespaceState state,
+        NamespaceWriter writer,
+        ImmutableArray<NamespaceWriter> keptWriters,
+        bool preservesContent
+    )
     {
         ImmutableArray<PreviousServer> previousServers = preservesContent
             ? GetPreviousServersAfterReleasingAll(state)

@@ -196,7 +196,13 @@ internal static class OperationHandler
     /// <summary>
     /// Records whether the rotation was completed or aborted, from the trusted CAs before and after it ended.
     /// </summary>
-    private static void EndCaRotation(Draft draft, OperationRecord operation, TrustedCaList? before, TrustedCaList after, string entity)
+    private static void EndCaRotation(
+        Draft draft,
+        OperationRecord operation,
+        TrustedCaList? before,
+        TrustedCaList after,
+        string entity
+    )
     {
         // The last step drops the previous CA and keeps the current one. Any other ending is an abort.
         bool hasDroppedOldCa = before is not null && !before.Previous.IsEmpty && before.Current == after.Current;

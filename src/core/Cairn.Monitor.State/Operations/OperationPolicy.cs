@@ -151,7 +151,13 @@ public static class OperationPolicy
     /// </summary>
     /// <param name="draft">The result of a trial run of the command.</param>
     /// <returns>The refusal, or null if the operation can start.</returns>
-    private static ChangeResult? CheckNewOperation(MonitorState state, Command command, OsdId[] osds, Draft draft, ClusterObservation seen)
+    private static ChangeResult? CheckNewOperation(
+        MonitorState state,
+        Command command,
+        OsdId[] osds,
+        Draft draft,
+        ClusterObservation seen
+    )
     {
         OsdMap map = state.Map!;
         OperationStart start = command.OperationStart;

@@ -140,7 +140,11 @@ public sealed class MonitorRecoveryPlan
     }
 
     /// <summary>Requires that the map of every OSD is part of the history that the recovery continues.</summary>
-    private static void RequireOneHistory(RecoveredMaps newest, IEnumerable<(string Where, MapVersion Map)> osdMaps, Func<MapVersion, bool> isInHistory)
+    private static void RequireOneHistory(
+        RecoveredMaps newest,
+        IEnumerable<(string Where, MapVersion Map)> osdMaps,
+        Func<MapVersion, bool> isInHistory
+    )
     {
         foreach ((string where, MapVersion map) in osdMaps)
         {

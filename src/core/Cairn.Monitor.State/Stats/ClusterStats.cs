@@ -197,7 +197,13 @@ public sealed class ClusterStats
     /// Returns the current view of a PG, and caches it. Most PGs have not changed since the last call, and reusing
     /// their views saves hundreds of thousands of allocations.
     /// </summary>
-    private PgView RefreshView(OsdMap map, PgId pg, PoolPgStats reports, PoolMapping mappings, bool[] hasOsdReportedRecently)
+    private PgView RefreshView(
+        OsdMap map,
+        PgId pg,
+        PoolPgStats reports,
+        PoolMapping mappings,
+        bool[] hasOsdReportedRecently
+    )
     {
         PgStat? stat = reports.Stats[pg.Seed];
         PgView? cached = reports.Views[pg.Seed];
@@ -248,7 +254,13 @@ public sealed class ClusterStats
     /// <param name="areOsdSetsKnownToMatch">
     /// Whether the sets in this report were already verified against this mapping, and need not be compared again.
     /// </param>
-    private string GetEffectivePgState(OsdMap map, PgMapping mapping, PgStat stat, bool[] hasOsdReportedRecently, bool areOsdSetsKnownToMatch)
+    private string GetEffectivePgState(
+        OsdMap map,
+        PgMapping mapping,
+        PgStat stat,
+        bool[] hasOsdReportedRecently,
+        bool areOsdSetsKnownToMatch
+    )
     {
         if (!mapping.ActingPrimary.IsValid)
         {

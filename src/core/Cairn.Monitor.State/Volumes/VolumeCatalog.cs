@@ -199,8 +199,10 @@ public sealed record VolumeCatalog
     }
 
     /// <summary>Returns the handles that are only in the first sequence. They are compared by reference.</summary>
-    private static VolumeHandle[] ExceptByReference(IEnumerable<VolumeHandle> first, IEnumerable<VolumeHandle> second) =>
-        [.. first.Except<VolumeHandle>(second, ReferenceEqualityComparer.Instance)];
+    private static VolumeHandle[] ExceptByReference(
+        IEnumerable<VolumeHandle> first,
+        IEnumerable<VolumeHandle> second
+    ) => [.. first.Except<VolumeHandle>(second, ReferenceEqualityComparer.Instance)];
 
     /// <param name="after">The volume, or null to remove it.</param>
     private VolumeCatalog Replace(VolumeKey key, CatalogVolume? after)
@@ -233,7 +235,10 @@ public sealed record VolumeCatalog
             released = IsReleased(key) ? released.Add(key) : released.Remove(key);
         }
 
-        return this with { Released = released };
+        return this with
+        {
+            Released = released,
+        };
     }
 
     /// <summary>Returns the snapshots that a clone depends on before and after a change.</summary>
@@ -328,7 +333,11 @@ public sealed record VolumeCatalog
     /// <summary>
     /// Lists the volume again under each session that has both a removed handle and a remaining live one.
     /// </summary>
-    private VolumeCatalog ReindexSharedSessions(VolumeKey volume, VolumeHandle[] removed, ImmutableArray<VolumeHandle> remaining)
+    private VolumeCatalog ReindexSharedSessions(
+        VolumeKey volume,
+        VolumeHandle[] removed,
+        ImmutableArray<VolumeHandle> remaining
+    )
     {
         IEnumerable<VolumeSession> liveSessions = remaining.Where(static h => !h.Lapsed).Select(VolumeSession.Of);
         var sessions = Sessions;
@@ -337,13 +346,20 @@ public sealed record VolumeCatalog
             sessions = UpdateIndex(sessions, session, volume, isAdded: true);
         }
 
-        return this with { Sessions = sessions };
+        return this with
+        {
+            Sessions = sessions,
+        };
     }
 
     /// <summary>
     /// Lists the volume again under each export name that both a removed and a remaining handle have.
     /// </summary>
-    private VolumeCatalog ReindexSharedExportNames(VolumeKey volume, VolumeHandle[] removed, ImmutableArray<VolumeHandle> remaining)
+    private VolumeCatalog ReindexSharedExportNames(
+        VolumeKey volume,
+        VolumeHandle[] removed,
+        ImmutableArray<VolumeHandle> remaining
+    )
     {
         IEnumerable<string> removedNames = removed.Select(static h => h.ExportName).Where(static n => n.Length > 0);
         var exports = Exports;
@@ -352,7 +368,10 @@ public sealed record VolumeCatalog
             exports = UpdateIndex(exports, name, volume, isAdded: true);
         }
 
-        return this with { Exports = exports };
+        return this with
+        {
+            Exports = exports,
+        };
     }
 
     /// <summary>Adds or removes the index entries for a volume's parent and for its former locations.</summary>

@@ -115,7 +115,12 @@ internal static class VolumeJobHandler
 
     /// <summary>Stores the volume with its final sizes and without the finished job, and returns it.</summary>
     /// <param name="job">The recorded job that has finished, or null to leave the record's job as it is.</param>
-    private static CatalogVolume StoreFinalRecord(CatalogEditor editor, CatalogVolume volume, VolumeJobKind kind, VolumeJob? job)
+    private static CatalogVolume StoreFinalRecord(
+        CatalogEditor editor,
+        CatalogVolume volume,
+        VolumeJobKind kind,
+        VolumeJob? job
+    )
     {
         SnapshotSet snapshots = editor.GetSnapshots(volume);
         return editor.Update(volume, record =>
@@ -132,7 +137,12 @@ internal static class VolumeJobHandler
     /// Closes the caller's handle and releases its lock, if the handle was opened for the job. A writer that has
     /// flattened in the background keeps both.
     /// </summary>
-    private static void CloseJobHandle(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, NamespaceState lockWithoutCaller)
+    private static void CloseJobHandle(
+        CatalogEditor editor,
+        VolumeCommand command,
+        CatalogVolume volume,
+        NamespaceState lockWithoutCaller
+    )
     {
         bool hasJobHandle = volume.Handles.Any(h => h.RunsJob && VolumeOpenHandler.IsSame(editor, command, h));
         if (hasJobHandle)

@@ -121,7 +121,12 @@ internal static class VolumeLockHandler
     }
 
     /// <summary>Requires that the volume's publications, which assign it to hosts, allow the caller to write.</summary>
-    private static void RequireCanWrite(CatalogEditor editor, VolumeKey key, CatalogVolume volume, NamespaceAcquire command)
+    private static void RequireCanWrite(
+        CatalogEditor editor,
+        VolumeKey key,
+        CatalogVolume volume,
+        NamespaceAcquire command
+    )
     {
         // The caller's access was checked before the command entered the log, and the volume may have been unpublished
         // since.
@@ -261,7 +266,13 @@ internal static class VolumeLockHandler
     /// Requires that fencing a host invalidates no handle of another host. That can happen if the list of fences is
     /// full, because making room invalidates every handle that was opened before <paramref name="validFrom"/>.
     /// </summary>
-    private static void RequireNoBystanders(CatalogView view, CatalogVolume volume, string host, ulong validFrom, Func<VolumeHandle, bool> isToBeFenced)
+    private static void RequireNoBystanders(
+        CatalogView view,
+        CatalogVolume volume,
+        string host,
+        ulong validFrom,
+        Func<VolumeHandle, bool> isToBeFenced
+    )
     {
         VolumeHandle[] bystanders = volume
             .LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !isToBeFenced(h))

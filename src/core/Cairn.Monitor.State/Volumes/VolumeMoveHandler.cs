@@ -152,9 +152,7 @@ internal static class VolumeMoveHandler
     /// </summary>
     private static void RequireAllClientsKeepAccess(CatalogEditor editor, CatalogVolume source, long pool)
     {
-        IEnumerable<string> clients = editor.Map.Auth.Keys.Where(static client =>
-            client != ClientCaps.BackupService
-        );
+        IEnumerable<string> clients = editor.Map.Auth.Keys.Where(static client => client != ClientCaps.BackupService);
         RequireClientsKeepAccess(editor, source, pool, clients, advice: ", or use --force if they do not need it");
     }
 
@@ -171,7 +169,13 @@ internal static class VolumeMoveHandler
     /// Stores the source's record and handles in place of the copy's, under the new name. The record lists the old
     /// location, so that clients can follow the move.
     /// </summary>
-    private static CatalogVolume ReplaceCopyRecord(CatalogEditor editor, CatalogVolume source, CatalogVolume copy, SnapshotCopy[] snapshots, string oldPath)
+    private static CatalogVolume ReplaceCopyRecord(
+        CatalogEditor editor,
+        CatalogVolume source,
+        CatalogVolume copy,
+        SnapshotCopy[] snapshots,
+        string oldPath
+    )
     {
         FormerVolume former = new()
         {
@@ -275,7 +279,9 @@ internal static class VolumeMoveHandler
             );
         }
 
-        RequireMovable(editor, source, copy.Pool, isBlockingHandle: h => !IsCallersTemporarySnapshot(editor, command, h));
+        RequireMovable(editor, source, copy.Pool, isBlockingHandle: h =>
+            !IsCallersTemporarySnapshot(editor, command, h)
+        );
 
         bool isPaused = source.LiveHandles.Any(h => h.Pace is { Paused: true } && BelongsToCaller(editor, command, h));
         bool hasAllSnapshots = snapshots.All(static s => s.Copy != 0);

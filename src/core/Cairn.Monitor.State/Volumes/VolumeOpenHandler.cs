@@ -225,13 +225,16 @@ internal static class VolumeOpenHandler
     )
     {
         VolumeOpen open = command.Open;
-        bool IsPredecessor(VolumeHandle other) => other.Snapshot == snapshot && IsFromEarlierServerAtEndpoint(editor, command, other);
+        bool IsPredecessor(VolumeHandle other) =>
+            other.Snapshot == snapshot && IsFromEarlierServerAtEndpoint(editor, command, other);
 
         // A new handle takes its export name from any other volume that an earlier server here exported under it.
         bool isNameReused = false;
         if (!open.HasOpenedVersion)
         {
-            isNameReused = ForgetExportName(editor, volume, open.ExportName, h => IsFromEarlierServerAtEndpoint(editor, command, h));
+            isNameReused = ForgetExportName(editor, volume, open.ExportName, h =>
+                IsFromEarlierServerAtEndpoint(editor, command, h)
+            );
         }
 
         // A resuming client continues with what it has cached, so it must get the same volume with the same content.
@@ -252,7 +255,11 @@ internal static class VolumeOpenHandler
     /// <summary>
     /// Refuses a resuming client if a handle of an earlier server at its endpoint has been invalidated.
     /// </summary>
-    private static void RequireStillValid(CatalogEditor editor, CatalogVolume volume, IEnumerable<VolumeHandle> predecessors)
+    private static void RequireStillValid(
+        CatalogEditor editor,
+        CatalogVolume volume,
+        IEnumerable<VolumeHandle> predecessors
+    )
     {
         foreach (VolumeHandle old in predecessors)
         {

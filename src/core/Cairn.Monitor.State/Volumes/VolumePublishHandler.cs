@@ -307,6 +307,9 @@ internal static class VolumePublishHandler
             publications = publications.Add(newEntry);
         }
 
-        return state with { Publications = publications };
+        return state with
+        {
+            Publications = publications,
+        };
     }
 }

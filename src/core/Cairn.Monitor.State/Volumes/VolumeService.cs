@@ -174,7 +174,12 @@ public sealed class VolumeService
     }
 
     /// <summary>Describes a volume with only the snapshot that the reply names, if any.</summary>
-    private static VolumeDescription DescribeForReply(CatalogView view, CatalogVolume volume, VolumeCommand command, VolumeReply reply)
+    private static VolumeDescription DescribeForReply(
+        CatalogView view,
+        CatalogVolume volume,
+        VolumeCommand command,
+        VolumeReply reply
+    )
     {
         Func<SnapshotRecord, bool>? includeSnapshot = reply.Snapshot == 0 ? null : s => s.Snapshot == reply.Snapshot;
         VolumeDescription description = view.Describe(volume, includeSnapshot);

@@ -22,7 +22,9 @@ internal sealed class VolumeSessionTracker
     private readonly SortedDictionary<VolumeSession, SessionState> _sessions = [];
 
     /// <summary>The numbers of the handles that ran jobs at the last evaluation.</summary>
-    private ILookup<VolumeSession, ulong> _jobHandlesBySession = Array.Empty<ulong>().ToLookup(static _ => default(VolumeSession));
+    private ILookup<VolumeSession, ulong> _jobHandlesBySession = Array
+        .Empty<ulong>()
+        .ToLookup(static _ => default(VolumeSession));
 
     private long _lastTickMs = long.MinValue / 2;
 
@@ -134,7 +136,9 @@ internal sealed class VolumeSessionTracker
         foreach ((VolumeSession session, var volumes) in catalog.Sessions)
         {
             long silentMs = nowMs - _sessions[session].SeenMs;
-            long timeoutMs = _jobHandlesBySession.Contains(session) ? VolumeService.JobTimeoutMs : VolumeService.SessionTimeoutMs;
+            long timeoutMs = _jobHandlesBySession.Contains(session)
+                ? VolumeService.JobTimeoutMs
+                : VolumeService.SessionTimeoutMs;
 
             // The sessions that exceed their entity's share of this tick expire in a later one.
             int alreadyExpiring = expiringVolumesByEntity.GetValueOrDefault(session.Entity);

@@ -247,7 +247,11 @@ internal static class VolumeSnapshotHandler
     public static bool IsVisible(SnapshotRecord snapshot) => !snapshot.Temporary && snapshot.CopyOf == 0;
 
     /// <summary>Returns the volume's schedule with these rules, or a new schedule if it has none.</summary>
-    private static SnapshotSchedule BuildSchedule(CatalogEditor editor, CatalogVolume volume, ImmutableArray<RetentionRule> rules)
+    private static SnapshotSchedule BuildSchedule(
+        CatalogEditor editor,
+        CatalogVolume volume,
+        ImmutableArray<RetentionRule> rules
+    )
     {
         NamespaceId id = volume.Key.Namespace;
         SnapshotSchedule? schedule = editor.Map.SnapshotSchedules.GetValueOrDefault(id);
@@ -297,7 +301,11 @@ internal static class VolumeSnapshotHandler
     /// <summary>
     /// A backup service may remove its own snapshots with read access. Any other removal needs a manager.
     /// </summary>
-    private static VolumeAccess GetAccessForRemoval(CatalogEditor editor, VolumeCommand command, IReadOnlyList<string> labels)
+    private static VolumeAccess GetAccessForRemoval(
+        CatalogEditor editor,
+        VolumeCommand command,
+        IReadOnlyList<string> labels
+    )
     {
         VolumeTarget target = command.Volumes[0];
         bool isDeferred = command.SnapshotRemoveDeferred is not null;

@@ -273,7 +273,8 @@ internal sealed class BackfillTask
     /// from the target, and when it is next and is waiting for in-flight writes; otherwise an object that is written
     /// continuously would never be pushed.
     /// </summary>
-    public bool IsBackfilling(ObjectId id) => (_objectsInFlight.Count > 0 && _objectsInFlight.Contains(id)) || IsBlockedOn(id);
+    public bool IsBackfilling(ObjectId id) =>
+        (_objectsInFlight.Count > 0 && _objectsInFlight.Contains(id)) || IsBlockedOn(id);
 
     private bool IsBlockedOn(ObjectId id) => _blockedOn is not null && _blockedOn.Equals(id);
 

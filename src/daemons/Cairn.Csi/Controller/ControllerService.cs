@@ -474,9 +474,21 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     /// <summary>Creates the requested volume, either empty or as a clone of the source in the request.</summary>
     /// <param name="minBytes">The smallest capacity that the requested file system allows.</param>
     /// <param name="headerBytes">The size of the encryption header, which is added to the capacity.</param>
-    private async Task<VolumeInfo> ProvisionAsync(CreateVolumeRequest request, VolumePool pool, string name, VolumeSettings settings, long minBytes, int headerBytes, CancellationToken token)
+    private async Task<VolumeInfo> ProvisionAsync(
+        CreateVolumeRequest request,
+        VolumePool pool,
+        string name,
+        VolumeSettings settings,
+        long minBytes,
+        int headerBytes,
+        CancellationToken token
+    )
     {
-        (VolumeSource? source, long sourceBytes) = await FindSourceAsync(request.VolumeContentSource, headerBytes, token);
+        (VolumeSource? source, long sourceBytes) = await FindSourceAsync(
+            request.VolumeContentSource,
+            headerBytes,
+            token
+        );
         long capacity = VolumeParameters.GetSize(request.CapacityRange, Math.Max(minBytes, sourceBytes));
         return await CreateOrGetVolumeAsync(pool, name, capacity + headerBytes, settings, source, token);
     }
@@ -508,7 +520,12 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     }
 
     /// <summary>Describes a volume as it was at a snapshot, or as it is now if the snapshot ID is null.</summary>
-    private static async Task<VolumeInfo> GetVolumeOrSnapshotAsync(VolumePool pool, CsiId id, string? snapshotId, CancellationToken token)
+    private static async Task<VolumeInfo> GetVolumeOrSnapshotAsync(
+        VolumePool pool,
+        CsiId id,
+        string? snapshotId,
+        CancellationToken token
+    )
     {
         if (snapshotId is null)
         {

@@ -80,7 +80,11 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
     /// <summary>
     /// Returns the type of the device's contents, or null if none is recognized or mkfs was interrupted.
     /// </summary>
-    private static async Task<string?> FindCompleteFileSystemAsync(VolumeInfo volume, VolumeAttachment device, CancellationToken token)
+    private static async Task<string?> FindCompleteFileSystemAsync(
+        VolumeInfo volume,
+        VolumeAttachment device,
+        CancellationToken token
+    )
     {
         // This byte is read for any type, because the read fails on an unreadable superblock and the probe does not.
         string xfsInProgressByte = await ReadByteAsync(device, XfsInProgressOffset, token);

@@ -110,7 +110,8 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
     }
 
     /// <summary>Returns the device number of the file system that contains a path, as MAJOR:MINOR.</summary>
-    private static Task<string> GetContainingDeviceNumberAsync(string path, CancellationToken token) => Tool.RunAsync(["stat", "--dereference", "--format=%Hd:%Ld", path], token);
+    private static Task<string> GetContainingDeviceNumberAsync(string path, CancellationToken token) =>
+        Tool.RunAsync(["stat", "--dereference", "--format=%Hd:%Ld", path], token);
 
     private static async Task<bool> IsMountPointAsync(string path, CancellationToken token)
     {

@@ -157,7 +157,13 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
     }
 
     /// <summary>Writes a LUKS header to a new volume. One that has a header or is read-only is left as it is.</summary>
-    private static async Task EnsureLuksHeaderAsync(VolumePool pool, VolumeInfo volume, VolumePublication publication, byte[] passphrase, CancellationToken token)
+    private static async Task EnsureLuksHeaderAsync(
+        VolumePool pool,
+        VolumeInfo volume,
+        VolumePublication publication,
+        byte[] passphrase,
+        CancellationToken token
+    )
     {
         if (publication.IsReadOnly)
         {
@@ -187,7 +193,12 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
     /// Returns the volume's existing device if it can be reused. One that has been fenced or has another mode is
     /// detached, and the result is then null.
     /// </summary>
-    private async Task<VolumeAttachment?> KeepOrDetachExistingAsync(CsiId id, VolumePublication publication, string stagingPath, CancellationToken token)
+    private async Task<VolumeAttachment?> KeepOrDetachExistingAsync(
+        CsiId id,
+        VolumePublication publication,
+        string stagingPath,
+        CancellationToken token
+    )
     {
         VolumeAttachment? existing = await FindSettledAsync(id, token);
         if (existing is null || IsReusable(existing, publication))

@@ -67,7 +67,16 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
             return new();
         }
 
-        await StageFileSystemAsync(id, pool, volume, device, path, wantedType: mode.FileSystem!, request.VolumeCapability.Mount.MountFlags, token);
+        await StageFileSystemAsync(
+            id,
+            pool,
+            volume,
+            device,
+            path,
+            wantedType: mode.FileSystem!,
+            request.VolumeCapability.Mount.MountFlags,
+            token
+        );
         return new();
     }
 
@@ -230,7 +239,14 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
     /// Binds the raw device, or the file system at the staging path, to a pod's path, unless an earlier call has done
     /// so.
     /// </summary>
-    private static async Task BindToPodAsync(VolumeAttachment device, VolumeAccessMode mode, string stagingPath, string target, bool isReadOnly, CancellationToken token)
+    private static async Task BindToPodAsync(
+        VolumeAttachment device,
+        VolumeAccessMode mode,
+        string stagingPath,
+        string target,
+        bool isReadOnly,
+        CancellationToken token
+    )
     {
         bool isTargetMounted = await Mount.FindAsync(target, token) is not null;
         if (isTargetMounted)
@@ -272,7 +288,12 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         return "";
     }
 
-    private static async Task<VolumeUsage[]> GetVolumeUsageAsync(VolumeAttachment device, Mount mount, string path, CancellationToken token)
+    private static async Task<VolumeUsage[]> GetVolumeUsageAsync(
+        VolumeAttachment device,
+        Mount mount,
+        string path,
+        CancellationToken token
+    )
     {
         bool isRawBlock = mount.FileSystem is null;
         if (isRawBlock)
@@ -349,7 +370,13 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
     /// Grows a clone's file system to the size of its device. A clone may be larger than its source, and Kubernetes
     /// does not ask for an expansion then.
     /// </summary>
-    private static async Task GrowIfCloneAsync(VolumeInfo volume, VolumeAttachment device, Mount mount, string path, CancellationToken token)
+    private static async Task GrowIfCloneAsync(
+        VolumeInfo volume,
+        VolumeAttachment device,
+        Mount mount,
+        string path,
+        CancellationToken token
+    )
     {
         bool isClone = volume.Labels.ContainsKey(ControllerService.SourceLabel);
         if (isClone && !mount.IsReadOnly)
@@ -413,7 +440,16 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
     /// Mounts the file system at the staging path unless it is already mounted, and creates it first if the volume is
     /// empty. If a new mount fails, the volume is detached again.
     /// </summary>
-    private async Task StageFileSystemAsync(CsiId id, VolumePool pool, VolumeInfo volume, VolumeAttachment device, string path, string wantedType, IEnumerable<string> mountFlags, CancellationToken token)
+    private async Task StageFileSystemAsync(
+        CsiId id,
+        VolumePool pool,
+        VolumeInfo volume,
+        VolumeAttachment device,
+        string path,
+        string wantedType,
+        IEnumerable<string> mountFlags,
+        CancellationToken token
+    )
     {
         bool wasMounted = await Mount.FindAsync(path, token) is not null;
         try

@@ -75,7 +75,10 @@ internal static class DiskCommands
 
     /// <summary>Creates the command that prints the ID or UUID of a store's OSD.</summary>
     /// <inheritdoc cref="CreateListCommand"/>
-    public static Command CreateIdentifyCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> runWithErrorHandling)
+    public static Command CreateIdentifyCommand(
+        Option<string> conf,
+        Func<Func<Task<int>>, Task<int>> runWithErrorHandling
+    )
     {
         Argument<string> store = new("store")
         {

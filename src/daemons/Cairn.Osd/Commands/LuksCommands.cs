@@ -82,7 +82,9 @@ internal static class LuksCommands
                 command.Add(option);
             }
 
-            command.SetAction((parsed, stop) => runWithErrorHandling(() => RunAsync(handler, loadConfig(parsed), parsed, stop)));
+            command.SetAction(
+                (parsed, stop) => runWithErrorHandling(() => RunAsync(handler, loadConfig(parsed), parsed, stop))
+            );
         }
     }
 

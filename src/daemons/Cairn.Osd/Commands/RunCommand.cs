@@ -60,7 +60,8 @@ internal static class RunCommand
     /// Whether to report a failure to the monitors. Nothing is reported for a cancellation, if no monitor would receive
     /// the reason, or if another process is already running this OSD.
     /// </summary>
-    private static bool ShouldReport(Exception e) => e is not (OperationCanceledException or MonitorException or StoreInUseException);
+    private static bool ShouldReport(Exception e) =>
+        e is not (OperationCanceledException or MonitorException or StoreInUseException);
 
     /// <summary>
     /// Starts the OSD, serves until it is asked to stop, and shuts it down. After a fatal error, or if the OSD must
@@ -120,7 +121,18 @@ internal static class RunCommand
         }
     }
 
-    private static MonitorSession CreateMonitorSession(CairnConfig config, EntityIdentity identity, ILoggerFactory loggers) => new(GetMonitorAddresses(config), identity, config.Fsid, config.GetDuration("rados_mon_op_timeout"), loggers.CreateLogger<MonitorSession>());
+    private static MonitorSession CreateMonitorSession(
+        CairnConfig config,
+        EntityIdentity identity,
+        ILoggerFactory loggers
+    ) =>
+        new(
+            GetMonitorAddresses(config),
+            identity,
+            config.Fsid,
+            config.GetDuration("rados_mon_op_timeout"),
+            loggers.CreateLogger<MonitorSession>()
+        );
 
     /// <summary>Applies the process-wide I/O settings, opens the store, and checks that it is this OSD's.</summary>
     private static async Task<ObjectStore> OpenStoreAsync(OsdOptions options, CancellationToken stopping)
@@ -136,7 +148,15 @@ internal static class RunCommand
     /// Starts the gRPC host and its OSD, waits until they are asked to stop, and stops both. Earlier crashes are
     /// reported to the monitors in the meantime.
     /// </summary>
-    private static async Task RunHostAsync(WebApplication host, string dataDirectory, MonitorSession monitors, CrashReporter crashes, Func<string, Task> reportExitReason, ILoggerFactory loggers, CancellationToken stopping)
+    private static async Task RunHostAsync(
+        WebApplication host,
+        string dataDirectory,
+        MonitorSession monitors,
+        CrashReporter crashes,
+        Func<string, Task> reportExitReason,
+        ILoggerFactory loggers,
+        CancellationToken stopping
+    )
     {
         OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
         IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();

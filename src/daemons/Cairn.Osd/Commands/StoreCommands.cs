@@ -537,7 +537,11 @@ internal static class StoreCommands
             Osds = { id },
         };
 
-        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity, GetDataDirectory(config));
+        using EntityIdentity identity = EntityIdentity.Load(
+            config.TlsDirectory,
+            config.Entity,
+            GetDataDirectory(config)
+        );
         await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
         return await monitors.CallAsync((client, call) => client.AskSafetyAsync(request, call), stopping);
     }

@@ -147,7 +147,12 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
 
     /// <summary>Makes one change to the first header that does not have only the wanted key yet.</summary>
     /// <returns>False if no header needs a change.</returns>
-    private async Task<bool> AdvanceFirstUnfinishedHeaderAsync(Secret[] keys, Secret wanted, EncryptionPolicy policy, CancellationToken token)
+    private async Task<bool> AdvanceFirstUnfinishedHeaderAsync(
+        Secret[] keys,
+        Secret wanted,
+        EncryptionPolicy policy,
+        CancellationToken token
+    )
     {
         // If no key unlocks a device, the rotation must fail before it stores a new key. The monitors would otherwise
         // take an OSD that cannot be unlocked for a healthy one.
@@ -181,7 +186,9 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
     {
         (int[] slots, (int Id, JsonNode Json)[] headerTokens) = await device.ReadHeaderAsync(cancellationToken);
         List<KeyToken> keyTokens = ParseTokens(headerTokens);
-        List<int> wantedSlots = await WhereAsync(slots, slot => device.TestAsync(wanted.Value.Memory, slot, cancellationToken));
+        List<int> wantedSlots = await WhereAsync(slots, slot =>
+            device.TestAsync(wanted.Value.Memory, slot, cancellationToken)
+        );
 
         bool hasWantedToken = keyTokens.Exists(keyToken => keyToken.Name == wanted.Name);
         if (!hasWantedToken)

@@ -103,7 +103,12 @@ internal sealed class HeartbeatConnection(
     {
         try
         {
-            DataConnection connection = await connector.ConnectAsync(address, EntityName.Osd(peer.Value), this, _stopping.Token);
+            DataConnection connection = await connector.ConnectAsync(
+                address,
+                EntityName.Osd(peer.Value),
+                this,
+                _stopping.Token
+            );
             AdoptConnection(connection);
             return true;
         }

@@ -60,7 +60,12 @@ internal sealed class PgLoader(
     /// Makes one attempt to fetch the maps. If the monitors are unavailable, are behind this OSD, or have a different
     /// history, it logs the reason and returns null.
     /// </summary>
-    private async Task<LoadResult?> TryFetchMapsAsync(StoredPgIndex pgs, OsdMap? storedMap, Epoch newestSeenEpoch, CancellationToken stopping)
+    private async Task<LoadResult?> TryFetchMapsAsync(
+        StoredPgIndex pgs,
+        OsdMap? storedMap,
+        Epoch newestSeenEpoch,
+        CancellationToken stopping
+    )
     {
         try
         {

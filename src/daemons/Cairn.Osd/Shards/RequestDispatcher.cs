@@ -349,5 +349,6 @@ internal sealed class RequestDispatcher(
     /// Returns the space that a write takes. A full store logs only a rejection instead of the data. If the data were
     /// counted anyway, clients that retry would keep the store full.
     /// </summary>
-    private int EstimateStoredBytes(ClientRequest request) => space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(request.Op);
+    private int EstimateStoredBytes(ClientRequest request) =>
+        space.IsFull ? 0 : request.Payload.Length + GetRepeatedBytes(request.Op);
 }

@@ -114,7 +114,10 @@ internal sealed class UnitAllocator
             return run;
         }
 
-        return run with { Count = run.Count + nextCount };
+        return run with
+        {
+            Count = run.Count + nextCount,
+        };
     }
 
     /// <summary>Finds the first place with this many contiguous free units, or else the largest free run.</summary>
