@@ -167,7 +167,7 @@ public sealed class OsdFailureDetector
     /// <summary>
     /// Builds the change for an OSD that enough peers have reported, with the cause that they indicate.
     /// </summary>
-    private static OsdMarkDown CreateMarkDownFromReports(
+    private OsdMarkDown CreateMarkDownFromReports(
         OsdMap map,
         LivenessOptions options,
         OsdId osd,
