@@ -159,7 +159,8 @@ public sealed class BootstrapOsdTests : IDisposable
         _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.7]\nosd_data = /srv/old\n");
         Assert.Equal((0, ""), Run("--data", _data, "--replace", "7"));
         Assert.Matches(
-            "(?s)^cairn osd replace 7\nsystemctl disable --now cairn-osd@7\n.*--osd-id 7\n.*enable --now cairn-osd@7",
+            "(?s)^cairn osd replace 7\nsystemctl disable --now cairn-osd@7\n"
+                + ".*--osd-id 7 --format json\n.*enable --now cairn-osd@7",
             ReadLog()
         );
 
