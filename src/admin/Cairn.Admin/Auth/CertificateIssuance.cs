@@ -147,7 +147,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         return CreateResult(outputDirectory, revokedPrevious: registration.HasRevoked);
     }
 
-    /// <returns>Null if the key is not on this host. Offline that is an error, because nothing else can sign.</returns>
+    /// <returns>
+    /// Null if this host has no usable key for the current CA. Offline that is an error, because nothing else can sign.
+    /// </returns>
     private ClusterCa? TryOpenSigningCa(TrustedCas trustedCas) =>
         options.Offline ? ClusterCa.Open(options.TlsDirectory) : TryOpenCa(options.TlsDirectory, trustedCas.Current);
 

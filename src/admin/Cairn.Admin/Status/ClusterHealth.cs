@@ -36,7 +36,7 @@ public sealed record ClusterHealth(HealthStatus Status, IReadOnlyList<FailedHeal
             check.SinceUnixMs
         )
         {
-            Subjects = [.. check.Subjects],
+            Subjects = [.. check.Subjects.Select(static subject => new CheckSubject(subject.Kind, subject.Name))],
         });
         return new ClusterHealth(ToStatus(report.Status), [.. checks]);
     }
@@ -64,5 +64,9 @@ public sealed record FailedHealthCheck(
 {
     /// <summary>What the first lines of detail are about. It is empty for most checks.</summary>
     [JsonIgnore]
-    public IReadOnlyList<HealthSubject> Subjects { get; internal init; } = [];
+    public IReadOnlyList<CheckSubject> Subjects { get; internal init; } = [];
 }
+
+/// <summary>Something that a failed health check is about.</summary>
+/// <param name="Name">The name that commands accept, such as "osd.3", "1.2f" or "noout".</param>
+public sealed record CheckSubject(HealthSubjectKind Kind, string Name);

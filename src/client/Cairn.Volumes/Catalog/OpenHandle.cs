@@ -53,7 +53,7 @@ internal sealed class OpenHandle
         }
 
         // If the monitors drop the handle, this action registers it again. A command without an Open action of its own
-        // either creates a snapshot, which is read-only, or begins a job, which writes.
+        // either creates a snapshot, which is read-only, or else belongs to a job, whose handle is writable.
         _reopenAction = command.Open?.Clone() ?? new VolumeOpen { Writable = !isNewSnapshot, RunsJob = !isNewSnapshot };
         _reopenAction.OpenedVersion = reply.OpenedVersion;
         _reopenAction.Resuming = false;

@@ -194,8 +194,8 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
-    /// Requires that the cluster issued a certificate and has not revoked it, and returns its holder. An entity's
-    /// certificates have numbered generations, by which they are revoked.
+    /// Requires that the cluster issued a certificate and has not revoked it, and returns its holder. A certificate
+    /// is revoked by the ID of its key, or together with all others of its entity up to a generation number.
     /// </summary>
     private Credential RequireRenewable(X509Certificate2 certificate)
     {

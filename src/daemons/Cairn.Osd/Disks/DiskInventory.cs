@@ -95,7 +95,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
     /// <summary>Lists entire disks, as well as partitions and composite devices that contain a store.</summary>
     public List<Disk> List() => [.. Inspect().Select(static inspected => inspected.Disk)];
 
-    /// <summary>Lists this host's block devices in order of name, together with their contents.</summary>
+    /// <summary>Lists the same disks as <see cref="List"/>, in order of name, together with their contents.</summary>
     public List<InspectedDisk> Inspect()
     {
         List<InspectedDisk> disks = [];

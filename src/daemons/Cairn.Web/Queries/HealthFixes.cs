@@ -67,7 +67,7 @@ internal static class HealthFixes
         Fix[] replacements = ForSubjects(check, HealthSubjectKind.Osd, Replace);
 
         // A destroyed OSD is already being replaced, but it can still be marked out.
-        HealthSubject? firstOsd = check.Subjects.FirstOrDefault(static subject =>
+        CheckSubject? firstOsd = check.Subjects.FirstOrDefault(static subject =>
             subject.Kind is HealthSubjectKind.Osd or HealthSubjectKind.DestroyedOsd
         );
         return firstOsd is null ? [] : [.. replacements, MarkOut(firstOsd.Name)];
@@ -83,7 +83,7 @@ internal static class HealthFixes
     /// <summary>Creates a fix for each of the check's first subjects of one kind.</summary>
     private static Fix[] ForSubjects(FailedHealthCheck check, HealthSubjectKind kind, Func<string, Fix> createFix)
     {
-        IEnumerable<HealthSubject> subjects = check.Subjects.Where(subject => subject.Kind == kind).Take(MaxSubjects);
+        IEnumerable<CheckSubject> subjects = check.Subjects.Where(subject => subject.Kind == kind).Take(MaxSubjects);
         return [.. subjects.Select(subject => createFix(subject.Name))];
     }
 

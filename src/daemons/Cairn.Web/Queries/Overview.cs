@@ -53,7 +53,7 @@ internal sealed partial record Overview(
     /// </summary>
     private static string GetAdvice(FailedHealthCheck check)
     {
-        HealthSubject? first = check.Subjects.Count > 0 ? check.Subjects[0] : null;
+        CheckSubject? first = check.Subjects.Count > 0 ? check.Subjects[0] : null;
         bool isOsd = first?.Kind is HealthSubjectKind.Osd or HealthSubjectKind.DestroyedOsd;
         string osdId = isOsd ? first!.Name["osd.".Length..] : "N";
 

@@ -92,7 +92,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
             BufferRelease.ReturnToSharedPool(smallBuffer);
 
             // If a write has failed, its exception replaces any other, because the caller needs it to know whether the
-            // data may still reach the pool.
+            // data may still reach the pool. Of several failed writes, only the first is reported.
             await Task.WhenAll(writesInFlight);
         }
     }

@@ -372,7 +372,11 @@ internal sealed class ShardGather(
         ReadOnlyMemory<byte>[] data = [];
         if (request.Sink is null)
         {
-            data = [.. request.Ranges.Select(range => GetData(shards, range))];
+            data = new ReadOnlyMemory<byte>[request.Ranges.Count];
+            for (int i = 0; i < data.Length; i++)
+            {
+                data[i] = GetData(shards, request.Ranges[i]);
+            }
         }
         else if (reads.Exists(static r => r.IsForDecoding))
         {

@@ -287,8 +287,8 @@ public sealed class EventLoop
     }
 
     /// <summary>
-    /// Waits for socket events or queued work. Sends that were deferred for batching are flushed before the loop
-    /// sleeps.
+    /// Waits for socket events or queued work. Sends that were deferred for batching get a chance to go out first. If
+    /// any remain, the wait is limited to <see cref="MaxDeferMs"/>.
     /// </summary>
     /// <returns>The number of events, which may be 0.</returns>
     private int WaitForEvents(Span<byte> events)
