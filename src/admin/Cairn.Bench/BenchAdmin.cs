@@ -34,32 +34,47 @@ public sealed class BenchAdmin
     {
         options = ValidateAndNormalize(options);
         ThrowIfObjectCountIsMissing(options);
-        return await RunInterruptibleAsync(pool, options, MeasureAsync, cancellationToken);
+        return await RunInterruptibleAsync(
+            pool,
+            options,
+            (workload, meter, oldObjectCount) =>
+                MeasureWritesAsync(workload, meter, oldObjectCount, verify, keep, cancellationToken),
+            cancellationToken
+        );
+    }
 
-        async Task<BenchReport> MeasureAsync(BenchWorkload workload, ResourceUsageMeter meter, long oldObjectCount)
+    /// <summary>Measures writes, verifies them if that is requested, and then keeps or removes the objects.</summary>
+    /// <param name="oldObjectCount">The number of objects that an earlier run with the same name has left.</param>
+    private static async Task<BenchReport> MeasureWritesAsync(
+        BenchWorkload workload,
+        ResourceUsageMeter meter,
+        long oldObjectCount,
+        bool verify,
+        bool keep,
+        CancellationToken cancellationToken
+    )
+    {
+        (BenchReport report, IReadOnlyList<long> writtenChunks, long objectCount) = await workload.RunWritesAsync(
+            meter,
+            cancellationToken
+        );
+        if (verify)
         {
-            (BenchReport report, IReadOnlyList<long> writtenChunks, long objectCount) = await workload.RunWritesAsync(
-                meter,
-                cancellationToken
-            );
-            if (verify)
-            {
-                report = await AddVerificationAsync(report, workload, writtenChunks, cancellationToken);
-            }
-
-            if (keep)
-            {
-                await KeepObjectsAsync(workload, writtenChunks, objectCount, oldObjectCount, cancellationToken);
-            }
-            else
-            {
-                // An earlier run with the same name may have left more objects than this one wrote.
-                long existingCount = Math.Max(objectCount, oldObjectCount);
-                await workload.RemoveObjectsAsync(from: 0, end: existingCount, cancellationToken);
-            }
-
-            return report;
+            report = await AddVerificationAsync(report, workload, writtenChunks, cancellationToken);
         }
+
+        if (keep)
+        {
+            await KeepObjectsAsync(workload, writtenChunks, objectCount, oldObjectCount, cancellationToken);
+        }
+        else
+        {
+            // An earlier run with the same name may have left more objects than this one wrote.
+            long existingCount = Math.Max(objectCount, oldObjectCount);
+            await workload.RemoveObjectsAsync(from: 0, end: existingCount, cancellationToken);
+        }
+
+        return report;
     }
 
     private static void ThrowIfObjectCountIsMissing(BenchOptions options)
@@ -232,7 +247,13 @@ public sealed class BenchAdmin
         BenchRun run = new(options, _monitors.Time);
         ResourceUsageMeter meter = new(client.Map, osds, _monitors);
         string workloadName = isWrite ? "write" : "read";
-        return await run.RunAsync(workloadName, operations: long.MaxValue, ReadOrWriteAsync, meter, cancellationToken);
+        return await run.RunAsync(
+            workloadName,
+            operationLimit: long.MaxValue,
+            ReadOrWriteAsync,
+            meter,
+            cancellationToken
+        );
 
         Task ReadOrWriteAsync(int worker, long operation)
         {
@@ -329,7 +350,8 @@ public sealed class BenchAdmin
         BenchWorkload workload = new(clients.Pools, options, leftover.Seed);
         await workload.RemoveObjectsAsync(from, leftover.Objects, cancellationToken);
 
-        if (from == 0)
+        bool hasRemovedAllObjects = from == 0;
+        if (hasRemovedAllObjects)
         {
             await BenchWorkload.RemoveMetadataAsync(clients.Pools[0], name, cancellationToken);
         }

@@ -37,24 +37,25 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
 
     /// <summary>Runs the warm-up, if there is one, and then the measurement. Call it only once.</summary>
     /// <param name="work">The name of the workload in the report, such as "write".</param>
-    /// <param name="operations">The number of operations, or long.MaxValue to run until the time is up.</param>
+    /// <param name="operationLimit">The number of operations, or long.MaxValue to run until the time is up.</param>
     /// <param name="operation">Performs one operation, given the worker index and the operation number.</param>
     /// <param name="meter">
     /// Notified when the measurement begins and ends, or null to skip measuring resource usage.
     /// </param>
     public async Task<BenchReport> RunAsync(
         string work,
-        long operations,
+        long operationLimit,
         Func<int, long, Task> operation,
         ResourceUsageMeter? meter,
         CancellationToken cancellationToken
     )
     {
-        _operationLimit = operations;
+        _operationLimit = operationLimit;
 
         // The workers of the warm-up keep running into the measurement. Without a warm-up, they start after it begins.
+        bool hasWarmUp = options.WarmUp > TimeSpan.Zero;
         Task[] workers = [];
-        if (options.WarmUp > TimeSpan.Zero)
+        if (hasWarmUp)
         {
             workers = StartWorkers(operation, cancellationToken);
             await Task.Delay(options.WarmUp, time, cancellationToken);
@@ -66,8 +67,7 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         }
 
         long startedAt = StartMeasurement();
-        bool areWorkersRunning = workers.Length > 0;
-        if (!areWorkersRunning)
+        if (!hasWarmUp)
         {
             workers = StartWorkers(operation, cancellationToken);
         }

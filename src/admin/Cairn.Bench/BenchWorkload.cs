@@ -55,7 +55,8 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         if (options.Pattern == BenchPattern.Overwrite)
         {
             // The objects start with other data, so that a reader can detect whether a chunk was overwritten.
-            BenchPayload otherPayload = new(~seed, options.Size);
+            ulong otherSeed = ~seed;
+            BenchPayload otherPayload = new(otherSeed, options.Size);
             await PrefillAllObjectsAsync(otherPayload, cancellationToken);
         }
 
@@ -251,15 +252,23 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
             throw new AdminException(ErrorCode.IoError, $"cannot prefill the benchmark objects: {report.FirstError}");
         }
 
-        Task WriteObjectAsync(int worker, long operation)
-        {
-            long number = getObjectNumber(operation);
+        Task WriteObjectAsync(int worker, long index) =>
+            PrefillObjectAsync(worker, getObjectNumber(index), payload, buffers[worker], cancellationToken);
+    }
 
-            // Objects differ only in their block headers, so the rest of the buffer is reused.
-            payload.WriteBlockHeaders(buffers[worker], number, offset: 0);
-            PoolContext pool = GetPoolContext(worker, number);
-            return pool.WriteFullAsync(GetObjectName(number), buffers[worker], cancellationToken);
-        }
+    /// <summary>Writes one entire object from a buffer that already holds an object of the same payload.</summary>
+    private Task PrefillObjectAsync(
+        int worker,
+        long objectNumber,
+        BenchPayload payload,
+        byte[] buffer,
+        CancellationToken cancellationToken
+    )
+    {
+        // Objects differ only in their block headers, so the rest of the buffer is reused.
+        payload.WriteBlockHeaders(buffer, objectNumber, offset: 0);
+        PoolContext pool = GetPoolContext(worker, objectNumber);
+        return pool.WriteFullAsync(GetObjectName(objectNumber), buffer, cancellationToken);
     }
 
     /// <summary>Fills the buffer with the contents of a chunk (a part of an object), and writes that chunk.</summary>
@@ -272,26 +281,26 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         bool canReuseContents = true
     )
     {
-        long number = _plan.GetObjectNumber(chunk);
+        long objectNumber = _plan.GetObjectNumber(chunk);
         int offset = _plan.GetOffset(chunk);
-        PoolContext pool = GetPoolContext(worker, number);
+        PoolContext pool = GetPoolContext(worker, objectNumber);
         bool isWholeObject = options.ChunksPerObject == 1;
         if (isWholeObject && canReuseContents)
         {
             // Whole objects differ only in their block headers, so nothing else has to be rewritten.
-            _payload.WriteBlockHeaders(buffer, number, offset);
+            _payload.WriteBlockHeaders(buffer, objectNumber, offset);
         }
         else
         {
-            _payload.Fill(buffer, number, offset);
+            _payload.Fill(buffer, objectNumber, offset);
         }
 
         if (isWholeObject)
         {
-            return pool.WriteFullAsync(GetObjectName(number), buffer, cancellationToken);
+            return pool.WriteFullAsync(GetObjectName(objectNumber), buffer, cancellationToken);
         }
 
-        return pool.WriteAsync(GetObjectName(number), offset, buffer, cancellationToken);
+        return pool.WriteAsync(GetObjectName(objectNumber), offset, buffer, cancellationToken);
     }
 
     /// <summary>
@@ -300,11 +309,11 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
     /// </summary>
     private async Task ReadChunkAsync(int worker, long chunk, bool verify, CancellationToken cancellationToken)
     {
-        long number = _plan.GetObjectNumber(chunk);
+        long objectNumber = _plan.GetObjectNumber(chunk);
         int offset = _plan.GetOffset(chunk);
-        PoolContext pool = GetPoolContext(worker, number);
+        PoolContext pool = GetPoolContext(worker, objectNumber);
         using ReadBuffer read = await pool.ReadBufferAsync(
-            GetObjectName(number),
+            GetObjectName(objectNumber),
             offset,
             options.OpSize,
             cancellationToken
@@ -313,7 +322,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         string? mismatch = null;
         if (verify)
         {
-            mismatch = _payload.FindMismatch(read.Memory.Span, number, offset, options.OpSize);
+            mismatch = _payload.FindMismatch(read.Memory.Span, objectNumber, offset, options.OpSize);
         }
         else if (read.Memory.Length != options.OpSize)
         {
@@ -322,7 +331,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
 
         if (mismatch is not null)
         {
-            throw new IOException($"object '{GetObjectName(number)}' {mismatch}");
+            throw new IOException($"object '{GetObjectName(objectNumber)}' {mismatch}");
         }
     }
 

@@ -56,9 +56,9 @@ public sealed record ProcessResourceUsage(
         long operations
     )
     {
-        double PerOp(ulong was, ulong now) => Math.Round((now - (double)was) / Math.Max(1, operations), 3);
+        double IncreasePerOp(ulong was, ulong now) => Math.Round((now - (double)was) / Math.Max(1, operations), 3);
 
-        double cpuUsPerOp = PerOp(before.CpuUs, after.CpuUs);
+        double cpuUsPerOp = IncreasePerOp(before.CpuUs, after.CpuUs);
         double payloadBytes = after.PayloadBytes - before.PayloadBytes;
         double copiesPerByte = payloadBytes > 0 ? (after.CopiedBytes - before.CopiedBytes) / payloadBytes : 0;
         return new ProcessResourceUsage(
@@ -70,11 +70,11 @@ public sealed record ProcessResourceUsage(
             Collections: (long)(after.Collections - before.Collections),
             FullCollections: (long)(after.FullCollections - before.FullCollections),
             PauseMs: Math.Round((after.CollectionPauseUs - before.CollectionPauseUs) / 1000.0, 1),
-            AllocatedBytesPerOp: Math.Round(PerOp(before.AllocatedBytes, after.AllocatedBytes), 1),
-            SendsPerOp: PerOp(before.Sends, after.Sends),
-            ReceivesPerOp: PerOp(before.Receives, after.Receives),
-            WakesPerOp: PerOp(before.LoopWakeups, after.LoopWakeups),
-            RoundsPerOp: PerOp(before.LoopIterations, after.LoopIterations),
+            AllocatedBytesPerOp: Math.Round(IncreasePerOp(before.AllocatedBytes, after.AllocatedBytes), 1),
+            SendsPerOp: IncreasePerOp(before.Sends, after.Sends),
+            ReceivesPerOp: IncreasePerOp(before.Receives, after.Receives),
+            WakesPerOp: IncreasePerOp(before.LoopWakeups, after.LoopWakeups),
+            RoundsPerOp: IncreasePerOp(before.LoopIterations, after.LoopIterations),
             CopiesPerByte: Math.Round(copiesPerByte, 3)
         );
     }

@@ -50,8 +50,9 @@ internal sealed class ResourceUsageMeter(OsdMap map, OsdAdminClients osds, Monit
         };
         foreach (OsdId osd in map.GetOsdIds())
         {
-            OsdState info = map.GetOsd(osd)!;
-            if (!info.Up || info.AdminAddress.Length == 0)
+            OsdState? state = map.GetOsd(osd);
+            bool canBeQueried = state is not null && state.Up && state.AdminAddress.Length > 0;
+            if (!canBeQueried)
             {
                 continue;
             }

@@ -128,6 +128,7 @@ internal sealed record DevCluster
         }
         catch (IOException e) when (e is not FileNotFoundException and not DirectoryNotFoundException)
         {
+            // FileShare.None makes the open fail while another process has the file open.
             throw new AdminException(
                 ErrorCode.ConcurrentChange,
                 $"another command is adding a daemon to the dev cluster in {RootDirectory}; "
@@ -135,7 +136,8 @@ internal sealed record DevCluster
             );
         }
 
-        return (TryLoad(RootDirectory) ?? this, lockFile);
+        DevCluster reloaded = TryLoad(RootDirectory) ?? this;
+        return (reloaded, lockFile);
     }
 
     /// <summary>Replaces the file atomically, so that a reader never sees partial contents.</summary>

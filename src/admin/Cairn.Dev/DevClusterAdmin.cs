@@ -67,14 +67,18 @@ public sealed class DevClusterAdmin
             cluster = await launcher.StartStoppedDaemonsAsync(cluster, cluster.Daemons, cancellationToken);
         }
 
-        // The pointer file names the default cluster.
+        MakeDefaultUnlessOneIsRunning(cluster);
+        cluster = await AddMissingServicesAsync(launcher, cluster, services, cancellationToken);
+        return new DevClusterAdmin(cluster);
+    }
+
+    /// <summary>Writes the file that names the default cluster, unless the cluster that it names is running.</summary>
+    private static void MakeDefaultUnlessOneIsRunning(DevCluster cluster)
+    {
         if (DevClusterPointerFile.FindRunning() is null)
         {
             DevClusterPointerFile.Write(cluster);
         }
-
-        cluster = await AddMissingServicesAsync(launcher, cluster, services, cancellationToken);
-        return new DevClusterAdmin(cluster);
     }
 
     /// <summary>
@@ -186,7 +190,8 @@ public sealed class DevClusterAdmin
         CancellationToken cancellationToken = default
     )
     {
-        // OSDs stop before the monitors, because they need the monitors to mark them down.
+        // OSDs stop before the monitors, because they need the monitors to mark them down. The names "osds" and "mons"
+        // select all daemons of that type.
         IEnumerable<string> services = _cluster.Daemons.Where(static d => d.IsService).Select(static d => d.Name);
         IReadOnlyList<string> killedServices = await StopAsync(services, cancellationToken);
         IReadOnlyList<string> killedOsds = await StopAsync(["osds"], cancellationToken);

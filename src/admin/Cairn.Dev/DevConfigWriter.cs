@@ -57,9 +57,7 @@ internal static class DevConfigWriter
 
         foreach (DevDaemon monitor in monitors)
         {
-            AppendLine($"\n[{monitor.Name}]");
-            AppendLine($"mon_addr = {address}:{GetMonitorPort(monitor)}");
-            AppendLine($"mon_raft_addr = {address}:{GetRaftPort(monitor)}");
+            conf.Append(FormatMonitorSection(monitor, $"{address}"));
         }
 
         foreach (DevDaemon osd in cluster.Osds)
@@ -69,6 +67,11 @@ internal static class DevConfigWriter
 
         File.WriteAllText(cluster.ConfPath, conf.ToString());
     }
+
+    private static string FormatMonitorSection(DevDaemon monitor, string host) =>
+        $"\n[{monitor.Name}]\n"
+        + $"mon_addr = {host}:{GetMonitorPort(monitor)}\n"
+        + $"mon_raft_addr = {host}:{GetRaftPort(monitor)}\n";
 
     /// <summary>Returns the default options that the settings do not replace, followed by the settings.</summary>
     private static IEnumerable<KeyValuePair<string, string>> AddDefaults(
@@ -104,7 +107,7 @@ internal static class DevConfigWriter
         // The new address goes to the front of the mon_host list, and the new section to the end of the file.
         string conf = File.ReadAllText(cluster.ConfPath);
         conf = conf.Replace("\nmon_host = ", $"\nmon_host = {address},", StringComparison.Ordinal);
-        conf += $"\n[{monitor.Name}]\nmon_addr = {address}\nmon_raft_addr = {raftAddress}\n";
+        conf += FormatMonitorSection(monitor, host);
         File.WriteAllText(cluster.ConfPath, conf);
         return (address, raftAddress);
     }

@@ -131,14 +131,24 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         await DaemonProcessRunner.MkfsAsync(cluster, monitor, arguments: [], cancellationToken);
 
         cluster = StartDaemons(cluster, [monitor]);
-        await WaitUntilAsync(cluster, [monitor], $"{monitor.Name} to join", _ => IsInQuorumAsync(), cancellationToken);
+        await WaitUntilAsync(
+            cluster,
+            started: [monitor],
+            what: $"{monitor.Name} to join",
+            isDone: _ => IsInQuorumAsync(monitor, monitorConnection, cancellationToken),
+            cancellationToken
+        );
         return cluster;
+    }
 
-        async Task<bool> IsInQuorumAsync()
-        {
-            MonStatReply stat = await monitorConnection.GetMonStatAsync(cancellationToken);
-            return stat.Monitors.Any(m => m.Name == monitor.Id && m.InQuorum);
-        }
+    private static async Task<bool> IsInQuorumAsync(
+        DevDaemon monitor,
+        MonitorConnection monitorConnection,
+        CancellationToken cancellationToken
+    )
+    {
+        MonStatReply stat = await monitorConnection.GetMonStatAsync(cancellationToken);
+        return stat.Monitors.Any(m => m.Name == monitor.Id && m.InQuorum);
     }
 
     /// <summary>Monitors are named with consecutive letters: mon.a, mon.b and so on.</summary>
@@ -177,49 +187,52 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         CancellationToken cancellationToken
     )
     {
-        DevDaemon[] dead = [.. daemons.Where(d => !d.IsAlive)];
-        DevDaemon[] deadStorage = [.. dead.Where(d => !d.IsService)];
-        DevDaemon[] deadServices = [.. dead.Where(d => d.IsService)];
+        DevDaemon[] stopped = [.. daemons.Where(d => !d.IsAlive)];
+        DevDaemon[] stoppedStorage = [.. stopped.Where(d => !d.IsService)];
+        DevDaemon[] stoppedServices = [.. stopped.Where(d => d.IsService)];
 
         // The services are clients of the cluster, so the monitors and OSDs start first.
-        cluster = await StartStorageAsync(cluster, deadStorage, cancellationToken);
-        cluster = StartDaemons(cluster, deadServices);
-        foreach (DevDaemon service in deadServices)
+        cluster = await StartStorageAsync(cluster, stoppedStorage, cancellationToken);
+        cluster = StartDaemons(cluster, stoppedServices);
+        foreach (DevDaemon service in stoppedServices)
         {
-            await WaitUntilAsync(
-                cluster,
-                [service],
-                $"cairn-{service.Name} to listen",
-                _ => DevServices.IsListeningAsync(cluster, service.Name, cancellationToken),
-                cancellationToken
-            );
+            await WaitUntilListeningAsync(cluster, service, cancellationToken);
         }
 
         return cluster;
     }
 
+    private Task WaitUntilListeningAsync(DevCluster cluster, DevDaemon service, CancellationToken cancellationToken) =>
+        WaitUntilAsync(
+            cluster,
+            started: [service],
+            what: $"cairn-{service.Name} to listen",
+            isDone: _ => DevServices.IsListeningAsync(cluster, service.Name, cancellationToken),
+            cancellationToken
+        );
+
     /// <summary>Starts monitors and waits for a leader, and then starts OSDs and waits until they are up.</summary>
     private async Task<DevCluster> StartStorageAsync(
         DevCluster cluster,
-        DevDaemon[] dead,
+        DevDaemon[] stopped,
         CancellationToken cancellationToken
     )
     {
-        DevDaemon[] deadMonitors = [.. dead.Where(d => d.IsMonitor)];
-        DevDaemon[] deadOsds = [.. dead.Where(d => !d.IsMonitor)];
+        DevDaemon[] stoppedMonitors = [.. stopped.Where(d => d.IsMonitor)];
+        DevDaemon[] stoppedOsds = [.. stopped.Where(d => !d.IsMonitor)];
 
-        cluster = StartDaemons(cluster, deadMonitors);
+        cluster = StartDaemons(cluster, stoppedMonitors);
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "client.admin");
         await using MonitorConnection monitorConnection = Connect(config);
-        await WaitForLeaderAsync(cluster, deadMonitors, monitorConnection, cancellationToken);
+        await WaitForLeaderAsync(cluster, stoppedMonitors, monitorConnection, cancellationToken);
         cluster = await PruneRemovedMonitorsAsync(cluster, monitorConnection, cancellationToken);
-        if (deadOsds.Length == 0)
+        if (stoppedOsds.Length == 0)
         {
             return cluster;
         }
 
         OsdMap map = await monitorConnection.GetMapAsync(cancellationToken);
-        DevDaemon[] osds = SelectOsdsStillInCluster(deadOsds, map);
+        DevDaemon[] osds = SelectOsdsStillInCluster(stoppedOsds, map);
         cluster = StartDaemons(cluster, osds);
         await WaitForOsdsAsync(cluster, osds, epochAtStart: map.Epoch, monitorConnection, cancellationToken);
         return cluster;

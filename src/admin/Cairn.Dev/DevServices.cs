@@ -40,10 +40,16 @@ internal static class DevServices
         {
             await admin.Web.SetUpAsync(hosts: [], cancellationToken: cancellationToken);
             await admin.Web.SetAllowedAsync("client.admin", isAllowed: true, cancellationToken);
-            return;
         }
+        else
+        {
+            await SetUpS3Async(cluster, admin, cancellationToken);
+        }
+    }
 
-        // The only other service is the S3 gateway. The developer gets a key for it in a shell script.
+    /// <summary>Sets up the S3 gateway, and writes a shell script that gives the developer a key for it.</summary>
+    private static async Task SetUpS3Async(DevCluster cluster, CairnAdmin admin, CancellationToken cancellationToken)
+    {
         await admin.S3.SetUpAsync(cancellationToken: cancellationToken);
         S3Credentials key = await CreateS3KeyAsync(admin.S3, cancellationToken);
         string[] environment =

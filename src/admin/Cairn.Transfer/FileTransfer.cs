@@ -147,18 +147,19 @@ public sealed record FileTransfer(PoolContext Pool)
         // OfType skips the null results of objects that were removed after they were listed.
         return objects
             .Where(o => o.Name.StartsWith(Prefix, StringComparison.Ordinal))
-            .SelectPipelinedAsync(StatsInFlight, DescribeAsync)
+            .SelectPipelinedAsync(StatsInFlight, found => DescribeAsync(found, detail, cancellationToken))
             .OfType<StoredFile>();
+    }
 
-        async Task<StoredFile?> DescribeAsync(ListedObject found)
+    /// <returns>Null if details are requested and the object no longer exists.</returns>
+    private async Task<StoredFile?> DescribeAsync(ListedObject found, bool detail, CancellationToken cancellationToken)
+    {
+        if (!detail)
         {
-            if (!detail)
-            {
-                return new StoredFile(found.Name, found.Namespace);
-            }
-
-            return await TryStatAsync(found, cancellationToken);
+            return new StoredFile(found.Name, found.Namespace);
         }
+
+        return await TryStatAsync(found, cancellationToken);
     }
 
     /// <summary>Gets an object's size, modification time and attributes.</summary>
@@ -186,17 +187,30 @@ public sealed record FileTransfer(PoolContext Pool)
         CancellationToken cancellationToken = default
     )
     {
-        IAsyncEnumerable<string> objectNames = names is null
-            ? ListAsync(cancellationToken: cancellationToken).Select(o => o.Name)
-            : names.Select(name => Prefix + name).ToAsyncEnumerable();
+        if (names is not null)
+        {
+            IAsyncEnumerable<string> fullNames = names.Select(name => Prefix + name).ToAsyncEnumerable();
+            return await RemoveObjectsAsync(fullNames, cancellationToken);
+        }
 
+        // An object that disappeared after it was listed is not an error, because the caller did not name it.
+        IAsyncEnumerable<string> listed = ListAsync(cancellationToken: cancellationToken).Select(o => o.Name);
+        (int removed, _) = await RemoveObjectsAsync(listed, cancellationToken);
+        return (removed, []);
+    }
+
+    /// <summary>Removes objects in parallel.</summary>
+    /// <returns>The number of objects removed, and an error message for each that did not exist.</returns>
+    private async Task<(int Removed, IReadOnlyCollection<string> Missing)> RemoveObjectsAsync(
+        IAsyncEnumerable<string> objectNames,
+        CancellationToken cancellationToken
+    )
+    {
         int removed = 0;
         ConcurrentQueue<string> missing = [];
         ParallelOptions parallel = new() { MaxDegreeOfParallelism = InFlight, CancellationToken = cancellationToken };
         await Parallel.ForEachAsync(objectNames, parallel, RemoveObjectAsync);
-
-        // An object that disappeared after it was listed is not an error, because the caller did not name it.
-        return (removed, names is null ? [] : missing);
+        return (removed, missing);
 
         async ValueTask RemoveObjectAsync(string name, CancellationToken token)
         {

@@ -35,7 +35,11 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
         HashSet<string> specialPaths = [.. _specialFiles.Select(static s => s.Path)];
         _directories.ApplyDefaultPermissions(excluded: specialPaths);
         CreateSpecialFiles();
+        ThrowIfAnyFailed();
+    }
 
+    private void ThrowIfAnyFailed()
+    {
         if (_failures.TryPeek(out AdminException? failure))
         {
             throw new AdminException(
@@ -70,19 +74,20 @@ internal sealed class TreeDownload(PoolContext pool, string root, string prefix,
     {
         try
         {
-            string path = GetSafePath(_root, name[prefix.Length..]);
+            string relativePath = name[prefix.Length..];
+            string path = GetSafePath(_root, relativePath);
             _directories.EnsureDirectory(Path.GetDirectoryName(path)!);
 
             StripedObject source = new(pool, name);
-            DeferredFileEntry? special = await FileDownload.DownloadAtomicallyAsync(
+            DeferredFileEntry? linkOrDirectory = await FileDownload.DownloadAtomicallyAsync(
                 source,
                 path,
                 count,
                 cancellationToken
             );
-            if (special is not null)
+            if (linkOrDirectory is not null)
             {
-                _specialFiles.Add(special);
+                _specialFiles.Add(linkOrDirectory);
             }
 
             count.RecordFileCompleted();

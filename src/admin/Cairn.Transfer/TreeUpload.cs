@@ -47,20 +47,24 @@ internal sealed class TreeUpload(Func<string, StripedObject> createTarget, strin
         return Parallel.ForEachAsync(
             EnumerateEntries(),
             new ParallelOptions { MaxDegreeOfParallelism = inFlight, CancellationToken = cancellationToken },
-            UploadUnlessDeletedAsync
+            (entry, token) => UploadUnlessDeletedAsync(entry, count, token)
         );
+    }
 
-        async ValueTask UploadUnlessDeletedAsync(FileSystemInfo entry, CancellationToken token)
+    private async ValueTask UploadUnlessDeletedAsync(
+        FileSystemInfo entry,
+        TransferCounter count,
+        CancellationToken cancellationToken
+    )
+    {
+        try
         {
-            try
-            {
-                await UploadEntryAsync(entry, count, token);
-                count.RecordFileCompleted();
-            }
-            catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
-            {
-                // The file was deleted after it was listed, which can happen to the files of running applications.
-            }
+            await UploadEntryAsync(entry, count, cancellationToken);
+            count.RecordFileCompleted();
+        }
+        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            // The file was deleted after it was listed, which can happen to the files of running applications.
         }
     }
 

@@ -47,6 +47,7 @@ internal static class GcSettings
             CurrentProcess.Reexecute();
         }
 
+        // A successful re-execution replaces this process, so this is reached only after a failure.
         Console.Error.WriteLine(
             "warning: cannot re-execute the daemon; continuing with the default garbage collector settings"
         );

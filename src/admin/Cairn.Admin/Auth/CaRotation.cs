@@ -60,6 +60,22 @@ internal static class CaRotation
 
         TrustedCaList wanted = step.Wanted;
         wanted.Version = existing.Version + 1;
+        AuthSetTrustedCas command = CreateCommand(monitors, existing, wanted, abort, confirm);
+        CommandOutcome outcome = await monitors.ApplyAsync(new() { AuthSetTrustedCas = command }, cancellationToken);
+        monitors.Identity.Update(renewed: null, TrustedCas.From(wanted));
+        monitors.Notify(step.Notice);
+        return outcome;
+    }
+
+    /// <summary>Builds the command that replaces the existing list of trusted CAs with the wanted one.</summary>
+    private static AuthSetTrustedCas CreateCommand(
+        MonitorConnection monitors,
+        TrustedCaList existing,
+        TrustedCaList wanted,
+        bool abort,
+        bool confirm
+    )
+    {
         ulong issuerKeyId = Credential.GetKeyId(TrustedCas.From(wanted).Current.PublicKey);
         AuthSetTrustedCas command = new()
         {
@@ -76,10 +92,7 @@ internal static class CaRotation
             command.Signature = SignWithCurrentCa(monitors, wanted);
         }
 
-        CommandOutcome outcome = await monitors.ApplyAsync(new() { AuthSetTrustedCas = command }, cancellationToken);
-        monitors.Identity.Update(renewed: null, TrustedCas.From(wanted));
-        monitors.Notify(step.Notice);
-        return outcome;
+        return command;
     }
 
     private static ByteString SignWithCurrentCa(MonitorConnection monitors, TrustedCaList list)
@@ -405,16 +418,8 @@ internal static class CaRotation
         );
         try
         {
-            if (daemon.Name.IsOsd)
-            {
-                OsdAdmin.OsdAdminClient osd = new(channel);
-                OsdStatusReply status = await osd.OsdStatusAsync(new OsdStatusRequest(), options);
-                return !status.HasAdoptedCaVersion || status.AdoptedCaVersion >= version;
-            }
-
-            MonitorService.MonitorServiceClient monitor = new(channel);
-            ProbeReply probe = await monitor.ProbeAsync(new ProbeRequest(), options);
-            return !probe.HasAdoptedCaVersion || probe.AdoptedCaVersion >= version;
+            uint? adoptedVersion = await QueryAdoptedCaVersionAsync(daemon, channel, options);
+            return adoptedVersion is null || adoptedVersion >= version;
         }
         catch (RpcException e)
         {
@@ -423,6 +428,22 @@ internal static class CaRotation
             // A daemon that denies the request has accepted the connection.
             return e.StatusCode == StatusCode.PermissionDenied;
         }
+    }
+
+    /// <summary>Asks an OSD or a monitor which version of the trusted CAs it uses.</summary>
+    /// <returns>Null if the daemon does not report a version.</returns>
+    private static async Task<uint?> QueryAdoptedCaVersionAsync(Daemon daemon, GrpcChannel channel, CallOptions options)
+    {
+        if (daemon.Name.IsOsd)
+        {
+            OsdAdmin.OsdAdminClient osd = new(channel);
+            OsdStatusReply status = await osd.OsdStatusAsync(new OsdStatusRequest(), options);
+            return status.HasAdoptedCaVersion ? status.AdoptedCaVersion : null;
+        }
+
+        MonitorService.MonitorServiceClient monitor = new(channel);
+        ProbeReply probe = await monitor.ProbeAsync(new ProbeRequest(), options);
+        return probe.HasAdoptedCaVersion ? probe.AdoptedCaVersion : null;
     }
 
     /// <summary>A step that is ready to be submitted to the monitors.</summary>

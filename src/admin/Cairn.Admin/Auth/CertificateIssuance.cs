@@ -96,10 +96,12 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             string path = Path.Combine(directory, $"{request.Entity}.lock");
 
             // OpenOrCreate would create the target of a symbolic link that the directory's owner has put there.
-            bool exists = File.Exists(path);
-            FileMode mode = exists ? FileMode.Open : FileMode.CreateNew;
-            FileAccess access = exists ? FileAccess.Read : FileAccess.Write;
-            return new FileStream(path, mode, access, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose);
+            if (File.Exists(path))
+            {
+                return OpenLockFile(path, FileMode.Open, FileAccess.Read);
+            }
+
+            return OpenLockFile(path, FileMode.CreateNew, FileAccess.Write);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -111,8 +113,13 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         }
     }
 
+    private static FileStream OpenLockFile(string path, FileMode mode, FileAccess access) =>
+        new(path, mode, access, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose);
+
     /// <summary>Signs a certificate with the CA key on this host, and writes it to the output directory.</summary>
-    /// <returns>Null if the key of the current CA is not on this host.</returns>
+    /// <returns>
+    /// Null if this host has no CA key, or if the monitors report that the cluster now uses another CA.
+    /// </returns>
     private async Task<IssuedCertificate?> TryIssueLocallyAsync(
         TrustedCas trustedCas,
         string outputDirectory,

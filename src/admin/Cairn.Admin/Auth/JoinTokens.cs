@@ -107,19 +107,21 @@ internal static class JoinTokens
         Directory.CreateDirectory(directory);
 
         // The claims of a host's daemons are valid only until the host's own claim is redeemed, so that one is last.
-        foreach (ByteString claim in token.DaemonClaims.Append(token.Claim))
+        foreach (ByteString daemonClaim in token.DaemonClaims)
         {
-            bool isDaemonClaim = claim != token.Claim;
             try
             {
-                EntityName entity = await RedeemClaimAsync(token, claim, directory, time, cancellationToken);
-                redeemed.Add(entity);
+                EntityName daemon = await RedeemClaimAsync(token, daemonClaim, directory, time, cancellationToken);
+                redeemed.Add(daemon);
             }
-            catch (MonitorException e) when (e.Code == ErrorCode.InUse && isDaemonClaim)
+            catch (MonitorException e) when (e.Code == ErrorCode.InUse)
             {
                 // The daemon is running again, so it was only restarting and has not lost its key.
             }
         }
+
+        EntityName owner = await RedeemClaimAsync(token, token.Claim, directory, time, cancellationToken);
+        redeemed.Add(owner);
 
         // The new keys were saved as pending files, so that the whole command can be repeated after an interruption.
         DeletePendingKeys(token, directory);

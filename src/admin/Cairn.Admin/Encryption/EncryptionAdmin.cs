@@ -82,9 +82,9 @@ public sealed class EncryptionAdmin
         ByteString replacedKey = replace ? await GetPresentRecoveryKeyAsync(cancellationToken) : ByteString.Empty;
 
         // A new key is saved before the monitors receive it, so that nothing is ever encrypted for a key that is lost.
-        bool generatesKey = path != StandardInput && existingFile is null;
-        using RecoveryKey key = generatesKey ? RecoveryKey.Generate() : RecoveryKey.Read(path);
-        if (generatesKey)
+        bool createsKeyFile = path != StandardInput && existingFile is null;
+        using RecoveryKey key = createsKeyFile ? RecoveryKey.Generate() : RecoveryKey.Read(path);
+        if (createsKeyFile)
         {
             PemFile.Write(path, FileMode.CreateNew, key.ToPem(), isSecret: true);
         }
@@ -97,7 +97,7 @@ public sealed class EncryptionAdmin
         }
 
         // The monitors have refused the key, so a file that this call has created is useless.
-        if (generatesKey)
+        if (createsKeyFile)
         {
             File.Delete(path);
         }

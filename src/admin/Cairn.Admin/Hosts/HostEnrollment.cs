@@ -42,7 +42,6 @@ internal static class HostEnrollment
             // All tokens are created before anything is granted, because the monitors can refuse any of them.
             foreach ((string host, EntityName client) in hosts.Zip(clients))
             {
-                // The enrollment is listed at once, so that its token is withdrawn if adding the claims fails.
                 Enrollment enrollment = await CreateEnrollmentAsync(
                     monitors,
                     map,
@@ -51,6 +50,8 @@ internal static class HostEnrollment
                     options,
                     cancellationToken
                 );
+
+                // The enrollment is listed at once, so that its token is withdrawn if adding the claims fails.
                 enrollments.Add(enrollment);
                 await AddDaemonClaimsAsync(monitors, enrollment, options.Lifetime, cancellationToken);
             }
@@ -59,15 +60,23 @@ internal static class HostEnrollment
         }
         catch (AdminException e) when (IsDefiniteFailure(e))
         {
-            foreach (Enrollment enrollment in enrollments)
-            {
-                await JoinTokens.WithdrawAsync(monitors, enrollment.Token, cancellationToken);
-            }
-
+            await WithdrawTokensAsync(monitors, enrollments, cancellationToken);
             throw;
         }
 
         return [.. enrollments.Select(ToHostToken)];
+    }
+
+    private static async Task WithdrawTokensAsync(
+        MonitorConnection monitors,
+        List<Enrollment> enrollments,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (Enrollment enrollment in enrollments)
+        {
+            await JoinTokens.WithdrawAsync(monitors, enrollment.Token, cancellationToken);
+        }
     }
 
     /// <summary>Finds the daemons of a host that need new keys, and registers the host's own token.</summary>
@@ -249,8 +258,10 @@ internal static class HostEnrollment
             return;
         }
 
-        string name = monitorsOnHost[0];
-        bool isNamedAfterOtherHost = GetOsdsOnHost(map, name).Any();
+        string monitorName = monitorsOnHost[0];
+
+        // A monitor that has the name of a host with OSDs belongs to that host.
+        bool isNamedAfterOtherHost = GetOsdsOnHost(map, monitorName).Any();
         if (isNamedAfterOtherHost)
         {
             return;
@@ -258,8 +269,8 @@ internal static class HostEnrollment
 
         throw new AdminException(
             ErrorCode.AlreadyExists,
-            $"{host} already has the monitor mon.{name}; "
-                + $"if that was lost, run 'cairn mon rm {name}' and repeat this command"
+            $"{host} already has the monitor mon.{monitorName}; "
+                + $"if that was lost, run 'cairn mon rm {monitorName}' and repeat this command"
         );
     }
 

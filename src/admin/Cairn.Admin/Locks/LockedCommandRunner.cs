@@ -50,12 +50,12 @@ public static class LockedCommandRunner
 
         // The lock was lost or the caller canceled, so the program must not continue.
         await StopAsync(process, held.Lost).ConfigureAwait(false);
-        if (!cancellationToken.IsCancellationRequested)
+        if (cancellationToken.IsCancellationRequested)
         {
-            throw new LockLostException($"{LockLostMessage}, so {command[0]} was killed");
+            throw new OperationCanceledException(cancellationToken);
         }
 
-        throw new OperationCanceledException(cancellationToken);
+        throw new LockLostException($"{LockLostMessage}, so {command[0]} was killed");
     }
 
     /// <summary>Returns when the caller cancels.</summary>
@@ -111,26 +111,33 @@ public static class LockedCommandRunner
     )
     {
         TaskCompletionSource<Process> started = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        Thread parent = new(StartAndWait) { IsBackground = true };
+        Thread parent = new(() => StartAndWait(command, fencingToken, started, exited)) { IsBackground = true };
         parent.Start();
         return started.Task;
+    }
 
-        void StartAndWait()
+    /// <summary>Starts the program, and blocks the calling thread until the program has exited.</summary>
+    /// <param name="started">Receives the process, or the reason why it could not be started.</param>
+    private static void StartAndWait(
+        IReadOnlyList<string> command,
+        ObjectVersion fencingToken,
+        TaskCompletionSource<Process> started,
+        Task exited
+    )
+    {
+        try
         {
-            try
-            {
-                // The setpriv utility requests SIGKILL for when the parent thread ends, and then runs the program.
-                ProcessStartInfo start = new("setpriv", ["--pdeathsig", "KILL", "--", .. command]);
-                start.Environment["CAIRN_FENCING_TOKEN"] = fencingToken.ToString();
-                Process process = Process.Start(start)!;
-                started.SetResult(process);
-                exited.WaitForResult();
-            }
-            catch (Win32Exception e)
-            {
-                string message = $"cannot run setpriv, which is in util-linux: {e.Message}";
-                started.SetException(new AdminException(ErrorCode.ProgramFailed, message));
-            }
+            // The setpriv utility requests SIGKILL for when the parent thread ends, and then runs the program.
+            ProcessStartInfo start = new("setpriv", ["--pdeathsig", "KILL", "--", .. command]);
+            start.Environment["CAIRN_FENCING_TOKEN"] = fencingToken.ToString();
+            Process process = Process.Start(start)!;
+            started.SetResult(process);
+            exited.WaitForResult();
+        }
+        catch (Win32Exception e)
+        {
+            string message = $"cannot run setpriv, which is in util-linux: {e.Message}";
+            started.SetException(new AdminException(ErrorCode.ProgramFailed, message));
         }
     }
 }

@@ -38,19 +38,19 @@ internal static class MonitorBackupFile
     public static async Task WriteAsync(string path, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         // The target of a symbolic link is replaced, so the link itself is kept.
-        path = KernelPath.FollowLinks(path)
+        string target = KernelPath.FollowLinks(path)
             ?? throw new AdminException(ErrorCode.InvalidArgument, $"{path} does not lead to a file");
-        string temporaryPath = Path.Combine(Path.GetDirectoryName(path)!, $".{Path.GetRandomFileName()}.part");
+        string temporaryPath = Path.Combine(Path.GetDirectoryName(target)!, $".{Path.GetRandomFileName()}.part");
         try
         {
             await WriteNewPrivateFileAsync(temporaryPath, bytes, cancellationToken);
-            File.Move(temporaryPath, path, overwrite: true);
-            DirectorySync.SyncParent(path);
+            File.Move(temporaryPath, target, overwrite: true);
+            DirectorySync.SyncParent(target);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // The exception message names the temporary file, which means nothing to the user.
-            string reason = e.Message.Replace(temporaryPath, path, StringComparison.Ordinal);
+            string reason = e.Message.Replace(temporaryPath, target, StringComparison.Ordinal);
             throw new AdminException(ErrorCode.IoError, $"cannot write the backup: {reason}");
         }
         finally

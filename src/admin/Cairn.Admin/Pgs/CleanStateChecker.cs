@@ -15,15 +15,15 @@ internal static class CleanStateChecker
     public static string? GetUncleanReason(OsdMap map, IReadOnlyList<PgStat> stats)
     {
         Dictionary<PgId, PgStat> byPg = stats.ToDictionary(s => new PgId(s.Pool, s.Seed));
-        int total = 0;
+        int pgCount = 0;
         List<string> unclean = [];
         foreach (Pool pool in map.Pools.Values)
         {
             for (uint seed = 0; seed < pool.PgNum; seed++)
             {
-                total++;
+                pgCount++;
                 PgId pg = new(pool.Id, seed);
-                string? reason = GetUncleanReason(map, pool, pg, byPg.GetValueOrDefault(pg));
+                string? reason = GetPgUncleanReason(map, pool, pg, byPg.GetValueOrDefault(pg));
                 if (reason is not null)
                 {
                     unclean.Add($"{pg} {reason}");
@@ -38,17 +38,17 @@ internal static class CleanStateChecker
 
         string examples = string.Join(", ", unclean.Take(MaxListedPgs));
         string ellipsis = unclean.Count > MaxListedPgs ? ", ..." : "";
-        return $"{unclean.Count} of {total} PGs are not clean: {examples}{ellipsis}";
+        return $"{unclean.Count} of {pgCount} PGs are not clean: {examples}{ellipsis}";
     }
 
     /// <summary>
     /// Says why a placement group (PG) is not clean, or returns null if it is. A clean PG has all its copies on the
     /// OSDs that the map assigns to it (its up set), and is not about to move.
     /// </summary>
-    private static string? GetUncleanReason(OsdMap map, Pool pool, PgId pg, PgStat? stat)
+    private static string? GetPgUncleanReason(OsdMap map, Pool pool, PgId pg, PgStat? stat)
     {
-        PgMapping expected = map.MapPg(pg);
-        int copies = expected.Up.Count(o => o.IsValid);
+        PgMapping assigned = map.MapPg(pg);
+        int copies = assigned.Up.Count(o => o.IsValid);
         if (copies < pool.Size)
         {
             return $"maps to only {copies} of {pool.Size} OSDs (CRUSH cannot find enough OSDs that are up and in)";
@@ -65,7 +65,7 @@ internal static class CleanStateChecker
         }
 
         // A report can lag behind the map, so the OSDs that it names (the acting set) must be the assigned ones.
-        bool isReportCurrent = expected.Up.Select(o => o.Value).SequenceEqual(stat.Acting);
+        bool isReportCurrent = assigned.Up.Select(o => o.Value).SequenceEqual(stat.Acting);
         if (!isReportCurrent)
         {
             return "last reported an acting set that differs from its current up set";

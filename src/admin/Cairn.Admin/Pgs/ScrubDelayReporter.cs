@@ -24,7 +24,8 @@ internal sealed class ScrubDelayReporter(Action<string> notify)
         foreach (PgStat stat in waiting.Where(static s => !s.States.HasFlag(PgStates.Clean)))
         {
             PgId pg = new(stat.Pool, stat.Seed);
-            if (!_reported.Add(pg))
+            bool isFirstReport = _reported.Add(pg);
+            if (!isFirstReport)
             {
                 continue;
             }

@@ -55,25 +55,33 @@ public sealed class PoolAdmin
             Force = force,
         };
 
-        ErasureProfile? erasure = layout.Erasure;
-        if (erasure is not null)
+        if (layout.Erasure is not null)
         {
-            if (layout.Size is not null)
-            {
-                throw new AdminException(
-                    ErrorCode.InvalidArgument,
-                    "the size of an erasure-coded pool follows from its profile"
-                );
-            }
-
-            create.Size = erasure.DataShards + erasure.ParityShards;
-            create.Kind = PoolKind.Erasure;
-            create.DataShards = (uint)erasure.DataShards;
-            create.StripeUnitBytes = (uint)(erasure.UnitBytes ?? 0);
-            create.FailureDomain = erasure.FailureDomain ?? "";
+            ThrowIfSizeIsSpecified(layout);
+            SetErasureProfile(create, layout.Erasure);
         }
 
         return new() { PoolCreate = create };
+    }
+
+    private static void ThrowIfSizeIsSpecified(PoolLayout erasureLayout)
+    {
+        if (erasureLayout.Size is not null)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                "the size of an erasure-coded pool follows from its profile"
+            );
+        }
+    }
+
+    private static void SetErasureProfile(PoolCreate create, ErasureProfile erasure)
+    {
+        create.Size = erasure.DataShards + erasure.ParityShards;
+        create.Kind = PoolKind.Erasure;
+        create.DataShards = (uint)erasure.DataShards;
+        create.StripeUnitBytes = (uint)(erasure.UnitBytes ?? 0);
+        create.FailureDomain = erasure.FailureDomain ?? "";
     }
 
     /// <summary>Lists the pools by ID.</summary>
@@ -255,7 +263,8 @@ public sealed class PoolAdmin
         {
             CairnClient client = await _monitors.GetClientAsync(limit.Token);
             PoolContext pool = await client.OpenPoolAsync(name, limit.Token);
-            bool hasCatalog = client.Map.FindPool(name)?.Flags.HasFlag(PoolFlags.VolumeCatalog) == true;
+            Pool? mapEntry = client.Map.FindPool(name);
+            bool hasCatalog = mapEntry is not null && mapEntry.Flags.HasFlag(PoolFlags.VolumeCatalog);
             await foreach (ListedObject entry in pool.ListAllObjectsAsync(limit.Token))
             {
                 bool isCatalogDirectory = hasCatalog && entry is { Namespace: "", Name: VolumeDirectory.ObjectName };

@@ -68,16 +68,28 @@ public sealed class S3Admin
         dataContext ??= await OpenDataPoolAsync(client, configuredDataPoolId, cancellationToken);
 
         await GrantGatewayAccessAsync(auth, store, dataContext.PoolId, cancellationToken);
-        await store.Catalog.ConfigureAsync(Configure, cancellationToken);
+        await SaveSettingsAsync(store, dataContext.PoolId, isNewClient: !wasSetUpBefore, cancellationToken);
         IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
         return new S3Setup(BucketStore.Name, dataContext.PoolName, Client, issued.TlsDirectory);
+    }
+
+    /// <summary>Records in the catalog which pool stores the data of new buckets.</summary>
+    /// <param name="isNewClient">Whether the gateways' client has just been created.</param>
+    private static async Task SaveSettingsAsync(
+        BucketStore store,
+        long dataPoolId,
+        bool isNewClient,
+        CancellationToken cancellationToken
+    )
+    {
+        await store.Catalog.ConfigureAsync(Configure, cancellationToken);
 
         void Configure(SettingsRecord settings)
         {
-            settings.DataPool = dataContext.PoolId;
+            settings.DataPool = dataPoolId;
 
             // The key for server-side encryption is a secret of the gateways' client, so a new client has none.
-            if (!wasSetUpBefore)
+            if (isNewClient)
             {
                 settings.MasterKey = "";
             }

@@ -329,10 +329,7 @@ public sealed class ClusterAdmin
         );
 
         // A newly elected leader does not warn about unknown PGs for a while, so they are counted here.
-        long unreported = status
-            .PgStates.Where(static s => PgStateNames.Parse(s.State).HasFlag(PgStates.Unknown))
-            .Sum(static s => s.Pgs);
-
+        long unreported = CountUnknownPgs(status);
         if (status.Health.Status != HealthSeverity.HealthOk)
         {
             IEnumerable<string> problems = status
@@ -348,6 +345,9 @@ public sealed class ClusterAdmin
 
         return null;
     }
+
+    private static long CountUnknownPgs(StatusReply status) =>
+        status.PgStates.Where(static s => PgStateNames.Parse(s.State).HasFlag(PgStates.Unknown)).Sum(static s => s.Pgs);
 
     /// <returns>Null unless all monitors support a higher feature level than they use.</returns>
     private async Task<string?> GetFeatureLevelLagAsync(CancellationToken cancellationToken)
@@ -444,12 +444,12 @@ public sealed class ClusterAdmin
         {
             return await getBlocker(timeLimitOrCaller.Token);
         }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && IsUnanswered(e))
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested && IsUnanswered(e, timeLimit))
         {
             return "the monitors are not responding";
         }
-
-        bool IsUnanswered(Exception e) =>
-            timeLimit.IsCancellationRequested || e is AdminException { Reason: ErrorCode.MonitorUnreachable };
     }
+
+    private static bool IsUnanswered(Exception error, CancellationTokenSource timeLimit) =>
+        timeLimit.IsCancellationRequested || error is AdminException { Reason: ErrorCode.MonitorUnreachable };
 }

@@ -146,19 +146,27 @@ internal static class SupportBundleCollector
         CancellationToken cancellationToken
     )
     {
-        return CollectAsync(bundle, $"config-show-mon.{name}.txt", WriteOptionsAsync);
+        string fileName = $"config-show-mon.{name}.txt";
+        return CollectAsync(bundle, fileName, text =>
+            WriteMonitorOptionsAsync(text, monitors, name, cancellationToken)
+        );
+    }
 
-        async Task WriteOptionsAsync(TextWriter text)
+    private static async Task WriteMonitorOptionsAsync(
+        TextWriter text,
+        MonitorConnection monitors,
+        string name,
+        CancellationToken cancellationToken
+    )
+    {
+        ConfigAdmin config = new(monitors);
+        IReadOnlyList<EffectiveOption> options = await config.GetEffectiveAsync(
+            name,
+            cancellationToken: cancellationToken
+        );
+        foreach (EffectiveOption option in options)
         {
-            ConfigAdmin config = new(monitors);
-            IReadOnlyList<EffectiveOption> options = await config.GetEffectiveAsync(
-                name,
-                cancellationToken: cancellationToken
-            );
-            foreach (EffectiveOption option in options)
-            {
-                text.WriteLine($"{option.Name} = {option.Value} ({option.Origin})");
-            }
+            text.WriteLine($"{option.Name} = {option.Value} ({option.Origin})");
         }
     }
 

@@ -38,28 +38,44 @@ public sealed class BackupAdmin
         CancellationToken cancellationToken = default
     )
     {
-        // An extent is a range of the image that has data. The holes between the extents must read as zeros.
         IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents = target.ReadAsync(
             backup,
             cancellationToken
         );
+        if (stream is not null)
+        {
+            await WriteImageAsync(extents, backup.Size, stream, count, cancellationToken);
+            return;
+        }
 
-        // The file is opened only if the caller has not passed a stream.
-        await using ExportFileStream? file = stream is null ? ExportFileStream.Open(path, backup.Size) : null;
-        Stream output = stream ?? file!;
+        await using ExportFileStream file = ExportFileStream.Open(path, backup.Size);
+        await WriteImageAsync(extents, backup.Size, file, count, cancellationToken);
+        file.Commit();
+    }
+
+    /// <summary>Writes a raw image, in which the holes between the extents read as zeros.</summary>
+    /// <param name="extents">The ranges of the image that have data, in ascending order.</param>
+    private static async Task WriteImageAsync(
+        IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents,
+        long imageSize,
+        Stream output,
+        TransferCounter progress,
+        CancellationToken cancellationToken
+    )
+    {
         byte[] zeros = new byte[ZeroBufferBytes];
         long position = 0;
-        count.TotalBytes = backup.Size;
+        progress.TotalBytes = imageSize;
 
         // An empty extent at the end makes the loop also write the hole after the last data.
-        extents = extents.Append((backup.Size, ReadOnlyMemory<byte>.Empty));
+        extents = extents.Append((imageSize, ReadOnlyMemory<byte>.Empty));
         await foreach ((long offset, ReadOnlyMemory<byte> data) in extents)
         {
             long holeBytes = offset - position;
-            count.Report(holeBytes + data.Length);
-            if (file is { CanSeek: true })
+            progress.Report(holeBytes + data.Length);
+            if (output is ExportFileStream { CanSeek: true } sparseFile)
             {
-                SkipHole(file, endOffset: offset);
+                SkipHole(sparseFile, endOffset: offset);
             }
             else
             {
@@ -71,7 +87,6 @@ public sealed class BackupAdmin
         }
 
         await output.FlushAsync(cancellationToken);
-        file?.Commit();
     }
 
     /// <summary>Extends a file without writing to it, which leaves the new range sparse.</summary>

@@ -45,16 +45,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
     {
         string bus = GetBus(target);
         HostPort? address = server is null ? null : ParseServer(server);
-        bool isBlockDevice = address is null;
-
-        XElement driver = CreateDriver(isBlockDevice);
-        XElement source = address is null
-            ? Element("source", [("dev", DevicePrefix + volume)])
-            : CreateNbdSource(volume, address.Value, isShared);
-
-        XElement disk = Element("disk", [("type", isBlockDevice ? "block" : "network"), ("device", "disk")]);
-        disk.Add(driver);
-        disk.Add(source);
+        XElement disk = address is null ? CreateBlockDisk(volume) : CreateNetworkDisk(volume, address.Value, isShared);
         disk.Add(Element("target", [("dev", target), ("bus", bus)]));
         disk.Add(new XElement("serial", volume.OriginalId[..SerialLength]));
 
@@ -69,6 +60,22 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
         }
 
         return disk.ToString();
+    }
+
+    private static XElement CreateBlockDisk(VolumeInfo volume)
+    {
+        XElement disk = Element("disk", [("type", "block"), ("device", "disk")]);
+        disk.Add(CreateDriver(isBlockDevice: true));
+        disk.Add(Element("source", [("dev", DevicePrefix + volume)]));
+        return disk;
+    }
+
+    private static XElement CreateNetworkDisk(VolumeInfo volume, HostPort server, bool isShared)
+    {
+        XElement disk = Element("disk", [("type", "network"), ("device", "disk")]);
+        disk.Add(CreateDriver(isBlockDevice: false));
+        disk.Add(CreateNbdSource(volume, server, isShared));
+        return disk;
     }
 
     private static XElement CreateDriver(bool isBlockDevice) =>

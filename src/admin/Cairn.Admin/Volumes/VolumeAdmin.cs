@@ -144,19 +144,24 @@ public sealed class VolumeAdmin
     {
         VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
         OsdMap map = await GetClientMapAsync(cancellationToken);
-        string? poolProblem = GetBlockedIoReason(map, path.Pool);
+        string? blockedReason = GetBlockedIoReason(map, path.Pool);
         VolumeInfo volume = await WaitUnlessPoolIsBlockedAsync(
             path.Pool,
-            new Lazy<string?>(poolProblem),
+            new Lazy<string?>(blockedReason),
             volumes.GetAsync(path.Name, cancellationToken),
             cancellationToken
         );
-        VolumeReport report = new(volume, poolProblem) { LockOwners = [.. volumes.GetLockOwners(volume)] };
+        VolumeReport report = new(volume, blockedReason) { LockOwners = [.. volumes.GetLockOwners(volume)] };
 
         SpaceCounts counts = new(SnapshotUsage: null, AllocatedBytes: null);
         if (countSpace)
         {
-            counts = await CountSpaceAsync(volumes, report, isPoolBlocked: poolProblem is not null, cancellationToken);
+            counts = await CountSpaceAsync(
+                volumes,
+                report,
+                isPoolBlocked: blockedReason is not null,
+                cancellationToken
+            );
         }
 
         IReadOnlyList<SnapshotRule> schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken);
@@ -233,11 +238,8 @@ public sealed class VolumeAdmin
             pools[pool] = await OpenPoolAsync(pool, cancellationToken);
         }
 
-        (VolumePool, VolumeReference)[] GetGroup() =>
-            [.. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name)))];
-
-        async Task<IReadOnlyList<VolumeSnapshot>> CreateAsync() =>
-            await VolumeSnapshots.CreateGroupAsync(GetGroup(), name, cancellationToken);
+        Task<IReadOnlyList<VolumeSnapshot>> CreateAsync() =>
+            CreateSnapshotGroupAsync(volumes, pools, name, cancellationToken);
 
         if (freeze)
         {
@@ -247,6 +249,22 @@ public sealed class VolumeAdmin
         return await CreateAsync();
     }
 
+    /// <summary>Creates a snapshot of each volume, all at the same instant.</summary>
+    /// <param name="pools">The pools of the volumes, by name.</param>
+    private static async Task<IReadOnlyList<VolumeSnapshot>> CreateSnapshotGroupAsync(
+        IReadOnlyCollection<VolumePath> volumes,
+        Dictionary<string, VolumePool> pools,
+        string? name,
+        CancellationToken cancellationToken
+    )
+    {
+        (VolumePool, VolumeReference)[] members =
+        [
+            .. volumes.Select(v => (pools[v.Pool], VolumeReference.FromName(v.Name))),
+        ];
+        return await VolumeSnapshots.CreateGroupAsync(members, name, cancellationToken);
+    }
+
     /// <summary>Creates snapshots while the file systems that this host has on the volumes are frozen.</summary>
     private static async Task<IReadOnlyList<VolumeSnapshot>> CreateWhileFrozenAsync(
         IReadOnlyCollection<VolumePath> volumes,
@@ -254,6 +272,7 @@ public sealed class VolumeAdmin
         CancellationToken cancellationToken
     )
     {
+        // RunWhileFrozenAsync does not pass on the result of its action, so the action stores it here.
         IReadOnlyList<VolumeSnapshot> created = [];
         async Task CreateAndKeepResultAsync() => created = await createSnapshots();
 
@@ -275,6 +294,7 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>Lists the extents that changed between a snapshot and a later one.</summary>
+    /// <param name="from">The earlier snapshot. The path must name a snapshot, and not only a volume.</param>
     /// <param name="to">The later snapshot of the same volume, or null for its current contents.</param>
     public async Task<IReadOnlyList<VolumeExtent>> ListChangesAsync(
         VolumePath from,
@@ -339,22 +359,28 @@ public sealed class VolumeAdmin
         // The size of a diff is not known in advance.
         count.TotalBytes = isDiff ? null : volume.Size;
 
-        // The file is opened only if the caller has not passed a stream.
-        await using ExportFileStream? file = stream is null
-            ? ExportFileStream.Open(path, size: count.TotalBytes ?? 0)
-            : null;
-        Stream output = stream ?? file!;
-        if (isDiff)
+        if (stream is not null)
         {
-            await volumes.Transfer.ExportDiffAsync(volume, output, since, snapshotId, count, cancellationToken);
-        }
-        else
-        {
-            await volumes.Transfer.ExportAsync(volume, output, snapshotId, count, cancellationToken);
+            await WriteToAsync(stream);
+            return (volume, Replaced: false);
         }
 
-        bool replaced = file?.Commit() ?? false;
+        await using ExportFileStream file = ExportFileStream.Open(path, size: count.TotalBytes ?? 0);
+        await WriteToAsync(file);
+        bool replaced = file.Commit();
         return (volume, replaced);
+
+        async Task WriteToAsync(Stream output)
+        {
+            if (isDiff)
+            {
+                await volumes.Transfer.ExportDiffAsync(volume, output, since, snapshotId, count, cancellationToken);
+            }
+            else
+            {
+                await volumes.Transfer.ExportAsync(volume, output, snapshotId, count, cancellationToken);
+            }
+        }
     }
 
     /// <summary>Creates a volume from a raw image. The size of a block device is detected.</summary>
@@ -442,12 +468,13 @@ public sealed class VolumeAdmin
     /// </summary>
     private static void ThrowIfCannotMove(VolumePath from, VolumePath to, VolumeReport source, long availableBytes)
     {
-        long snapshotBytes = source.Snapshots!.Sum(static s => s.ExclusiveBytes ?? 0);
+        long snapshotBytes = source.Snapshots?.Sum(static s => s.ExclusiveBytes ?? 0) ?? 0;
         long neededBytes = (source.AllocatedBytes ?? 0) + snapshotBytes;
 
         bool isManagedByKubernetes = source.Volume.Labels.ContainsKey("csi/request");
         bool changesPool = from.Pool != to.Pool;
-        if (neededBytes > availableBytes && (changesPool || isManagedByKubernetes))
+        bool mustFit = changesPool || isManagedByKubernetes;
+        if (mustFit && neededBytes > availableBytes)
         {
             throw new AdminException(
                 ErrorCode.QuotaExceeded,
@@ -581,17 +608,16 @@ public sealed class VolumeAdmin
     private async Task<T?> TryCountAsync<T>(
         string subject,
         TimeSpan timeout,
-        Func<CancellationToken, Task<T>> count,
+        Func<CancellationToken, Task<T>> countBytesAsync,
         CancellationToken cancellationToken
     )
     {
         using TimeoutSource limit = new(timeout, _monitors.Time, cancellationToken);
         try
         {
-            return await count(limit.Token);
+            return await countBytesAsync(limit.Token);
         }
-        catch (Exception e)
-            when ((e is CairnException or OperationCanceledException) && !cancellationToken.IsCancellationRequested)
+        catch (Exception e) when (IsFailureOrTimeout(e, cancellationToken))
         {
             string reason =
                 e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
@@ -599,6 +625,10 @@ public sealed class VolumeAdmin
             return default;
         }
     }
+
+    /// <summary>Whether a call has failed or timed out, as opposed to being canceled by the caller.</summary>
+    private static bool IsFailureOrTimeout(Exception error, CancellationToken callerToken) =>
+        (error is CairnException or OperationCanceledException) && !callerToken.IsCancellationRequested;
 
     /// <summary>
     /// Awaits a read from a pool. During an outage the wait has a timeout, so that the user finds out what is wrong.

@@ -60,7 +60,7 @@ internal sealed record LoginToken(
             }
 
             using X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(certificateDer);
-            if (!verifier.TryVerify(certificate, out Credential signer, out _))
+            if (!verifier.TryVerify(certificate, out Credential signer, error: out _))
             {
                 return null;
             }

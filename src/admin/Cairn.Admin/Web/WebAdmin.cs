@@ -72,6 +72,13 @@ public sealed class WebAdmin
             return;
         }
 
+        await DisallowAsync(user, cancellationToken);
+    }
+
+    /// <summary>Removes the grant that lets a user log in.</summary>
+    /// <exception cref="AdminException">A wildcard still admits the user.</exception>
+    private async Task DisallowAsync(string user, CancellationToken cancellationToken)
+    {
         await EditMonGrantsAsync(grants => grants.Except([GetGrant(user)]), cancellationToken);
 
         // Removing the user's own grant is not enough if a wildcard grant also matches the name.

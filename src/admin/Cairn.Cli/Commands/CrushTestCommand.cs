@@ -15,26 +15,31 @@ internal static class CrushTestCommand
         Parameter<CrushTestOptions> options = TestOptions();
         Parameter<List<TunableOverride>> overrides = TunableOverrides();
 
-        // The handler reads the values itself, so that --format json is rejected before the map is read.
-        Task Run(Invocation cli)
-        {
-            if (cli.IsJson)
-            {
-                throw Usage("this command does not support JSON output: it prints crushtool's text format");
-            }
-
-            CrushMap map = ApplyOverrides(input.Get(cli), overrides.Get(cli));
-            CrushTester tester = new(map, options.Get(cli), cli.Output, cli.Error);
-            tester.Run();
-            return Task.CompletedTask;
-        }
-
         return Define(
             "test",
             "Test CRUSH rules on a range of input values, with the same options and output as 'crushtool --test'.",
             [input, options, overrides],
-            Run
+            cli => RunAsync(cli, input, options, overrides)
         );
+    }
+
+    /// <summary>Runs the test. It reads the values itself, so that JSON is rejected before the map is read.</summary>
+    private static Task RunAsync(
+        Invocation cli,
+        Parameter<CrushMap> input,
+        Parameter<CrushTestOptions> options,
+        Parameter<List<TunableOverride>> overrides
+    )
+    {
+        if (cli.IsJson)
+        {
+            throw Usage("this command does not support JSON output: it prints crushtool's text format");
+        }
+
+        CrushMap map = ApplyOverrides(input.Get(cli), overrides.Get(cli));
+        CrushTester tester = new(map, options.Get(cli), cli.Output, cli.Error);
+        tester.Run();
+        return Task.CompletedTask;
     }
 
     /// <summary>Creates the options that select what is mapped, and the flags that select what is printed.</summary>

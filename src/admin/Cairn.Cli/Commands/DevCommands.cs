@@ -200,17 +200,7 @@ internal static class DevCommands
     /// </summary>
     private static async Task DownAsync(Invocation cli, DevClusterAdmin cluster, bool purge, bool keep)
     {
-        // Null selects the default: the directory is removed unless the user chose it with 'dev up --dir'.
-        bool? removeDirectory = null;
-        if (keep)
-        {
-            removeDirectory = false;
-        }
-        else if (purge)
-        {
-            removeDirectory = true;
-        }
-
+        bool? removeDirectory = ShouldRemoveDirectory(purge, keep);
         (bool removed, IReadOnlyList<string> killed) = await cluster.DownAsync(removeDirectory, cli.Token);
         if (killed.Count > 0)
         {
@@ -222,6 +212,18 @@ internal static class DevCommands
             ? $"stopped the dev cluster and removed {status.Directory}"
             : $"stopped the dev cluster; its data remains in {status.Directory}";
         await cli.Show(status, _ => [message]);
+    }
+
+    /// <summary>Decides from --purge and --keep whether the dev cluster's directory is removed.</summary>
+    /// <returns>Null for the default, which removes it unless the user chose it with 'dev up --dir'.</returns>
+    private static bool? ShouldRemoveDirectory(bool purge, bool keep)
+    {
+        if (keep)
+        {
+            return false;
+        }
+
+        return purge ? true : null;
     }
 
     private static Command DefineStart() =>

@@ -205,14 +205,15 @@ internal static class LeaseCommands
             ? await LockOrFailAsync(pool, name, options, cli.Token)
             : await pool.LockAsync(name, options, cli.Token);
 
-        bool holdsUntilInterrupted = command is [];
+        string[] commandLine = command ?? [];
+        bool holdsUntilInterrupted = commandLine.Length == 0;
         if (holdsUntilInterrupted)
         {
             await ShowAcquiredLockAsync(cli, pool, name, held);
         }
 
         // If there is no program, the runner only waits until the user interrupts it or the lock is lost.
-        cli.ExitStatus = await LockedCommandRunner.RunAsync(held, command!, cli.Token);
+        cli.ExitStatus = await LockedCommandRunner.RunAsync(held, commandLine, cli.Token);
     }
 
     private static async Task<IObjectLock> LockOrFailAsync(

@@ -103,16 +103,33 @@ internal static class ObjectCommands
 
         if (recursive)
         {
-            FileTransfer tree = await OpenForUploadAsync(cli, selection, striped);
-            await TransferAsync(cli, "uploaded", name, count => tree.UploadTreeAsync(path, count, cli.Token));
-            return;
+            FileTransfer files = await OpenForUploadAsync(cli, selection, striped);
+            await TransferAsync(cli, "uploaded", title: name, progress =>
+                files.UploadTreeAsync(path, progress, cli.Token)
+            );
         }
+        else
+        {
+            await PutFileAsync(cli, path, name, striped, selection);
+        }
+    }
+
+    /// <summary>Uploads one file as an object. The path "-" stands for standard input.</summary>
+    private static async Task PutFileAsync(
+        Invocation cli,
+        string path,
+        string name,
+        bool striped,
+        PoolSelection selection
+    )
+    {
+        bool isStandardInput = path == "-";
 
         // The file is opened first, so that a missing one is reported without contacting the cluster.
         await using Stream source = FileTransfer.OpenSource(path);
         FileTransfer files = await OpenForUploadAsync(cli, selection, striped);
-        await TransferAsync(cli, "uploaded", name, count =>
-            files.UploadAsync(source, name, keepMode: !isStandardInput, count, cli.Token)
+        await TransferAsync(cli, "uploaded", title: name, progress =>
+            files.UploadAsync(source, name, keepMode: !isStandardInput, progress, cli.Token)
         );
     }
 
@@ -150,7 +167,7 @@ internal static class ObjectCommands
     /// </summary>
     private static async Task GetAsync(
         Invocation cli,
-        string name,
+        string nameOrDirectory,
         string? path,
         bool recursive,
         PoolSelection selection
@@ -164,12 +181,25 @@ internal static class ObjectCommands
         FileTransfer files = await selection.OpenAsync(cli);
         if (recursive)
         {
-            // With -r, the first argument is the destination directory instead of an object name.
-            string directory = ParseLocalPath(name);
-            await TransferAsync(cli, "downloaded", name, count => files.DownloadTreeAsync(directory, count, cli.Token));
-            return;
+            await GetTreeAsync(cli, files, destination: nameOrDirectory);
         }
+        else
+        {
+            await GetObjectAsync(cli, files, name: nameOrDirectory, path);
+        }
+    }
 
+    private static async Task GetTreeAsync(Invocation cli, FileTransfer files, string destination)
+    {
+        string directory = ParseLocalPath(destination);
+        await TransferAsync(cli, "downloaded", title: destination, progress =>
+            files.DownloadTreeAsync(directory, progress, cli.Token)
+        );
+    }
+
+    /// <summary>Downloads one object to a file or standard output.</summary>
+    private static async Task GetObjectAsync(Invocation cli, FileTransfer files, string name, string? path)
+    {
         // By default, the file is named after the last component of the object's full name.
         path ??= Path.GetFileName(files.Prefix + name);
 
@@ -180,7 +210,9 @@ internal static class ObjectCommands
             return;
         }
 
-        await TransferAsync(cli, "downloaded", name, count => files.DownloadFileAsync(name, path, count, cli.Token));
+        await TransferAsync(cli, "downloaded", title: name, progress =>
+            files.DownloadFileAsync(name, path, progress, cli.Token)
+        );
     }
 
     private static async Task ListAsync(Invocation cli, bool detail, bool allNamespaces, PoolSelection selection)
@@ -244,14 +276,7 @@ internal static class ObjectCommands
     /// </summary>
     private static async Task RemoveAsync(Invocation cli, string[]? names, bool recursive, PoolSelection selection)
     {
-        bool hasNames = names!.Length > 0;
-        bool hasOnlyPrefix = selection.Prefix.Length > 0 && !hasNames;
-        bool isValid = recursive ? hasOnlyPrefix : hasNames;
-        if (!isValid)
-        {
-            throw Usage("specify one or more object names, or use -r with a nonempty --prefix");
-        }
-
+        ValidateRemoval(hasNames: names is { Length: > 0 }, hasPrefix: selection.Prefix.Length > 0, recursive);
         FileTransfer files = await selection.OpenAsync(cli);
 
         // Null selects all objects that have the prefix.
@@ -262,6 +287,15 @@ internal static class ObjectCommands
         if (notFoundErrors.Count > 0)
         {
             throw new AdminException(ErrorCode.ObjectNotFound, string.Join("; ", notFoundErrors));
+        }
+    }
+
+    private static void ValidateRemoval(bool hasNames, bool hasPrefix, bool recursive)
+    {
+        bool isValid = recursive ? hasPrefix && !hasNames : hasNames;
+        if (!isValid)
+        {
+            throw Usage("specify one or more object names, or use -r with a nonempty --prefix");
         }
     }
 

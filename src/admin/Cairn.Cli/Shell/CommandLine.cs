@@ -46,6 +46,17 @@ internal static class CommandLine
             return ExitCode.Usage;
         }
 
+        return await InvokeAsync(parsed, admin, output, error);
+    }
+
+    /// <summary>Runs a valid command line, and returns its exit status.</summary>
+    private static async Task<int> InvokeAsync(
+        ParseResult parsed,
+        CairnAdmin? admin,
+        TextWriter output,
+        TextWriter error
+    )
+    {
         try
         {
             Invocation.Configuration configuration = CreateConfiguration(admin, output, error);

@@ -138,9 +138,13 @@ internal static class CompleteCommand
     }
 
     /// <summary>Lists the possible values of a parameter. The parameter's name determines what they are.</summary>
-    private static async Task<IEnumerable<string>> ListNamesAsync(Invocation cli, string? parameter, string word)
+    private static async Task<IEnumerable<string>> ListNamesAsync(
+        Invocation cli,
+        string? parameterName,
+        string partialWord
+    )
     {
-        switch (parameter)
+        switch (parameterName)
         {
             case "pool":
                 IReadOnlyList<PoolInfo> pools = await cli.Admin.Pools.ListAsync(cli.Token);
@@ -148,9 +152,7 @@ internal static class CompleteCommand
 
             case "volume"
             or "snapshot":
-                // Once the user has typed "POOL/", only that pool is listed. Null lists all pools.
-                string[] pathParts = word.Split('/');
-                string? typedPool = pathParts.Length == 2 ? pathParts[0] : null;
+                string? typedPool = FindTypedPool(partialWord);
                 IReadOnlyList<VolumeReport> volumes = await cli.Admin.Volumes.ListAsync(typedPool, cli.Token);
                 return volumes.Select(static report => $"{report.Volume}");
 
@@ -189,6 +191,13 @@ internal static class CompleteCommand
             default:
                 return [];
         }
+    }
+
+    /// <summary>Returns the pool once the user has typed "POOL/". Until then, null stands for all pools.</summary>
+    private static string? FindTypedPool(string partialWord)
+    {
+        string[] pathParts = partialWord.Split('/');
+        return pathParts.Length == 2 ? pathParts[0] : null;
     }
 
     /// <summary>Splits a command line into the word at the cursor and the arguments before it.</summary>

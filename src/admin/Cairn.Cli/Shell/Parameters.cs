@@ -111,20 +111,21 @@ internal static class Parameters
         int max = int.MaxValue
     )
     {
-        int Parse(string text)
-        {
-            bool isNumber = int.TryParse(text, NumberStyles.None, provider: null, out int number);
-            if (!isNumber || number < min || number > max)
-            {
-                string name = usage.Split(' ')[0];
-                string expected = max == int.MaxValue ? $"at least {min}" : $"{min} to {max}";
-                throw Usage($"invalid value '{text}' for {name}: expected {expected}");
-            }
+        Parameter<int> parameter = Value<int>(usage, description, text => ParseInteger(text, usage, min, max));
+        return parameter.Default(defaultValue);
+    }
 
-            return number;
+    private static int ParseInteger(string text, string usage, int min, int max)
+    {
+        bool isNumber = int.TryParse(text, NumberStyles.None, provider: null, out int number);
+        if (!isNumber || number < min || number > max)
+        {
+            string name = usage.Split(' ')[0];
+            string expected = max == int.MaxValue ? $"at least {min}" : $"{min} to {max}";
+            throw Usage($"invalid value '{text}' for {name}: expected {expected}");
         }
 
-        return Value(usage, description, Parse).Default(defaultValue);
+        return number;
     }
 
     /// <summary>

@@ -87,7 +87,13 @@ internal sealed class StandardOutput : Stream
             return (int)written;
         }
 
-        int error = Marshal.GetLastPInvokeError();
+        PrepareRetryOrThrow(Marshal.GetLastPInvokeError());
+        return 0;
+    }
+
+    /// <summary>Handles the errno of a failed write. It returns when the write can be tried again.</summary>
+    private static void PrepareRetryOrThrow(int error)
+    {
         if (error == WouldBlock)
         {
             WaitUntilWritable();
@@ -97,8 +103,6 @@ internal sealed class StandardOutput : Stream
             string reason = Marshal.GetPInvokeErrorMessage(error);
             throw new IOException($"cannot write to standard output: {reason}", error);
         }
-
-        return 0;
     }
 
     private static void WaitUntilWritable()

@@ -49,7 +49,12 @@ internal static class TransferProgress
     /// <summary>
     /// Draws a progress bar until the transfer has ended. A failure of the transfer is left to the caller.
     /// </summary>
-    private static async Task ShowProgressBarAsync(string title, TransferCounter count, Task running, TimeProvider time)
+    private static async Task ShowProgressBarAsync(
+        string title,
+        TransferCounter count,
+        Task transfer,
+        TimeProvider time
+    )
     {
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new StderrConsoleOutput() });
         Progress progress = console
@@ -66,10 +71,10 @@ internal static class TransferProgress
         await progress.StartAsync(async context =>
         {
             ProgressTask bar = context.AddTask(Markup.Escape(title));
-            while (!running.IsCompleted)
+            while (!transfer.IsCompleted)
             {
                 UpdateBar(bar, title, count);
-                await Task.WhenAny(running, Task.Delay(RefreshInterval, time, CancellationToken.None));
+                await Task.WhenAny(transfer, Task.Delay(RefreshInterval, time, CancellationToken.None));
             }
 
             bar.Value = count.Bytes;

@@ -101,19 +101,27 @@ internal static class AttachCommands
             Passphrase = key,
         };
 
-        // The local cairn-nbd attaches the volume. This process needs its own connection to the cluster only if there
-        // is a key, because an empty volume must then be formatted with LUKS first.
-        VolumeAttachment attachment;
-        if (key is null)
+        VolumeAttachment attachment = await AttachWithOptionsAsync(cli, path, options, hasKey: key is not null);
+        await cli.Show(AttachedVolumeView.From(attachment), static view => [view.Path]);
+    }
+
+    /// <summary>
+    /// Has the local cairn-nbd attach a volume. This process needs its own connection to the cluster only if there is a
+    /// key, because an empty volume must then be formatted with LUKS first.
+    /// </summary>
+    private static async Task<VolumeAttachment> AttachWithOptionsAsync(
+        Invocation cli,
+        VolumePath path,
+        VolumeAttachOptions options,
+        bool hasKey
+    )
+    {
+        if (hasKey)
         {
-            attachment = await new VolumeAttacher().AttachAsync($"{path}", options, cli.Token);
-        }
-        else
-        {
-            attachment = await cli.Admin.Volumes.AttachAsync(path, options, cli.Token);
+            return await cli.Admin.Volumes.AttachAsync(path, options, cli.Token);
         }
 
-        await cli.Show(AttachedVolumeView.From(attachment), static view => [view.Path]);
+        return await new VolumeAttacher().AttachAsync($"{path}", options, cli.Token);
     }
 
     /// <summary>Explains the wait to the user, unless the timer is disposed before the delay has passed.</summary>
@@ -253,7 +261,7 @@ internal static class AttachCommands
         AddRepeatedOption(arguments, "--socket", sockets);
         AddRepeatedOption(arguments, "--listen", addresses);
         arguments.AddRange(flags);
-        arguments.AddRange(volumes!);
+        arguments.AddRange(volumes ?? []);
 
         // execv expects a null after the last argument, and returns only if it fails.
         _ = Libc.execv(executable, [.. arguments, null]);

@@ -430,7 +430,7 @@ internal static class BackupCommands
         string? file
     )
     {
-        using BackupRepository target = await OpenRepositoryAsync(cli, repository);
+        using BackupRepository source = await OpenRepositoryAsync(cli, repository);
 
         bool hasVolume = volume is not null;
         bool hasFile = file is not null;
@@ -439,14 +439,14 @@ internal static class BackupCommands
             throw Usage("specify either --volume or --file");
         }
 
-        BackupInfo backup = await target.GetAsync(id, cli.Token);
+        BackupInfo backup = await source.GetAsync(id, cli.Token);
         if (volume is not null)
         {
-            await RestoreToVolumeAsync(cli, target, backup, id, volume);
+            await RestoreToVolumeAsync(cli, source, backup, id, volume);
         }
-        else
+        else if (file is not null)
         {
-            await RestoreToFileAsync(cli, target, backup, id, file!);
+            await RestoreToFileAsync(cli, source, backup, id, file);
         }
     }
 
@@ -469,7 +469,7 @@ internal static class BackupCommands
     /// <summary>Writes a backup as a raw image to a file, a device or standard output.</summary>
     private static async Task RestoreToFileAsync(
         Invocation cli,
-        BackupRepository target,
+        BackupRepository source,
         BackupInfo backup,
         string id,
         string file
@@ -477,9 +477,9 @@ internal static class BackupCommands
     {
         // Without a stream, the library opens the file itself.
         bool isStandardOutput = StandardOutput.IsStandardOutputPath(file);
-        await using Stream? output = isStandardOutput ? new StandardOutput() : null;
-        TransferView moved = await TransferProgress.RunAsync(cli, id, count =>
-            BackupAdmin.RestoreAsync(target, backup, file, output, count, cli.Token)
+        await using Stream? standardOutput = isStandardOutput ? new StandardOutput() : null;
+        TransferView moved = await TransferProgress.RunAsync(cli, id, progress =>
+            BackupAdmin.RestoreAsync(source, backup, file, standardOutput, progress, cli.Token)
         );
 
         // If the image goes to standard output, a summary would corrupt it.

@@ -236,6 +236,7 @@ internal static class SnapshotCommands
 
         string created = FormatTimestamp(result.CreatedUnixMs);
         string message = $"restored volume {result.Volume} to snapshot {result.Snapshot} ({created})";
+        // Restoring the same snapshot again would undo nothing.
         bool canUndo = undo is not null && undo.Id != target.Id;
         if (canUndo)
         {

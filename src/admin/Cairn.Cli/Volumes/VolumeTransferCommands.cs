@@ -139,8 +139,8 @@ internal static class VolumeTransferCommands
             Force = force,
         };
 
-        (VolumeInfo volume, TransferView moved) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
-            cli.Admin.Volumes.ImportAsync(path, input, options, count, cli.Token)
+        (VolumeInfo volume, TransferView moved) = await TransferProgress.RunForResultAsync(cli, path.Name, progress =>
+            cli.Admin.Volumes.ImportAsync(path, input, options, progress, cli.Token)
         );
 
         await ShowTransfer(cli, moved, $"imported volume {volume}: {moved.Throughput}");
