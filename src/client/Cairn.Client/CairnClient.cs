@@ -52,14 +52,7 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         if (options.Simulated is null)
         {
             _identity = options.SharedIdentity ?? options.LoadIdentity(Config);
-
-            // GetMap is first called after the objecter has been created below.
-            DataPlaneOptions dataPlane = DataPlaneOptions.From(Config, _identity) with
-            {
-                GetMap = () => _objecter!.Map,
-                User = options.User,
-            };
-            ClientEnvironment = new SystemEnvironment(dataPlane);
+            ClientEnvironment = CreateSystemEnvironment(_identity, options.User);
         }
         else
         {
@@ -294,7 +287,7 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         Task<OsdMap> firstMap = WaitForMapAsync(new Epoch(1), abort.Token);
         long startedAt = Time.GetTimestamp();
 
-        // A rejection does not complete the wait for the map, so the session is polled for one.
+        // A rejection does not complete the wait for the map. It only sets Monitors.Fault, so that is polled.
         while (!firstMap.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(startedAt) < timeout)
         {
             Task nextPoll = Task.Delay(FaultPollInterval, Time, cancellationToken).Combinable();
@@ -333,21 +326,14 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     /// </summary>
     private async Task SubscribeToMapsAsync()
     {
-        IMonitorSession? rejectedSession = null;
+        IMonitorSession? rejectedSession;
         lock (_lock)
         {
-            bool wasRejected = _isSubscribed && Monitors.Fault is not null;
-            if (wasRejected)
-            {
-                rejectedSession = Monitors;
-                Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
-                _isSubscribed = false;
-            }
-
+            rejectedSession = ReplaceSessionIfRejected();
             if (!_isSubscribed)
             {
                 _isSubscribed = true;
-                Monitors.Subscribe(null, _objecter);
+                Monitors.Subscribe(knownMap: null, sink: _objecter);
             }
         }
 
@@ -356,5 +342,33 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         {
             await rejectedSession.DisposeAsync().NoContext();
         }
+    }
+
+    /// <summary>Replaces a session whose subscription the monitors rejected. The caller holds the lock.</summary>
+    /// <returns>The rejected session, which the caller disposes, or null if there was no rejection.</returns>
+    private IMonitorSession? ReplaceSessionIfRejected()
+    {
+        bool wasRejected = _isSubscribed && Monitors.Fault is not null;
+        if (!wasRejected)
+        {
+            return null;
+        }
+
+        IMonitorSession rejectedSession = Monitors;
+        Monitors = ClientEnvironment.CreateMonitorSession(Config, _logger);
+        _isSubscribed = false;
+        return rejectedSession;
+    }
+
+    /// <summary>Creates the environment of a client that is not simulated.</summary>
+    private SystemEnvironment CreateSystemEnvironment(EntityIdentity identity, string? user)
+    {
+        // GetMap is first called after the constructor has created the objecter.
+        DataPlaneOptions dataPlane = DataPlaneOptions.From(Config, identity) with
+        {
+            GetMap = () => _objecter.Map,
+            User = user,
+        };
+        return new SystemEnvironment(dataPlane);
     }
 }

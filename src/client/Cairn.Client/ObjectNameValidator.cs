@@ -26,6 +26,12 @@ internal static class ObjectNameValidator
             throw new CairnException(CairnStatus.InvalidArgument, "the object name must not be empty");
         }
 
+        ValidateLengths(nspace, name);
+    }
+
+    /// <summary>Throws if the name or the namespace is too long when it is encoded as UTF-8.</summary>
+    private static void ValidateLengths(string nspace, string name)
+    {
         // Most names are so short that their bytes need not be counted.
         bool isShortName = name.Length <= ObjectLimits.MaxNameBytes / MaxBytesPerChar;
         bool isShortNamespace = nspace.Length <= ObjectLimits.MaxNamespaceBytes / MaxBytesPerChar;

@@ -23,7 +23,12 @@ public readonly record struct ObjectVersion(uint Epoch, ulong Number) : ICompara
     public static bool TryParse(string? text, out ObjectVersion version)
     {
         version = default;
-        int quote = text?.IndexOf('\'', StringComparison.Ordinal) ?? -1;
+        if (text is null)
+        {
+            return false;
+        }
+
+        int quote = text.IndexOf('\'', StringComparison.Ordinal);
         if (quote < 0)
         {
             return false;

@@ -63,7 +63,8 @@ internal static class OmapRangeRemover
                 break;
             }
 
-            bytes += StepValidator.GetAttributeBytes(key, 0);
+            const int ValueBytes = 0; // A removal sends only the key.
+            bytes += StepValidator.GetAttributeBytes(key, ValueBytes);
             if (bytes > ObjectLimits.MaxAttributeBytes)
             {
                 break;

@@ -203,8 +203,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
         progress?.Report(firstUnit.Length);
 
         StripedObjectReader reader = new(pool, _stripes, name, info, layout);
-        StripeUnitCopier remaining = new(reader);
-        await remaining.CopyToAsync(destination, progress, cancellationToken).NoContext();
+        StripeUnitCopier laterUnits = new(reader);
+        await laterUnits.CopyToAsync(destination, progress, cancellationToken).NoContext();
         return info;
     }
 
@@ -244,7 +244,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
             // The first underlying object holds the layout, which locates the others. It is removed only if the layout
             // is still the one read here. A plain object has no layout.
             StripeLayout? layout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-            ObjectOperation remove = StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout).Remove();
+            ObjectOperation assertSameLayout = StripeLayout.AddLayoutAssertion(new ObjectOperation(), layout);
+            ObjectOperation remove = assertSameLayout.Remove();
 
             // A striped object also gets an intent: a durable record which ensures that its other stripe units are
             // removed, even if this client dies.

@@ -108,11 +108,11 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
 
         Task<string> readOutput = process.StandardOutput.ReadToEndAsync(cancellationToken);
         Task<string> readErrors = process.StandardError.ReadToEndAsync(cancellationToken);
-        string[] texts = await Task.WhenAll(readOutput, readErrors).ConfigureAwait(false);
+        await Task.WhenAll(readOutput, readErrors).ConfigureAwait(false);
         await process.WaitForExitAsync(cancellationToken).ConfigureAwait(false);
 
-        string output = texts[0];
-        string errors = texts[1];
+        string output = await readOutput.ConfigureAwait(false);
+        string errors = await readErrors.ConfigureAwait(false);
         if (process.ExitCode != 0)
         {
             throw new CommandFailedException((errors + output).Trim());
@@ -177,18 +177,24 @@ public sealed class EmbeddedCluster : IAsyncDisposable, IDisposable
         File.CreateSymbolicLink(Path.Combine(_directory, "cairn-mon"), "cairn");
         File.CreateSymbolicLink(Path.Combine(_directory, "cairn-osd"), "cairn");
 
+        // The shell passes the arguments after the script's text to it as $0, $1 and so on.
+        string[] shellCommand = ["/bin/sh", "-c", Supervisor, "sh", _directory, .. GetDevUpArguments(options)];
+
+        // The supervisor leaves the process tree and the session, both of which test runners kill.
+        _supervisor = Start("setsid", ["--fork", .. shellCommand]);
+        await WaitForDevUpAsync(_supervisor, cancellationToken).ConfigureAwait(false);
+    }
+
+    private static string[] GetDevUpArguments(EmbeddedClusterOptions options)
+    {
         Dictionary<string, string> settings = new(options.Settings);
         settings.TryAdd("osd_pool_default_size", $"{Math.Min(MaxReplicas, options.Osds)}");
-        string[] devUpArguments =
+        return
         [
             $"--mons={options.Monitors}",
             $"--osds={options.Osds}",
             .. settings.Select(static setting => $"--set={setting.Key}={setting.Value}"),
         ];
-
-        // The supervisor leaves the process tree and the session, both of which test runners kill.
-        _supervisor = Start("setsid", ["--fork", "/bin/sh", "-c", Supervisor, "sh", _directory, .. devUpArguments]);
-        await WaitForDevUpAsync(_supervisor, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Reads the supervisor's output up to the exit status of <c>dev up</c>, which must be 0.</summary>

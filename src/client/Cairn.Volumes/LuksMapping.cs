@@ -27,14 +27,7 @@ internal static class LuksMapping
                     continue;
                 }
 
-                long sectors = long.Parse(File.ReadAllText($"{holder}/size"), CultureInfo.InvariantCulture);
-                return attached with
-                {
-                    Path = $"/dev/mapper/{name}",
-                    Device = $"/dev/{Path.GetFileName(holder)}",
-                    Size = sectors * SectorBytes,
-                    Encrypted = attached,
-                };
+                return DescribeDecrypted(attached, holder, name);
             }
         }
         catch (Exception e) when (e is DirectoryNotFoundException or FileNotFoundException)
@@ -43,6 +36,22 @@ internal static class LuksMapping
         }
 
         return attached;
+    }
+
+    /// <summary>Returns the attachment for a decrypted device.</summary>
+    /// <param name="attached">The encrypted device beneath it.</param>
+    /// <param name="holder">The decrypted device's directory in sysfs.</param>
+    /// <param name="name">Its name in the device mapper.</param>
+    private static VolumeAttachment DescribeDecrypted(VolumeAttachment attached, string holder, string name)
+    {
+        long sectors = long.Parse(File.ReadAllText($"{holder}/size"), CultureInfo.InvariantCulture);
+        return attached with
+        {
+            Path = $"/dev/mapper/{name}",
+            Device = $"/dev/{Path.GetFileName(holder)}",
+            Size = sectors * SectorBytes,
+            Encrypted = attached,
+        };
     }
 
     /// <summary>
@@ -117,12 +126,12 @@ internal static class LuksMapping
     )
     {
         LuksDevice device = new(raw.Device);
-        string name = Prefix + raw.Volume.Replace('/', '=');
-        if (File.Exists($"/dev/mapper/{name}"))
+        string preferredName = Prefix + raw.Volume.Replace('/', '=');
+        if (File.Exists($"/dev/mapper/{preferredName}"))
         {
             throw new VolumeException(
                 ErrorCode.VolumeMounted,
-                $"/dev/mapper/{name} still belongs to a volume that was renamed or forcibly detached; "
+                $"/dev/mapper/{preferredName} still belongs to a volume that was renamed or forcibly detached; "
                     + "unmount and detach that first"
             );
         }
@@ -130,7 +139,8 @@ internal static class LuksMapping
         await RequireHeaderAsync(device, raw, token).NoContext();
 
         // If the volume's name is too long for a mapping, the mapping is named after the device instead.
-        string mappingName = name.Length <= MaxNameLength ? name : Prefix + Path.GetFileName(raw.Device);
+        string mappingName =
+            preferredName.Length <= MaxNameLength ? preferredName : Prefix + Path.GetFileName(raw.Device);
         bool isKeyCorrect = await device.TryOpenAsync(mappingName, passphrase, GetOpenOptions(raw), token).NoContext();
         if (!isKeyCorrect)
         {

@@ -94,11 +94,12 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
         }
 
         // A missing pool or snapshot is final, unless the volume has been flattened or moved and no longer needs it.
-        bool readsSameSources =
-            ReferenceEquals(failedView.Parent, _view.Parent) && failedView.Objects.PoolId == _view.Objects.PoolId;
-        if (readsSameSources)
+        if (HasSameParentAndPool(failedView))
         {
             ExceptionDispatchInfo.Throw(error);
         }
     }
+
+    private bool HasSameParentAndPool(ReadView earlier) =>
+        ReferenceEquals(earlier.Parent, _view.Parent) && earlier.Objects.PoolId == _view.Objects.PoolId;
 }

@@ -114,6 +114,16 @@ public sealed class Volume : IAsyncDisposable
     /// <summary>The handle, or null for content that is protected in another way, such as a parent snapshot.</summary>
     internal OpenHandle? Handle { get; }
 
+    /// <summary>The handle of a volume that is known to have one, such as any that can be written.</summary>
+    internal OpenHandle RequiredHandle
+    {
+        get
+        {
+            Invariant.Require(Handle is not null, "the volume was opened without a handle");
+            return Handle;
+        }
+    }
+
     /// <inheritdoc cref="VolumeMetadataTracker.Objects"/>
     internal PoolContext Objects => _metadata.Objects;
 
@@ -414,11 +424,11 @@ public sealed class Volume : IAsyncDisposable
             $"the job {kind} on volume {Info} is reported as complete, but never had the exclusive lock"
         );
 
-        VolumeCommand finish = Handle!.CreateCommand();
+        VolumeCommand finish = RequiredHandle.CreateCommand();
         finish.FinishJob = new VolumeFinishJob
         {
             Kind = kind,
-            OpenedVersion = Handle.OpenedVersion,
+            OpenedVersion = RequiredHandle.OpenedVersion,
             LockEpoch = (uint)_exclusiveLock.AcquiredEpoch,
         };
         return _catalog.SendAsync(finish, cancellationToken);
@@ -465,7 +475,7 @@ public sealed class Volume : IAsyncDisposable
     /// <summary>Applies what the monitors have reported about the handle. Calls are not concurrent.</summary>
     private void OnHandleChanged()
     {
-        OpenHandle handle = Handle!;
+        OpenHandle handle = RequiredHandle;
         if (handle.Error is not null)
         {
             _exclusiveLock.MarkLost();

@@ -51,11 +51,16 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         catch (Exception e) when (isNewDevice && e is (IOException or VolumeException))
         {
             // This call has attached the volume, and would leave it locked by this host, so it is detached again.
-            // WhenAny swallows a failure to detach it, so that the original error is reported.
-            DetachRequest detach = new() { Volume = attached.Volume, Id = attached.Id };
-            await Task.WhenAny(DetachAsync(detach, cancellationToken)).NoContext();
+            await DetachIgnoringErrorsAsync(attached, cancellationToken).NoContext();
             throw;
         }
+    }
+
+    private async Task DetachIgnoringErrorsAsync(VolumeAttachment attached, CancellationToken cancellationToken)
+    {
+        // Awaiting WhenAny waits for the task without throwing its error.
+        DetachRequest detach = new() { Volume = attached.Volume, Id = attached.Id };
+        await Task.WhenAny(DetachAsync(detach, cancellationToken)).NoContext();
     }
 
     /// <summary>Detaches a volume, and returns when its device has been removed.</summary>
@@ -220,7 +225,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             when (e.StatusCode is StatusCode.Unavailable or StatusCode.Internal or StatusCode.Unknown)
         {
             // The service has exited, and may not have thawed the file systems.
-            return ThawAll(mountPoints);
+            bool wereAllStillFrozen = ThawAll(mountPoints);
+            return wereAllStillFrozen;
         }
     }
 

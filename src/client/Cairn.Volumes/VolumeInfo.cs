@@ -156,6 +156,7 @@ public sealed record VolumeInfo
     {
         SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(record, snapshot);
         long synchronizedMs = record.Mirror?.SynchronizedUnixMs ?? 0;
+        bool hasBeenMoved = record.Former.Count > 0;
         return new VolumeInfo
         {
             Id = record.Id,
@@ -169,18 +170,21 @@ public sealed record VolumeInfo
             Limits = new VolumeLimits((long)record.OperationsPerSecond, (long)record.BytesPerSecond),
             HasStrictLock = record.StrictLock,
             Labels = record.Labels.DistinctBy(static l => l.Name).ToDictionary(static l => l.Name, static l => l.Value),
-            Operation = snapshot == 0 ? (VolumeOperation)(record.Job?.Kind ?? 0) : VolumeOperation.None,
+            Operation = snapshot == 0 ? GetOperation(record) : VolumeOperation.None,
             Snapshot = GetSnapshotLabel(snapshot, snapshotName),
             SnapshotId = (long)snapshot,
             IsClone = record.Parent is not null,
             Damage = record.Damage,
             IsFormatting = record.Formatting,
-            FirstLocation = record.Former.Count > 0 ? (record.Former[0].Pool, record.Former[0].Id) : null,
+            FirstLocation = hasBeenMoved ? (record.Former[0].Pool, record.Former[0].Id) : null,
             MirrorRole = (MirrorRole)(record.Mirror?.Role ?? 0),
             MirrorName = record.Mirror?.Target ?? "",
             Synchronized = synchronizedMs > 0 ? DateTimeOffset.FromUnixTimeMilliseconds(synchronizedMs) : null,
         };
     }
+
+    /// <summary>Returns the kind of the volume's unfinished job. The two enumerations have the same values.</summary>
+    private static VolumeOperation GetOperation(VolumeRecord record) => (VolumeOperation)(record.Job?.Kind ?? 0);
 
     internal static VolumeInfo From(PoolContext pool, VolumeDescription volume)
     {

@@ -410,16 +410,15 @@ public sealed class VolumeSnapshots
         (VolumeTarget[] targets, PoolContext[] namespaces) = await ResolveAsync(catalog, volumes, cancellationToken)
             .NoContext();
 
-        // The coordinator calls CreateSnapshotAsync, which sets this handle. If that snapshot is inconsistent, it calls
-        // DiscardSnapshotAsync and tries again.
-        OpenHandle? handle = null;
+        // The coordinator creates the snapshot. If that is inconsistent, it discards it and tries again.
+        TemporarySnapshot snapshot = new(catalog, targets, create);
         try
         {
             await catalog
                 .Client.CoordinateSnapshotAsync(
                     namespaces,
-                    CreateSnapshotAsync,
-                    DiscardSnapshotAsync,
+                    snapshot.CreateAsync,
+                    discard: (_, _) => snapshot.DiscardAsync(),
                     cancellationToken
                 )
                 .NoContext();
@@ -428,27 +427,13 @@ public sealed class VolumeSnapshots
             IEnumerable<PoolContext> onePerPool = namespaces.DistinctBy(static c => c.PoolId);
             IEnumerable<Task> waits = onePerPool.Select(c => WaitForPrimariesAsync(catalog, c, cancellationToken));
             await Task.WhenAll(waits).NoContext();
-            return handle!;
+            return snapshot.Handle;
         }
         catch
         {
-            if (handle is not null)
-            {
-                await handle.CloseAsync().NoContext();
-            }
-
+            await snapshot.DiscardAsync().NoContext();
             throw;
         }
-
-        async Task<long> CreateSnapshotAsync(CancellationToken token)
-        {
-            VolumeCommand command = new() { Volumes = { targets }, SnapshotCreate = create };
-            (handle, _) = await catalog.OpenAsync(command, token).NoContext();
-            return (long)handle.Snapshot;
-        }
-
-        // Closing the handle of a temporary snapshot removes the snapshot.
-        Task DiscardSnapshotAsync(long snapshot, CancellationToken token) => handle!.CloseAsync();
     }
 
     /// <summary>
@@ -475,7 +460,9 @@ public sealed class VolumeSnapshots
         ];
         PoolContext[] namespaces =
         [
-            .. volumes.Zip(found.Volumes, static (v, d) => ObjectNames.GetContext(v.Pool.Context, d.Record.Id)),
+            .. volumes.Zip(found.Volumes, static (requested, described) =>
+                ObjectNames.GetContext(requested.Pool.Context, described.Record.Id)
+            ),
         ];
         return (targets, namespaces);
     }
@@ -507,6 +494,26 @@ public sealed class VolumeSnapshots
         }
 
         cancellationToken.ThrowIfCancellationRequested();
+    }
+
+    /// <summary>The latest attempt to create a temporary snapshot, which exists while its handle is open.</summary>
+    private sealed class TemporarySnapshot(CatalogClient catalog, VolumeTarget[] targets, VolumeSnapshotCreate create)
+    {
+        private OpenHandle? _handle;
+
+        public OpenHandle Handle => _handle ?? throw new InvalidOperationException("the snapshot was not created");
+
+        /// <returns>The ID of the new snapshot.</returns>
+        public async Task<long> CreateAsync(CancellationToken token)
+        {
+            VolumeCommand command = new() { Volumes = { targets }, SnapshotCreate = create };
+            (OpenHandle opened, _) = await catalog.OpenAsync(command, token).NoContext();
+            _handle = opened;
+            return (long)opened.Snapshot;
+        }
+
+        /// <summary>Removes the snapshot, if one has been created.</summary>
+        public Task DiscardAsync() => _handle?.CloseAsync() ?? Task.CompletedTask;
     }
 
     /// <summary>Returns the description of a volume, including its snapshots.</summary>

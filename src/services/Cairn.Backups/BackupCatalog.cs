@@ -90,7 +90,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         {
             VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
             List<VolumeSnapshot> snapshots = await volumes
-                .Snapshots.ListNamedAsync(name: "", token)
+                .Snapshots.ListNamedAsync(cancellationToken: token)
                 .Where(snapshot => VolumeBackup.IsSnapshotFor(name, snapshot))
                 .ToListAsync(token);
             await VolumeBackup.RemoveSnapshotsAsync(volumes, snapshots, token);
@@ -285,14 +285,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
             return;
         }
 
+        // Any other target is a repository of files, in which each volume has a chain of backups.
         BackupLocation location = BackupLocation.From(record);
         using BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
 
-        // A duty cycle limits the percentage of time spent reading. It applies only if the reads compete with a client
-        // that has the volume open for writing.
-        bool hasWriter = volume.Users.Any(static user => user.IsWritable);
-        int percent = hasWriter ? Math.Max(record.DutyCycle, 1) : DutyCycle.Unlimited;
-        using DutyCycle pace = new(percent, time);
+        using DutyCycle pace = new(GetDutyCyclePercent(record, volume), time);
 
         BackupChain chain = repository.GetChain(volume.OriginalId);
         VolumeBackup backup = new(chain, volumes, volume, target, pace) { Progress = progress };
@@ -447,6 +444,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         config.Targets[name] = target;
     }
 
+    /// <summary>
+    /// Returns the percentage of time that a backup may spend reading. It is limited only if the reads compete with a
+    /// client that has the volume open for writing.
+    /// </summary>
+    private static int GetDutyCyclePercent(TargetRecord target, VolumeInfo volume)
+    {
+        bool hasWriter = volume.Users.Any(static user => user.IsWritable);
+        return hasWriter ? Math.Max(target.DutyCycle, 1) : DutyCycle.Unlimited;
+    }
+
     private async Task<TargetRecord> ReadTargetAsync(string name, CancellationToken token)
     {
         BackupConfig config = await ReadAsync(token);
@@ -468,18 +475,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
 
         // The change is tried on a copy of the configuration first, so that an invalid request prepares no target.
         BackupConfig trial = await ReadAsync(token);
-        Add(trial);
+        SetTarget(trial, name, target, replace);
 
         // The backups to every target take their locks on this object.
         await pool.CreateAsync(LocksObject, exclusive: false, token);
         await checkAccess();
-        await ChangeAsync(Add, token);
+        await ChangeAsync(config => SetTarget(config, name, target, replace), token);
         return Describe(name, target);
-
-        void Add(BackupConfig config)
-        {
-            SetTarget(config, name, target, replace);
-        }
     }
 
     /// <summary>Validates the rules of a policy, and resolves the names of its sources.</summary>
@@ -516,8 +518,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         string poolName = parts[0];
         VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
 
+        // A source with an empty volume ID is the entire pool.
         string volumeId = "";
-        if (parts.Length == 2)
+        bool hasVolumeName = parts.Length == 2;
+        if (hasVolumeName)
         {
             VolumeInfo volume = await volumes.GetAsync(parts[1], token);
             volumeId = volume.Id;

@@ -180,12 +180,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         // The empty marker file shows that the backup was finished, even if an older inventory replaces the new one.
         await store.WriteAsync(GetMarkerPath(name), ArraySegment<byte>.Empty, token);
 
-        // Killed writers leave temporary files behind. If a writer is still running, its write fails and changes
-        // nothing.
-        foreach (string file in state.Listed.Where(static file => TemporaryPattern().IsMatch(file)))
-        {
-            await store.DeleteAsync($"{Records}/{file}", token);
-        }
+        await DeleteTemporaryFilesAsync(state, token);
 
         Inventory inventory = state.GetNextInventory();
         inventory.Unfinished.Remove(name);
@@ -235,9 +230,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         await AddUnlistedFilesAsync(state, ListExpectedRecords(state, backups), token);
 
         // A removal writes the tombstone before it deletes the start record, so they are read in the opposite order.
-        IEnumerable<string> withoutStart = backups.Where(name => !state.Has(name + StartSuffix));
-        IEnumerable<string> tombstones = withoutStart.Select(static name => name + TombstoneSuffix);
-        await AddUnlistedFilesAsync(state, tombstones, token);
+        await AddUnlistedFilesAsync(state, ListExpectedTombstones(state, backups), token);
 
         await AddMarkersAsync(state, backups, token);
         return state;
@@ -392,6 +385,13 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         return expected.SelectMany(static name => new[] { name + StartSuffix, name + ManifestSuffix });
     }
 
+    /// <summary>Returns the file names of the tombstones of the backups that have no start record.</summary>
+    private static IEnumerable<string> ListExpectedTombstones(ChainState state, string[] backups)
+    {
+        IEnumerable<string> withoutStart = backups.Where(name => !state.Has(name + StartSuffix));
+        return withoutStart.Select(static name => name + TombstoneSuffix);
+    }
+
     private bool IsValid(Inventory inventory) =>
         inventory.Backups.All(IsName) && inventory.Unfinished.Values.All(IsValid);
 
@@ -407,6 +407,18 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
                 $"cannot build on backup {id}-{unusable}: it was removed, "
                     + $"or {InventoryPath} was lost or replaced; try again"
             );
+        }
+    }
+
+    /// <summary>
+    /// Deletes the temporary files that killed writers have left. If a writer is still running, its write fails and
+    /// changes nothing.
+    /// </summary>
+    private async Task DeleteTemporaryFilesAsync(ChainState state, CancellationToken token)
+    {
+        foreach (string file in state.Listed.Where(static file => TemporaryPattern().IsMatch(file)))
+        {
+            await store.DeleteAsync($"{Records}/{file}", token);
         }
     }
 
@@ -446,13 +458,10 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         {
             // A missing record is also reported as corrupt. If it has disappeared since the state was read, the cause
             // is a concurrent removal rather than damage.
-            if (state.Has(name + StartSuffix))
+            bool existedEarlier = state.Has(name + StartSuffix);
+            if (existedEarlier && !await ExistsAsync(name, token))
             {
-                bool stillExists = await ExistsAsync(name, token);
-                if (!stillExists)
-                {
-                    return null;
-                }
+                return null;
             }
 
             return backup with

@@ -31,7 +31,8 @@ public sealed class BackupLocation(string url)
     public static BackupLocation FromEnvironment(string url, byte[]? key)
     {
         byte[]? trimmedKey = key?.AsSpan().TrimEnd("\r\n"u8).ToArray();
-        if (!HasScheme(url))
+        bool isDirectory = !HasScheme(url);
+        if (isDirectory)
         {
             return new BackupLocation(url) { Key = trimmedKey };
         }

@@ -190,15 +190,9 @@ public sealed class BackupRepository : IDisposable
 
         // A failure is reported only after space has been freed, because an interrupted removal may have left the data
         // of a backup that no longer exists.
-        BackupException? removalFailure = null;
-        try
-        {
-            await RemoveRecordsAsync(ids, chains, cancellationToken);
-        }
-        catch (BackupException e)
-        {
-            removalFailure = e;
-        }
+        BackupException? removalFailure = await CaptureFailureAsync(() =>
+            RemoveRecordsAsync(ids, chains, cancellationToken)
+        );
 
         try
         {
@@ -209,14 +203,11 @@ public sealed class BackupRepository : IDisposable
             // The backups are gone, but their space has not been freed.
             throw new BackupException(e.Code, $"removed {string.Join(", ", ids)}, but: {e.Message}", e);
         }
-        catch (BackupException e) when (e.Message != removalFailure!.Message)
+        catch (BackupException e) when (removalFailure is not null && e.Message != removalFailure.Message)
         {
             // Both steps have failed, for different reasons. If the reason is the same, it is reported only once.
-            throw new BackupException(
-                removalFailure.Code,
-                $"{removalFailure.Message}; also, {e.Message}",
-                removalFailure
-            );
+            string message = $"{removalFailure.Message}; also, {e.Message}";
+            throw new BackupException(removalFailure.Code, message, removalFailure);
         }
 
         if (removalFailure is not null)
@@ -370,13 +361,7 @@ public sealed class BackupRepository : IDisposable
         return Parallel.ForEachAsync(extentsByPack, BackupChain.InParallel(token), async (extents, innerToken) =>
         {
             byte[] pack = await chain.ReadPackAsync(segment, index.Packs[extents.Key], innerToken);
-            foreach (SegmentIndex.Types.Extent extent in extents)
-            {
-                int offsetInPack = extent.PackBlock * SegmentMap.BlockBytes;
-                int offsetInSegment = extent.Block * SegmentMap.BlockBytes;
-                int length = extent.Count * SegmentMap.BlockBytes;
-                pack.AsMemory(offsetInPack, length).CopyTo(buffer[offsetInSegment..]);
-            }
+            CopyExtents(pack, extents, buffer);
         });
     }
 
@@ -420,6 +405,42 @@ public sealed class BackupRepository : IDisposable
         {
             string message = string.Join("; also, ", failures.Select(static failure => failure.Message).Distinct());
             throw new BackupException(failures[0].Code, message, failures[0]);
+        }
+    }
+
+    /// <summary>Runs a step, and returns its failure instead of throwing it, or null if it succeeds.</summary>
+    private static async Task<BackupException?> CaptureFailureAsync(Func<Task> step)
+    {
+        try
+        {
+            await step();
+            return null;
+        }
+        catch (BackupException e)
+        {
+            return e;
+        }
+    }
+
+    /// <summary>Copies runs of blocks from a pack to their offsets in the buffer of their segment.</summary>
+    private static void CopyExtents(byte[] pack, IEnumerable<SegmentIndex.Types.Extent> extents, Memory<byte> buffer)
+    {
+        foreach (SegmentIndex.Types.Extent extent in extents)
+        {
+            int offsetInPack = extent.PackBlock * SegmentMap.BlockBytes;
+            int offsetInSegment = extent.Block * SegmentMap.BlockBytes;
+            int length = extent.Count * SegmentMap.BlockBytes;
+            pack.AsMemory(offsetInPack, length).CopyTo(buffer[offsetInSegment..]);
+        }
+    }
+
+    /// <summary>Throws unless the content of a header file is the expected text.</summary>
+    private static void RequireHeader(string url, byte[] content, string expected)
+    {
+        string found = Encoding.Latin1.GetString(content);
+        if (found != expected)
+        {
+            throw CreateHeaderMismatch(url, found);
         }
     }
 
@@ -549,12 +570,7 @@ public sealed class BackupRepository : IDisposable
         byte[]? content = await _store.ReadAsync(Header, token);
         if (content is not null)
         {
-            string found = Encoding.Latin1.GetString(content);
-            if (found != expected)
-            {
-                throw CreateHeaderMismatch(url, found);
-            }
-
+            RequireHeader(url, content, expected);
             return;
         }
 

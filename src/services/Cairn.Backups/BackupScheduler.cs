@@ -67,6 +67,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                 try
                 {
                     // Each pass evaluates the policies, and hands the due jobs to workers, which run in the background.
+                    // A status record is obsolete if it belongs to no job.
                     (List<Job> jobs, string[] obsoleteKeys) = await ListJobsAsync(token);
                     intervalMs = GetIntervalMs(jobs);
                     _due = QueueDueJobs(jobs);
@@ -155,6 +156,31 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         long volumeCreatedMs = job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0;
         long firstExpectedMs = Math.Max(job.Policy.CreatedUnixMs, volumeCreatedMs);
         return job.Status.SuccessUnixMs > 0 ? job.Status.SuccessUnixMs : firstExpectedMs;
+    }
+
+    /// <summary>
+    /// Sorts jobs by policy and volume. The sources of a policy can overlap, so a volume may have been listed twice.
+    /// </summary>
+    private static List<Job> SortWithoutDuplicates(List<Job> jobs)
+    {
+        IEnumerable<Job> distinct = jobs.DistinctBy(static job => (job.Name, job.Path, job.Key));
+        return [.. distinct.OrderBy(static job => (job.Name, job.Path))];
+    }
+
+    /// <summary>Returns a job of one policy for each volume, with the status that is recorded for it.</summary>
+    private static IEnumerable<Job> CreateJobs(
+        string policyName,
+        PolicyRecord policy,
+        BackupSchedule schedule,
+        IEnumerable<VolumeInfo> volumes,
+        Dictionary<string, byte[]> statusRecords
+    )
+    {
+        foreach (VolumeInfo volume in volumes)
+        {
+            StatusRecord status = ParseStatus(statusRecords, GetStatusKey(policy, volume));
+            yield return new Job(policyName, policy, schedule, Path: $"{volume}", volume, status);
+        }
     }
 
     /// <summary>Returns a queue of the due jobs for each target. The job that has waited longest comes first.</summary>
@@ -246,11 +272,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                 try
                 {
                     List<VolumeInfo> volumes = await ListSourceAsync(source, poolListings, token);
-                    foreach (VolumeInfo volume in volumes.Where(volume => IsSelected(volume, policy, config)))
-                    {
-                        StatusRecord status = ParseStatus(records, GetStatusKey(policy, volume));
-                        jobs.Add(new Job(name, policy, schedule, Path: $"{volume}", volume, status));
-                    }
+                    IEnumerable<VolumeInfo> selected = volumes.Where(volume => IsSelected(volume, policy, config));
+                    jobs.AddRange(CreateJobs(name, policy, schedule, selected, records));
                 }
                 catch (CairnException e)
                 {
@@ -260,10 +283,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
             }
         }
 
-        // The sources of a policy can overlap, so a volume may have been listed twice.
-        IEnumerable<Job> distinct = jobs.DistinctBy(static job => (job.Name, job.Path, job.Key));
-        List<Job> sorted = [.. distinct.OrderBy(static job => (job.Name, job.Path))];
-        return (sorted, FindObsoleteKeys(records.Keys, jobs));
+        return (SortWithoutDuplicates(jobs), FindObsoleteKeys(records.Keys, jobs));
     }
 
     /// <summary>Returns the one volume of a source, or all volumes in its pool.</summary>
@@ -342,14 +362,15 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     /// </summary>
     private async Task RunIfStillDueAsync(Job job, CancellationToken token)
     {
-        await using IObjectLock? held = await _catalog.TryLockAsync(job.Policy.Target, job.Volume!, token);
+        VolumeInfo volume = job.Volume ?? throw new InvalidOperationException($"job {job.Path} has no volume");
+        await using IObjectLock? held = await _catalog.TryLockAsync(job.Policy.Target, volume, token);
         StatusRecord status = await ReadStatusAsync(job.Key, token);
         if (held is null || !job.IsDue(status, NowMs))
         {
             return;
         }
 
-        StatusRecord next = await RunJobAsync(job, status, token);
+        StatusRecord next = await RunJobAsync(job, volume, status, token);
         await pool.SetOmapAsync(StatusObject, [new(job.Key, next.ToByteArray())], token);
     }
 
@@ -357,14 +378,19 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
     /// Backs up a volume, and returns its next status. That has both a success and a failure if only the removal of old
     /// backups has failed.
     /// </summary>
-    private async Task<StatusRecord> RunJobAsync(Job job, StatusRecord status, CancellationToken token)
+    private async Task<StatusRecord> RunJobAsync(
+        Job job,
+        VolumeInfo volume,
+        StatusRecord status,
+        CancellationToken token
+    )
     {
         long startedMs = NowMs;
         try
         {
             await _catalog.RunAsync(
                 job.Policy.Target,
-                job.Volume!,
+                volume,
                 job.Name,
                 job.Retention,
                 isFull: false,
@@ -376,9 +402,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
         catch (Exception e) when (!token.IsCancellationRequested)
         {
             // No failure of one volume may stop the backups of the others.
-            status.FailureUnixMs = NowMs;
-            status.Failures++;
-            status.Error = e.Message.Length > MaxErrorLength ? e.Message[..MaxErrorLength] : e.Message;
+            RecordFailure(status, e);
             OnFailed($"back up {job.Path} to {job.Policy.Target}", e);
         }
 
@@ -393,6 +417,14 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
                 OnCompleted(result);
             }
         }
+    }
+
+    /// <summary>Counts a failure in a status record, and stores its time and its message there.</summary>
+    private void RecordFailure(StatusRecord status, Exception e)
+    {
+        status.FailureUnixMs = NowMs;
+        status.Failures++;
+        status.Error = e.Message.Length > MaxErrorLength ? e.Message[..MaxErrorLength] : e.Message;
     }
 
     /// <summary>A task that runs the due jobs of one target.</summary>

@@ -69,13 +69,7 @@ internal sealed class BackupWriter(
             await RemoveInterruptedAsync(interrupted.Name, record, token);
         }
 
-        // Each remaining segment that has changed is written, and replaces its entry in the manifest.
-        var unwritten = ListChangesAsync(token).Where(segment => !adopted.ContainsKey(segment.Number));
-        await Parallel.ForEachAsync(
-            unwritten,
-            BackupChain.InParallel(token, SegmentsInFlight),
-            async (segment, innerToken) => await WriteSegmentAsync(name, segment, innerToken)
-        );
+        await WriteChangedSegmentsAsync(name, adopted, token);
 
         await FinishAsync(name, token);
 
@@ -145,6 +139,24 @@ internal sealed class BackupWriter(
         {
             _manifestSegments[segment.Number] = segment;
         }
+    }
+
+    /// <summary>
+    /// Writes each changed segment that has not been adopted from an interrupted attempt, and replaces its entry in the
+    /// manifest.
+    /// </summary>
+    private Task WriteChangedSegmentsAsync(
+        string name,
+        Dictionary<long, SegmentObjects> adopted,
+        CancellationToken token
+    )
+    {
+        var unwritten = ListChangesAsync(token).Where(segment => !adopted.ContainsKey(segment.Number));
+        return Parallel.ForEachAsync(
+            unwritten,
+            BackupChain.InParallel(token, SegmentsInFlight),
+            async (segment, innerToken) => await WriteSegmentAsync(name, segment, innerToken)
+        );
     }
 
     /// <summary>
@@ -231,14 +243,20 @@ internal sealed class BackupWriter(
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
             await chain.RemoveAsync(name, token);
+            await ThrowIfParentRemovedAsync(parent.Id, token);
+            throw;
+        }
+    }
 
-            // A parent that is still listed as complete is damaged. Otherwise it has just been removed.
-            BackupInfo[] backups = await chain.ListAsync(token);
-            if (backups.Any(backup => backup.IsComplete && backup.Id == parent.Id))
-            {
-                throw;
-            }
-
+    /// <summary>
+    /// Throws if an unreadable parent has just been removed. One that is still listed as complete is damaged instead.
+    /// </summary>
+    private async Task ThrowIfParentRemovedAsync(string parentId, CancellationToken token)
+    {
+        BackupInfo[] backups = await chain.ListAsync(token);
+        bool isStillListed = backups.Any(backup => backup.IsComplete && backup.Id == parentId);
+        if (!isStillListed)
+        {
             throw CreateRemovedError();
         }
     }
@@ -305,17 +323,28 @@ internal sealed class BackupWriter(
         foreach (string attempt in interrupted.Record!.Resumes.Append(interrupted.Name))
         {
             HashSet<string> files = [.. await chain.ListDataAsync(attempt, token)];
-            await Parallel.ForEachAsync(files, BackupChain.InParallel(token), async (file, innerToken) =>
-            {
-                SegmentObjects? segment = await TryReadFinishedSegmentAsync(attempt, file, files, innerToken);
-                if (segment is not null)
-                {
-                    finished[segment.Number] = segment;
-                }
-            });
+            await AddFinishedSegmentsAsync(attempt, files, finished, token);
         }
 
         return new Dictionary<long, SegmentObjects>(finished);
+    }
+
+    /// <summary>Adds the segments that one attempt has finished, in place of any with the same numbers.</summary>
+    private Task AddFinishedSegmentsAsync(
+        string attempt,
+        HashSet<string> files,
+        ConcurrentDictionary<long, SegmentObjects> finished,
+        CancellationToken token
+    )
+    {
+        return Parallel.ForEachAsync(files, BackupChain.InParallel(token), async (file, innerToken) =>
+        {
+            SegmentObjects? segment = await TryReadFinishedSegmentAsync(attempt, file, files, innerToken);
+            if (segment is not null)
+            {
+                finished[segment.Number] = segment;
+            }
+        });
     }
 
     /// <summary>Returns a segment if a file is its intact index, and the packs of the same attempt exist.</summary>

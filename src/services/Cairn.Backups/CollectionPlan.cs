@@ -26,15 +26,7 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
         IReadOnlyCollection<DataFile> stored
     )
     {
-        // A listing that omits one record may also hide a backup that needs the data.
-        if (state.Unlisted.Count > 0)
-        {
-            throw CreateRefusal(
-                ErrorCode.IoError,
-                $"the target's listing omits backups/{state.Id}/{state.Unlisted.First()}, which exists",
-                "Check the target, and try again"
-            );
-        }
+        RequireCompleteListing(state);
 
         HashSet<string> keptOwners = FindKeptOwners(state, references);
         bool IsGarbage(DataFile file) => !keptOwners.Contains(file.Owner) && !references.Needed.Contains(file);
@@ -74,17 +66,7 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
                 );
             }
 
-            // A backup without a manifest may need anything that its parent needs.
-            if (start.Parent != "" && !references.Manifests.Contains(start.Parent))
-            {
-                throw CreateRefusal(
-                    state.IsUnfinished(name) ? ErrorCode.InUse : ErrorCode.DataCorrupt,
-                    $"backup {state.Id}-{name} may need any data, "
-                        + "because neither it nor the backup that it builds on has a manifest",
-                    "If it is running, try again later. "
-                        + "Otherwise check that the target is complete, or remove it with 'cairn backup rm'"
-                );
-            }
+            RequireParentManifest(state, references, name, start);
 
             keptOwners.UnionWith(start.Resumes);
         }
@@ -117,6 +99,42 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
 
     private static BackupException CreateRefusal(ErrorCode code, string problem, string advice) =>
         new(code, $"cannot free space: {problem}; no data was deleted. {advice}");
+
+    /// <summary>Refuses a listing that omits a record, because it may also hide a backup that needs the data.</summary>
+    private static void RequireCompleteListing(ChainState state)
+    {
+        if (state.Unlisted.Count > 0)
+        {
+            throw CreateRefusal(
+                ErrorCode.IoError,
+                $"the target's listing omits backups/{state.Id}/{state.Unlisted.First()}, which exists",
+                "Check the target, and try again"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Refuses the collection if a backup without a manifest has a parent without one. Such a backup may need anything
+    /// that its parent needs, which is then unknown.
+    /// </summary>
+    private static void RequireParentManifest(
+        ChainState state,
+        ChainReferences references,
+        string name,
+        StartRecord start
+    )
+    {
+        if (start.Parent != "" && !references.Manifests.Contains(start.Parent))
+        {
+            throw CreateRefusal(
+                state.IsUnfinished(name) ? ErrorCode.InUse : ErrorCode.DataCorrupt,
+                $"backup {state.Id}-{name} may need any data, "
+                    + "because neither it nor the backup that it builds on has a manifest",
+                "If it is running, try again later. "
+                    + "Otherwise check that the target is complete, or remove it with 'cairn backup rm'"
+            );
+        }
+    }
 
     /// <summary>Checks that the plan neither damages a backup, nor makes a removed one look lost.</summary>
     private void RequireHarmless(ChainState state, ChainReferences references)

@@ -63,14 +63,10 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
             backup.CanBeParent && HasSnapshot(backup, snapshots)
         );
 
-        // At most one interrupted backup is resumed. The others are removed, and the next pruning frees their space.
+        // At most one interrupted backup is resumed.
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
         BackupInfo? resumable = isFull ? null : FindResumable(unfinished, newestUsableParent, snapshots);
-        _hasUncollectedData = unfinished.Length > 0;
-        foreach (BackupInfo abandoned in unfinished.Where(backup => backup != resumable))
-        {
-            await chain.RemoveAsync(abandoned.Name, token);
-        }
+        await RemoveUnfinishedAsync(unfinished, except: resumable, token);
 
         List<BackupResult> results = [];
         if (resumable is not null)
@@ -228,6 +224,16 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         };
     }
 
+    /// <summary>Removes interrupted backups. The next pruning frees their space.</summary>
+    private async Task RemoveUnfinishedAsync(BackupInfo[] unfinished, BackupInfo? except, CancellationToken token)
+    {
+        _hasUncollectedData = unfinished.Length > 0;
+        foreach (BackupInfo abandoned in unfinished.Where(backup => backup != except))
+        {
+            await chain.RemoveAsync(abandoned.Name, token);
+        }
+    }
+
     /// <summary>Removes the volume's snapshots for this target, except that of one backup.</summary>
     private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token)
     {
@@ -284,8 +290,10 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
     )
     {
         // The parent's snapshot is not read, but must not be removed in the meantime.
-        await using Volume? parentSnapshot = parent is null ? null : await OpenAsync(parent.Snapshot);
-        await using Volume source = await OpenAsync(record.Snapshot);
+        await using Volume? parentSnapshot = parent is null
+            ? null
+            : await OpenSnapshotAsync(snapshots, parent.Snapshot, token);
+        await using Volume source = await OpenSnapshotAsync(snapshots, record.Snapshot, token);
         try
         {
             BackupWriter writer = new(chain, source, parent, pace, Progress) { ParentSnapshot = parentSnapshot };
@@ -300,12 +308,18 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
                 e
             );
         }
+    }
 
-        // A snapshot is opened by its ID, because the name may have been given to another one since it was checked.
-        Task<Volume> OpenAsync(string snapshotName)
-        {
-            VolumeSnapshot snapshot = snapshots.First(candidate => candidate.Name == snapshotName);
-            return pool.Snapshots.OpenAsync(volume, $"{snapshot.Id}", token);
-        }
+    /// <summary>
+    /// Opens a snapshot by its ID, because its name may have been given to another one since it was checked.
+    /// </summary>
+    private Task<Volume> OpenSnapshotAsync(
+        IReadOnlyList<VolumeSnapshot> snapshots,
+        string snapshotName,
+        CancellationToken token
+    )
+    {
+        VolumeSnapshot snapshot = snapshots.First(candidate => candidate.Name == snapshotName);
+        return pool.Snapshots.OpenAsync(volume, $"{snapshot.Id}", token);
     }
 }

@@ -152,25 +152,12 @@ public sealed class Bucket
         CancellationToken token
     )
     {
-        return Index.RunAsync(key, VersionRules.GetNames(key, versionId), ModifyVersion, token);
-
-        ObjectRecord ModifyVersion(KeyTransaction entries)
-        {
-            ObjectRecord? stored = entries.Find(versionId);
-            ObjectRecord? version = stored?.Clone();
-            change(version);
-            Invariant.Require(
-                stored is not null && version is { IsDeleteMarker: false },
-                $"a change to key '{key}' was accepted, although the version is not an object"
-            );
-            Invariant.Require(
-                version.Id == stored.Id && version.Size == stored.Size && Equals(version.Content, stored.Content),
-                $"a change to the attributes of key '{key}' has altered the version {stored.Id} itself"
-            );
-
-            entries.Replace(version);
-            return version;
-        }
+        return Index.RunAsync(
+            key,
+            VersionRules.GetNames(key, versionId),
+            entries => ModifyVersion(entries, key, versionId, change),
+            token
+        );
     }
 
     /// <summary>
@@ -189,32 +176,13 @@ public sealed class Bucket
         CancellationToken token
     )
     {
-        return CommitAsync(key, GetNamesForDeletion(key, versionId), bytes: 0, DeleteVersion, token);
-
-        ObjectRecord? DeleteVersion(KeyTransaction entries)
-        {
-            ObjectRecord? version = entries.Find(versionId);
-            if (version is not null)
-            {
-                check?.Invoke(version);
-            }
-
-            long nowMs = Store.NowMs;
-
-            // With versioning, a deletion that names no version only hides the key behind a delete marker.
-            bool isByKeyOnly = versionId is null;
-            if (isByKeyOnly && NeedsDeleteMarker(version))
-            {
-                return AddDeleteMarker(entries, user, nowMs);
-            }
-
-            if (version is not null)
-            {
-                entries.Remove(version, nowMs, bypassGovernance);
-            }
-
-            return version;
-        }
+        return CommitAsync(
+            key,
+            GetNamesForDeletion(key, versionId),
+            bytes: 0,
+            entries => DeleteVersion(entries, versionId, user, bypassGovernance, check),
+            token
+        );
     }
 
     /// <summary>
@@ -230,26 +198,12 @@ public sealed class Bucket
         CancellationToken token
     )
     {
-        return Index.ForCleanup.RunAsync(key, GetNamesForDeletion(key, versionId), ExpireVersion, token);
-
-        bool ExpireVersion(KeyTransaction entries)
-        {
-            bool isLatest = entries.GetLatest()?.Id == versionId;
-            ObjectRecord? version = entries.Find(versionId);
-            if (version is null)
-            {
-                return false;
-            }
-
-            bool isOnlyVersion = isLatest && entries.Get(Space.Noncurrent) is null;
-            if (!isDue(new VersionState(version, isLatest, isOnlyVersion)))
-            {
-                return false;
-            }
-
-            bool isCurrentObject = isLatest && !version.IsDeleteMarker;
-            return TryExpire(entries, version, isCurrentObject, nowMs);
-        }
+        return Index.ForCleanup.RunAsync(
+            key,
+            GetNamesForDeletion(key, versionId),
+            entries => ExpireIfDue(entries, versionId, nowMs, isDue),
+            token
+        );
     }
 
     /// <inheritdoc cref="BucketStore.RemoveAsync"/>
@@ -290,24 +244,8 @@ public sealed class Bucket
             throw new S3Exception(S3Error.UserSuspended, "The owner of the bucket is suspended.");
         }
 
-        // A bucket with another ID is a new one that has taken the name of this one.
         BucketRecord? current = await view.FindBucketAsync(Record.Name, token);
-        if (current is null || current.Id != Record.Id)
-        {
-            throw S3Catalog.CreateNoSuchBucket(Record.Name);
-        }
-
-        bool isUnchanged =
-            current.Versioning == Record.Versioning
-            && current.Grants.Equals(Record.Grants)
-            && current.Documents.Equals(Record.Documents);
-        if (!isUnchanged)
-        {
-            throw new S3Exception(
-                S3Error.SlowDown,
-                "The configuration of the bucket changed during the request. Send it again."
-            );
-        }
+        RequireUnchanged(current);
     }
 
     /// <summary>Applies the quotas before any data is received.</summary>
@@ -475,6 +413,30 @@ public sealed class Bucket
         entries.Set(Space.Garbage, blob.Id, entry: null);
     }
 
+    /// <summary>Replaces a version with a changed copy, and returns the copy. Only its attributes may change.</summary>
+    private static ObjectRecord ModifyVersion(
+        KeyTransaction entries,
+        string key,
+        string? versionId,
+        Action<ObjectRecord?> change
+    )
+    {
+        ObjectRecord? stored = entries.Find(versionId);
+        ObjectRecord? version = stored?.Clone();
+        change(version);
+        Invariant.Require(
+            stored is not null && version is { IsDeleteMarker: false },
+            $"a change to key '{key}' was accepted, although the version is not an object"
+        );
+        Invariant.Require(
+            version.Id == stored.Id && version.Size == stored.Size && Equals(version.Content, stored.Content),
+            $"a change to the attributes of key '{key}' has altered the version {stored.Id} itself"
+        );
+
+        entries.Replace(version);
+        return version;
+    }
+
     /// <summary>
     /// Hides a version behind a delete marker or removes it. Returns false if object lock forbids that.
     /// </summary>
@@ -497,6 +459,86 @@ public sealed class Bucket
         }
 
         return true;
+    }
+
+    /// <summary>
+    /// Throws if the bucket has been removed or reconfigured since it was opened. A bucket with another ID is a new one
+    /// that has taken the name of this one.
+    /// </summary>
+    private void RequireUnchanged(BucketRecord? current)
+    {
+        if (current is null || current.Id != Record.Id)
+        {
+            throw S3Catalog.CreateNoSuchBucket(Record.Name);
+        }
+
+        bool isUnchanged =
+            current.Versioning == Record.Versioning
+            && current.Grants.Equals(Record.Grants)
+            && current.Documents.Equals(Record.Documents);
+        if (!isUnchanged)
+        {
+            throw new S3Exception(
+                S3Error.SlowDown,
+                "The configuration of the bucket changed during the request. Send it again."
+            );
+        }
+    }
+
+    /// <summary>
+    /// Expires a version if it exists and a lifecycle rule applies to it, and returns whether it did.
+    /// </summary>
+    private bool ExpireIfDue(KeyTransaction entries, string versionId, long nowMs, Func<VersionState, bool> isDue)
+    {
+        bool isLatest = entries.GetLatest()?.Id == versionId;
+        ObjectRecord? version = entries.Find(versionId);
+        if (version is null)
+        {
+            return false;
+        }
+
+        bool isOnlyVersion = isLatest && entries.Get(Space.Noncurrent) is null;
+        if (!isDue(new VersionState(version, isLatest, isOnlyVersion)))
+        {
+            return false;
+        }
+
+        bool isCurrentObject = isLatest && !version.IsDeleteMarker;
+        return TryExpire(entries, version, isCurrentObject, nowMs);
+    }
+
+    /// <summary>
+    /// Deletes a version or adds a delete marker, and returns that record, or null if there was nothing to delete.
+    /// </summary>
+    private ObjectRecord? DeleteVersion(
+        KeyTransaction entries,
+        string? versionId,
+        string user,
+        bool bypassGovernance,
+        Action<ObjectRecord>? check
+    )
+    {
+        ObjectRecord? version = entries.Find(versionId);
+        if (version is not null)
+        {
+            check?.Invoke(version);
+        }
+
+        long nowMs = Store.NowMs;
+
+        // With versioning, a deletion that names no version only hides the key behind a delete marker.
+        bool isByKeyOnly = versionId is null;
+        if (isByKeyOnly && NeedsDeleteMarker(version))
+        {
+            return AddDeleteMarker(entries, user, nowMs);
+        }
+
+        if (version is not null)
+        {
+            entries.Remove(version, nowMs, bypassGovernance);
+        }
+
+        return version;
     }
 
     /// <summary>
@@ -534,7 +576,13 @@ public sealed class Bucket
             // The commit cannot be canceled, or a client that disconnects now would leave its data pending for a day.
             hasStartedCommit = true;
             string[] allNames = [.. entryNames, .. garbageNames];
-            return await CommitAsync(key, allNames, blob.Size, TakeOverBlob, CancellationToken.None);
+            return await CommitAsync(
+                key,
+                allNames,
+                blob.Size,
+                entries => TakeOverBlob(entries, key, blob, decide),
+                CancellationToken.None
+            );
         }
         catch (Exception e) when (!hasStartedCommit || IsDefiniteRefusal(e))
         {
@@ -544,18 +592,19 @@ public sealed class Bucket
             );
             throw;
         }
+    }
 
-        T TakeOverBlob(KeyTransaction entries)
-        {
-            RemovePendingGarbage(entries, blob);
-            T result = decide(entries, blob);
-            Invariant.Require(
-                !entries.Discards(blob.Id),
-                $"blob {blob.Id} of key '{key}' would belong to both the index and the garbage collector"
-            );
+    /// <summary>Removes the pending garbage entry of a blob, and makes the change that refers to the blob.</summary>
+    private T TakeOverBlob<T>(KeyTransaction entries, string key, Blob blob, Func<KeyTransaction, Blob, T> decide)
+    {
+        RemovePendingGarbage(entries, blob);
+        T result = decide(entries, blob);
+        Invariant.Require(
+            !entries.Discards(blob.Id),
+            $"blob {blob.Id} of key '{key}' would belong to both the index and the garbage collector"
+        );
 
-            return result;
-        }
+        return result;
     }
 
     /// <summary>Removes the pieces of a blob that was not committed, or leaves them to the garbage collector.</summary>
@@ -612,20 +661,27 @@ public sealed class Bucket
         // quota on the size, only a limited amount may remain.
         foreach (KeyTransaction.DiscardedData data in committed.Discarded)
         {
-            (string? account, long limit) = Quotas.GetSizeLimit();
-            if (account is null)
-            {
-                // No quota limits the size.
-                continue;
-            }
-
-            long chargedBytes = Math.Max(data.Bytes, Store.Options.InlineBytes);
-            bool canRemain = Store.Ledger.TryKeepGarbage(account, chargedBytes, limit);
-            if (!canRemain)
+            if (!TryKeepAsGarbage(data))
             {
                 await BucketMaintenance.CollectAsync(this, key, data.Id, data.Garbage, CancellationToken.None);
             }
         }
+    }
+
+    /// <summary>
+    /// Returns whether discarded data may remain for a while, and if so charges it to the quota on the size.
+    /// </summary>
+    private bool TryKeepAsGarbage(KeyTransaction.DiscardedData data)
+    {
+        (string? account, long limit) = Quotas.GetSizeLimit();
+        if (account is null)
+        {
+            // No quota limits the size.
+            return true;
+        }
+
+        long chargedBytes = Math.Max(data.Bytes, Store.Options.InlineBytes);
+        return Store.Ledger.TryKeepGarbage(account, chargedBytes, limit);
     }
 
     /// <summary>Cancels any attempt to remove the bucket, or throws if the bucket has been removed.</summary>

@@ -98,13 +98,10 @@ public sealed class BucketMaintenance(BucketStore store)
             await RunOnBucketAsync(record, bucket => TidyAsync(bucket, nowMs, isRemoved: false, token));
         }
 
-        // An orphan is the index of a bucket that was removed, or whose creation has not finished. A creator gets some
-        // time before it is presumed dead.
+        // An orphan is the index of a bucket that was removed, or whose creation has not finished.
         await foreach (OrphanRecord orphan in store.Catalog.ListOrphansAsync(token))
         {
-            bool isBeingCreated =
-                orphan.IsPending && !IsOlder(orphan.Bucket.CreatedMs, nowMs, store.Options.PendingTimeout);
-            if (!isBeingCreated)
+            if (!IsBeingCreated(orphan, nowMs))
             {
                 await RunOnBucketAsync(orphan.Bucket, bucket => PurgeAsync(bucket, nowMs, token));
             }
@@ -127,14 +124,14 @@ public sealed class BucketMaintenance(BucketStore store)
         CancellationToken token
     )
     {
-        string[] entryNames = [IndexNames.Format(Space.Garbage, key, id)];
         GarbageRecord claimed = garbage.Clone();
         claimed.IsPending = false;
 
         if (garbage.IsPending)
         {
             // The writer may be slow rather than dead. Clearing the pending flag makes its commit fail.
-            bool isClaimed = await CompareAndSwapAsync(expected: garbage, next: new IndexEntry { Garbage = claimed });
+            IndexEntry claimedEntry = new() { Garbage = claimed };
+            bool isClaimed = await TrySwapGarbageAsync(bucket, key, id, expected: garbage, claimedEntry, token);
             if (!isClaimed)
             {
                 return;
@@ -142,14 +139,7 @@ public sealed class BucketMaintenance(BucketStore store)
         }
 
         await RemoveContentAsync(bucket, claimed.Content, token);
-        await CompareAndSwapAsync(expected: claimed, next: null);
-
-        // Replaces the entry, or removes it if next is null. Returns false if the entry has changed.
-        Task<bool> CompareAndSwapAsync(GarbageRecord expected, IndexEntry? next)
-        {
-            BucketIndex index = bucket.Index.ForCleanup;
-            return index.RunAsync(key, entryNames, entries => TryReplace(entries, id, expected, next), token);
-        }
+        await TrySwapGarbageAsync(bucket, key, id, expected: claimed, next: null, token);
     }
 
     /// <summary>Replaces or removes a garbage entry, and returns false instead if it is not the expected one.</summary>
@@ -170,11 +160,12 @@ public sealed class BucketMaintenance(BucketStore store)
     {
         // An object with many parts lists its blobs in a manifest, which is itself a blob.
         Blob? manifest = content.Manifest;
+        Content parts = content;
         if (manifest is not null)
         {
             try
             {
-                content = await bucket.ReadManifestAsync(manifest, token);
+                parts = await bucket.ReadManifestAsync(manifest, token);
             }
             catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
             {
@@ -183,7 +174,7 @@ public sealed class BucketMaintenance(BucketStore store)
             }
         }
 
-        foreach (Blob blob in content.Blobs)
+        foreach (Blob blob in parts.Blobs)
         {
             await bucket.Blobs.RemoveAsync(blob, token);
         }
@@ -192,6 +183,24 @@ public sealed class BucketMaintenance(BucketStore store)
         {
             await bucket.Blobs.RemoveAsync(manifest, token);
         }
+    }
+
+    /// <summary>
+    /// Replaces a garbage entry, or removes it if <paramref name="next"/> is null. Returns false instead if the entry
+    /// is not the expected one.
+    /// </summary>
+    private static Task<bool> TrySwapGarbageAsync(
+        Bucket bucket,
+        string key,
+        string id,
+        GarbageRecord expected,
+        IndexEntry? next,
+        CancellationToken token
+    )
+    {
+        string[] entryNames = [IndexNames.Format(Space.Garbage, key, id)];
+        BucketIndex index = bucket.Index.ForCleanup;
+        return index.RunAsync(key, entryNames, entries => TryReplace(entries, id, expected, next), token);
     }
 
     /// <summary>Returns the latest time to which this gateway can advance the stored clock.</summary>
@@ -204,6 +213,14 @@ public sealed class BucketMaintenance(BucketStore store)
 
         TimeSpan elapsed = store.Time.GetElapsedTime(last.Timestamp);
         return last.ClockMs + (long)(elapsed.TotalMilliseconds * CatchUpRate);
+    }
+
+    /// <summary>
+    /// Returns whether the creator of a bucket may still be running. It gets some time before it is presumed dead.
+    /// </summary>
+    private bool IsBeingCreated(OrphanRecord orphan, long nowMs)
+    {
+        return orphan.IsPending && !IsOlder(orphan.Bucket.CreatedMs, nowMs, store.Options.PendingTimeout);
     }
 
     /// <summary>Returns whether something that was recorded at a given time has reached an age.</summary>

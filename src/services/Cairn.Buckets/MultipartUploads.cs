@@ -70,23 +70,14 @@ public readonly struct MultipartUploads(Bucket bucket)
 
         string partName = IndexNames.Format(Space.Part, key, suffix);
         string[] entryNames = [.. GetUploadNames(key, id), .. VersionRules.GetNames(key), partName];
-        return bucket.StoreAsync(key, payload, isInline: false, entryNames, AddPart, token);
-
-        PartRecord AddPart(KeyTransaction entries, Blob blob)
-        {
-            // The new revision makes a concurrent completion notice that its list of parts is out of date.
-            UploadRecord upload = GetOpen(entries, id).Clone();
-            upload.Revision++;
-
-            (string etag, ChecksumRecord checksum) = describe();
-            PartRecord part = CreatePart(blob, number, etag, checksum, store.NowMs);
-
-            // The client may be uploading this part again, in which case the earlier data becomes garbage.
-            DiscardPart(entries, suffix, store.NowMs);
-            entries.Set(Space.Part, suffix, new IndexEntry { Part = part });
-            entries.Set(Space.Upload, id, new IndexEntry { Upload = upload });
-            return part;
-        }
+        return bucket.StoreAsync(
+            key,
+            payload,
+            isInline: false,
+            entryNames,
+            (entries, blob) => AddPart(entries, store, id, number, blob, describe),
+            token
+        );
     }
 
     /// <summary>Lists the parts of an upload in the order of their numbers.</summary>
@@ -150,16 +141,17 @@ public readonly struct MultipartUploads(Bucket bucket)
                 continue;
             }
 
-            (ObjectRecord result, List<Blob> kept) = assemble(upload, parts);
+            (ObjectRecord attributes, List<Blob> kept) = assemble(upload, parts);
             RequireOwnParts(id, parts, kept);
-            result.UploadId = id;
-            result.Parts = kept.Count;
-            result.Size = kept.Sum(static blob => blob.Size);
+            attributes.UploadId = id;
+            attributes.Parts = kept.Count;
+            attributes.Size = kept.Sum(static blob => blob.Size);
 
+            ObjectRecord version;
             try
             {
                 Content content = new() { Blobs = { kept } };
-                result = await CommitAsync(key, upload, result, content, check, token);
+                version = await CommitAsync(key, upload, attributes, content, check, token);
             }
             catch (S3Exception e) when (e.Error == S3Error.OperationAborted)
             {
@@ -169,7 +161,7 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             // The object now refers to its blobs, so the entries of the upload and its parts can be removed.
             await CleanUpOrDeferAsync(key, id);
-            return result;
+            return version;
         }
     }
 
@@ -222,6 +214,31 @@ public readonly struct MultipartUploads(Bucket bucket)
 
     /// <summary>Returns the suffix of a part's entry. The entries of an upload sort by part number.</summary>
     private static string GetSuffix(string id, int number) => $"{id}{number:d5}";
+
+    /// <summary>Records a blob as a part of an open upload, in place of any part with the same number.</summary>
+    private static PartRecord AddPart(
+        KeyTransaction entries,
+        BucketStore store,
+        string id,
+        int number,
+        Blob blob,
+        Func<(string ETag, ChecksumRecord Checksum)> describe
+    )
+    {
+        // The new revision makes a concurrent completion notice that its list of parts is out of date.
+        UploadRecord upload = GetOpen(entries, id).Clone();
+        upload.Revision++;
+
+        (string etag, ChecksumRecord checksum) = describe();
+        PartRecord part = CreatePart(blob, number, etag, checksum, store.NowMs);
+
+        // The client may be uploading this part again, in which case the earlier data becomes garbage.
+        string suffix = GetSuffix(id, number);
+        DiscardPart(entries, suffix, store.NowMs);
+        entries.Set(Space.Part, suffix, new IndexEntry { Part = part });
+        entries.Set(Space.Upload, id, new IndexEntry { Upload = upload });
+        return part;
+    }
 
     /// <summary>Returns the name of an upload's entry.</summary>
     /// <exception cref="S3Exception">The ID is malformed.</exception>

@@ -25,6 +25,7 @@ internal sealed class QuotaLedger(TimeProvider time, TimeSpan garbageDelay)
 
         lock (_reserved)
         {
+            // The entry is taken out, and is put back below with its new value.
             _reserved.Remove(account, out BucketUsage before);
             BucketUsage after = before + change;
             Invariant.Require(

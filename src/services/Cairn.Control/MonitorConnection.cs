@@ -237,7 +237,7 @@ internal sealed class MonitorConnection(
             static (m, call) => m.MonStatAsync(new MonStatRequest(), call),
             cancellationToken
         );
-        if (first.Leader.Length > 0)
+        if (KnowsLeader(first))
         {
             return first;
         }
@@ -251,7 +251,7 @@ internal sealed class MonitorConnection(
                     deadline: Time.GetDeadline(MonStatTimeout),
                     cancellationToken: cancellationToken
                 );
-                if (other.Leader.Length > 0)
+                if (KnowsLeader(other))
                 {
                     return other;
                 }
@@ -297,6 +297,12 @@ internal sealed class MonitorConnection(
         }
 
         _identity?.Dispose();
+    }
+
+    /// <summary>Returns whether the monitor that sent a status knows which monitor is the leader.</summary>
+    private static bool KnowsLeader(MonStatReply status)
+    {
+        return status.Leader.Length > 0;
     }
 
     private CairnConfig LoadConfig() =>

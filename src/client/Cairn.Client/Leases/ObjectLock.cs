@@ -83,13 +83,18 @@ internal sealed class ObjectLock : IObjectLock
                 return held;
             }
 
-            // Each attempt is a write, so the delay grows exponentially. Up to half of it is dropped at random, so that
-            // waiters do not retry in step.
-            long jitterMs = (long)(pool.Objecter.NextRandom() % (uint)delayMs / 2);
-            TimeSpan delay = TimeSpan.FromMilliseconds(delayMs - jitterMs);
+            // Each attempt is a write, so the delay grows exponentially.
+            TimeSpan delay = ApplyJitter(delayMs, pool.Objecter.NextRandom());
             await Task.Delay(delay, pool.Time, cancellationToken).NoContext();
             delayMs = Math.Min(2 * delayMs, MaxRetryMs);
         }
+    }
+
+    /// <summary>Drops up to half of a delay at random, so that waiters do not retry in step.</summary>
+    private static TimeSpan ApplyJitter(int delayMs, ulong random)
+    {
+        long jitterMs = (long)(random % (uint)delayMs / 2);
+        return TimeSpan.FromMilliseconds(delayMs - jitterMs);
     }
 
     /// <summary>Acquires a lock, or returns null if a conflicting one is held.</summary>
@@ -127,12 +132,7 @@ internal sealed class ObjectLock : IObjectLock
                     await pool.ApplyAsync(name, [new RenewLockOp(held.Id)], cancellationToken).NoContext();
                 }
 
-                held.RestartLease(submittedAt);
-                if (options.AutoRenew)
-                {
-                    _ = held.KeepRenewingAsync();
-                }
-
+                held.StartLease(submittedAt, options.AutoRenew);
                 return held;
             }
             catch (LockLostException)
@@ -151,6 +151,16 @@ internal sealed class ObjectLock : IObjectLock
                 _ = held?.AbandonAndReleaseAsync();
                 throw;
             }
+        }
+    }
+
+    /// <summary>Counts the lease from the given timestamp and, if requested, renews it in the background.</summary>
+    private void StartLease(long submittedAt, bool autoRenew)
+    {
+        RestartLease(submittedAt);
+        if (autoRenew)
+        {
+            _ = KeepRenewingAsync();
         }
     }
 

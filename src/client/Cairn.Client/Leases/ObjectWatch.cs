@@ -132,9 +132,9 @@ internal sealed class ObjectWatch : IObjectWatch
         }
 
         // A watch that has ended without being disposed has failed.
-        if (!_isDisposed)
+        if (!_isDisposed && _error is not null)
         {
-            ExceptionDispatchInfo.Throw(_error!);
+            ExceptionDispatchInfo.Throw(_error);
         }
     }
 
@@ -343,7 +343,8 @@ internal sealed class ObjectWatch : IObjectWatch
             }
 
             // Notifications may also have been lost after the last one in the reply.
-            ReportGapUpTo(registration, reply.Version.Version);
+            ulong highestNumber = reply.Version.Version;
+            ReportGapUpTo(registration, highestNumber);
         }
     }
 
@@ -391,22 +392,28 @@ internal sealed class ObjectWatch : IObjectWatch
             return;
         }
 
-        // The notification is remembered without a reply until the application acknowledges it. The oldest is
-        // forgotten.
+        RememberWithoutReply(id);
+        _queueEndsWithMissed = false;
+        _events.Enqueue(CreateEvent(id, payload));
+    }
+
+    /// <summary>Records a new notification, and forgets the oldest if necessary. The caller holds the lock.</summary>
+    private void RememberWithoutReply(string id)
+    {
         _recentReplies.Add(id, value: null);
         if (_recentReplies.Count > MaxRemembered)
         {
             _recentReplies.RemoveAt(0);
         }
+    }
 
-        _queueEndsWithMissed = false;
-
-        // An ID has the form ENTITY/CLIENT/SEQUENCE.
+    /// <summary>Creates the event for a notification, whose ID has the form ENTITY/CLIENT/SEQUENCE.</summary>
+    private WatchEvent CreateEvent(string id, ReadOnlyMemory<byte> payload)
+    {
         string[] parts = id.Split('/');
         string sender = parts[0];
         ulong senderId = ulong.Parse(parts[1], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
-        WatchEvent notification = new(payload, sender, senderId, reply => Acknowledge(id, reply.ToArray()));
-        _events.Enqueue(notification);
+        return new WatchEvent(payload, sender, senderId, reply => Acknowledge(id, reply.ToArray()));
     }
 
     /// <summary>Queues <see cref="WatchEvent.Missed"/>, unless it is already last. The caller holds the lock.</summary>

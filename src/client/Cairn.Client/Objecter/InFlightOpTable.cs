@@ -93,13 +93,20 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         op.Cancellation.Unregister();
 
         bool wasInFlight = _inFlight.Remove(op.Sequence);
-        if (!wasInFlight)
+        if (wasInFlight)
+        {
+            ReleaseBudget(op);
+        }
+        else
         {
             // An operation that was still waiting for capacity has not been charged to the budget.
             _waiting.Remove(op.QueueNode!);
-            return;
         }
+    }
 
+    /// <summary>Subtracts an operation from the totals of those in flight. The caller holds the lock.</summary>
+    private void ReleaseBudget(PendingOp op)
+    {
         // An operation that keeps a lease alive was never counted. The write is volatile because the count is read
         // without the lock.
         if (!op.KeepsAlive)

@@ -79,6 +79,12 @@ internal sealed class OpSender(
             return;
         }
 
+        WriteToConnection(connection, op);
+    }
+
+    /// <summary>Sends an operation's frame, either now or with the current batch.</summary>
+    private void WriteToConnection(IDataConnection connection, PendingOp op)
+    {
         // A deferred operation is only queued on the connection, which the batcher flushes later.
         bool isDeferred = batcher.TryDefer(op);
 
@@ -170,24 +176,34 @@ internal sealed class OpSender(
         {
             // Operations on one object must stay in order, so only the oldest can be retried. An operation on a whole
             // PG has no object, and no such order.
-            bool isOldestOfObject = op.Object is null || seenObjects.Add(op.Object);
-            if (op.State != OpState.Held || !isOldestOfObject)
+            bool isOldestOfObject = true;
+            if (op.Object is not null)
             {
-                continue;
+                isOldestOfObject = seenObjects.Add(op.Object);
             }
 
-            PgId pg = op.Target!.Pg;
-            if (op.Session!.Backoffs.IsPgBlocked(pg))
+            if (op.State == OpState.Held && isOldestOfObject)
             {
-                bool isFirstOfPg = retriedPgs.Add(pg);
-                if (!isFirstOfPg)
-                {
-                    continue;
-                }
+                RetryHeldOp(map, op, retriedPgs);
             }
-
-            Transmit(map, op);
         }
+    }
+
+    /// <summary>Resends a held operation, unless its whole PG is blocked and has already had a retry.</summary>
+    private void RetryHeldOp(OsdMap map, PendingOp op, HashSet<PgId> retriedPgs)
+    {
+        // A held operation always has a target and a session.
+        PgId pg = op.Target!.Pg;
+        if (op.Session!.Backoffs.IsPgBlocked(pg))
+        {
+            bool isFirstOfPg = retriedPgs.Add(pg);
+            if (!isFirstOfPg)
+            {
+                return;
+            }
+        }
+
+        Transmit(map, op);
     }
 
     /// <summary>Sends the held operations of a PG that no backoff blocks any longer, in submission order.</summary>

@@ -75,6 +75,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     /// <summary>The number of operations that have been waiting for 30 seconds or longer.</summary>
     public int StalledCount => _stalls.StalledCount;
 
+    /// <summary>The latest map, for code that runs only after an operation has been routed with a map.</summary>
+    private OsdMap RequiredMap => _map ?? throw new InvalidOperationException("no OSD map has arrived yet");
+
     public ulong NextRandom() => _environment.NextRandom();
 
     /// <summary>Submits an operation on an object.</summary>
@@ -155,23 +158,14 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         List<PendingOp> opsWithoutPool = [];
         lock (_lock)
         {
-            // An epoch is the version of a map. Epochs from different map histories cannot be compared, so a map from
-            // another history is never stale.
-            bool isNewer = _map is null || map.Epoch > _map.Epoch;
-            bool isStale = !isNewer && !_isNextMapFromOtherHistory;
-            if (_isDisposed || isStale)
+            if (_isDisposed || IsStale(map))
             {
                 return;
             }
 
             // If maps were skipped, the OSDs of an operation may have changed and changed back unnoticed.
-            bool hasSkippedMaps = _isNextMapFromOtherHistory || (_map is not null && map.Epoch != _map.Epoch.Next);
-            _isNextMapFromOtherHistory = false;
-            Volatile.Write(ref _map, map);
-            _targets = new PgTargetCache(map);
-
-            _sessions.CloseStaleSessions(map);
-            _sender.ReleaseAllBackoffs();
+            bool hasSkippedMaps = HasSkippedMapsBefore(map);
+            SwitchToMap(map);
             foreach (PendingOp op in _ops.InOrder.ToList())
             {
                 RecalculateTarget(map, op, hasSkippedMaps, opsWithoutPool);
@@ -183,6 +177,30 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 
         // Operations are failed outside the lock, because their continuations may submit others.
         FailAll(opsWithoutPool, CreatePoolNotFoundError);
+    }
+
+    /// <summary>
+    /// Returns whether a map is no newer than the current one. Epochs from different map histories cannot be compared,
+    /// so a map from another history is never stale.
+    /// </summary>
+    private bool IsStale(OsdMap map)
+    {
+        bool isNewer = _map is null || map.Epoch > _map.Epoch;
+        return !isNewer && !_isNextMapFromOtherHistory;
+    }
+
+    private bool HasSkippedMapsBefore(OsdMap map) =>
+        _isNextMapFromOtherHistory || (_map is not null && map.Epoch != _map.Epoch.Next);
+
+    /// <summary>Makes a map the current one, and discards the state that it makes obsolete.</summary>
+    private void SwitchToMap(OsdMap map)
+    {
+        _isNextMapFromOtherHistory = false;
+        Volatile.Write(ref _map, map);
+        _targets = new PgTargetCache(map);
+
+        _sessions.CloseStaleSessions(map);
+        _sender.ReleaseAllBackoffs();
     }
 
     /// <summary>Completes the operation that a reply belongs to, if any. Takes ownership of the payload.</summary>
@@ -200,7 +218,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 _ops.Remove(op);
                 _ops.RecordReplySize(op, payload.Length);
                 _batcher.OnReply(op);
-                _sender.ReleaseBackoff(_map!, op);
+                _sender.ReleaseBackoff(RequiredMap, op);
                 AdmitWaitingOps();
             }
         }
@@ -240,19 +258,26 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             bool requestsBackoff = rejected.Backoff > 0;
             if (requestsBackoff)
             {
-                _sender.HandleBackoff(_map!, session, op, rejected);
-                return;
+                _sender.HandleBackoff(RequiredMap, session, op, rejected);
             }
-
-            op.State = OpState.Dropped;
-            op.DroppedEpoch = rejected.Epoch;
-
-            // A resend helps now only if this client has a newer map than it used, and has caught up with the OSD.
-            // Otherwise a later map or the timer resends the operation.
-            if (_map is not null && _map.Epoch > op.SentEpoch && _map.Epoch >= rejected.Epoch)
+            else
             {
-                _sender.Send(_map, op);
+                HandleDroppedOp(op, osdEpoch: rejected.Epoch);
             }
+        }
+    }
+
+    /// <summary>Records that an OSD has dropped an operation, and resends it if that can help now.</summary>
+    private void HandleDroppedOp(PendingOp op, Epoch osdEpoch)
+    {
+        op.State = OpState.Dropped;
+        op.DroppedEpoch = osdEpoch;
+
+        // A resend helps now only if this client has a newer map than it used, and has caught up with the OSD.
+        // Otherwise a later map or the timer resends the operation.
+        if (_map is not null && _map.Epoch > op.SentEpoch && _map.Epoch >= osdEpoch)
+        {
+            _sender.Send(_map, op);
         }
     }
 
@@ -274,7 +299,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             session.Backoffs.Clear();
             foreach (PendingOp op in _ops.InOrder.Where(o => o.Session == session))
             {
-                _sender.Transmit(_map!, op);
+                _sender.Transmit(RequiredMap, op);
             }
 
             if (connection.IsClosed)
@@ -351,16 +376,26 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             AdmitWaitingOps();
         }
 
-        // Operations are failed outside the lock. A write that was sent on an earlier connection has an unknown
-        // outcome.
+        // Operations are failed outside the lock, because their continuations may submit others.
         foreach (PendingOp op in failed)
         {
-            OpStatus opStatus = op.MayBeApplied ? OpStatus.OutcomeUnknown : status;
-            string message = $"cannot communicate with {session.Osd} at {session.Address}: {reason.Message}";
-            op.Fail(new CairnException(opStatus, message, reason));
+            op.Fail(CreateUnreachableError(op, session, status, reason));
         }
 
         return hasRemainingOps;
+    }
+
+    private static CairnException CreateUnreachableError(
+        PendingOp op,
+        OsdSession session,
+        OpStatus status,
+        Exception reason
+    )
+    {
+        // A write that was sent on an earlier connection has an unknown outcome.
+        OpStatus opStatus = op.MayBeApplied ? OpStatus.OutcomeUnknown : status;
+        string message = $"cannot communicate with {session.Osd} at {session.Address}: {reason.Message}";
+        return new CairnException(opStatus, message, reason);
     }
 
     /// <summary>Closes all connections, and fails every operation that has not completed.</summary>
@@ -422,29 +457,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     private ValueTask<OpResponse> SubmitAsync(PendingOp op, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        bool poolExists = true;
-
-        // Between Begin and End, writes to sockets are postponed, so that they do not happen under the lock. On an
-        // event loop, they are sent together with the other writes of its iteration.
-        LoopIteration.Begin();
-        try
-        {
-            lock (_lock)
-            {
-                ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient));
-                RecordSubmission(op);
-
-                bool isAdmitted = _ops.TryAdmit(op);
-                if (isAdmitted)
-                {
-                    poolExists = SendIfPoolExists(op);
-                }
-            }
-        }
-        finally
-        {
-            LoopIteration.End();
-        }
+        bool poolExists = SendOrQueue(op);
 
         // Failing the operation completes it, and so can registering a cancellation. That must not happen under the
         // lock.
@@ -458,6 +471,36 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         }
 
         return op.Response;
+    }
+
+    /// <summary>Takes the lock, and sends a new operation, or queues it if too many are in flight.</summary>
+    /// <returns>False if its pool was found not to exist, in which case the caller fails the operation.</returns>
+    private bool SendOrQueue(PendingOp op)
+    {
+        // Between Begin and End, writes to sockets are postponed, so that they do not happen under the lock. On an
+        // event loop, they are sent together with the other writes of its iteration.
+        LoopIteration.Begin();
+        try
+        {
+            lock (_lock)
+            {
+                ObjectDisposedException.ThrowIf(_isDisposed, typeof(CairnClient));
+                RecordSubmission(op);
+
+                bool isAdmitted = _ops.TryAdmit(op);
+                if (!isAdmitted)
+                {
+                    // The operation is queued, and its pool is checked once it is admitted.
+                    return true;
+                }
+
+                return SendIfPoolExists(op);
+            }
+        }
+        finally
+        {
+            LoopIteration.End();
+        }
     }
 
     /// <summary>
@@ -607,11 +650,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             AdmitWaitingOps();
 
             ResendDroppedOps();
-            bool hasBackoffs = _sessions.All.Any(static s => s.Backoffs.HasAny);
-            if (hasBackoffs)
-            {
-                _sender.RetryHeldOps(_map!);
-            }
+            RetryOpsHeldByBackoffs();
         }
 
         // Operations are failed outside the lock, because their continuations may submit others.
@@ -619,6 +658,15 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         foreach ((PendingOp op, string waitReason) in timedOut)
         {
             op.Fail(CreateTimeoutError(op, waitReason));
+        }
+    }
+
+    private void RetryOpsHeldByBackoffs()
+    {
+        bool hasBackoffs = _sessions.All.Any(static s => s.Backoffs.HasAny);
+        if (hasBackoffs)
+        {
+            _sender.RetryHeldOps(RequiredMap);
         }
     }
 
@@ -651,7 +699,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         IEnumerable<PendingOp> dropped = _ops.InFlight.Where(o => ResendPolicy.CanResendDroppedOp(o, _map!.Epoch));
         foreach (PendingOp op in dropped.OrderBy(static o => o.Sequence))
         {
-            _sender.Send(_map!, op);
+            _sender.Send(RequiredMap, op);
         }
     }
 

@@ -140,19 +140,22 @@ internal sealed class PoolScanner(
             FindObjectsOp query = new(nspace, [.. batch.Select(i => names[i])]) { Snapshot = snapshot };
             using OpResponse response = await SubmitToPgAsync(pg, query, cancellationToken).NoContext();
 
-            // The reply has one bit for each name of the batch. The result is locked because all PGs write to it
-            // concurrently.
-            ReadOnlyMemory<byte> bits = response.Reply.Results[0].Data;
-            lock (exists)
-            {
-                for (int i = 0; i < batch.Length; i++)
-                {
-                    exists[batch[i]] = IsBitSet(bits.Span, i);
-                }
-            }
-
+            RecordAnswers(response.Reply.Results[0].Data.Span, batch, exists);
             start = end;
         } while (start < indexes.Length);
+    }
+
+    /// <summary>Copies a reply's bits, one for each name of the batch, to the indexes of those names.</summary>
+    private static void RecordAnswers(ReadOnlySpan<byte> bits, int[] batch, BitArray exists)
+    {
+        // The result is locked because all PGs write to it concurrently.
+        lock (exists)
+        {
+            for (int i = 0; i < batch.Length; i++)
+            {
+                exists[batch[i]] = IsBitSet(bits, i);
+            }
+        }
     }
 
     private static bool IsBitSet(ReadOnlySpan<byte> bits, int index) => (bits[index / 8] & (1 << (index % 8))) != 0;

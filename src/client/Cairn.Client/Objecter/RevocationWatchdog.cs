@@ -58,10 +58,7 @@ internal sealed class RevocationWatchdog(Func<Credential> getCredential)
         List<PendingOp> expired = [];
         foreach (PendingOp op in ops.All)
         {
-            // The grace period lets an OSD reject the operation first. Operations on volumes keep waiting, because a
-            // guest cannot handle the error.
-            long graceStartMs = Math.Max(_revokedSinceMs.Value, op.SubmittedMs);
-            if (!op.IsVolumeOp && nowMs - graceStartMs >= GracePeriodMs)
+            if (HasExpired(op, _revokedSinceMs.Value, nowMs))
             {
                 expired.Add(op);
             }
@@ -73,6 +70,16 @@ internal sealed class RevocationWatchdog(Func<Credential> getCredential)
         }
 
         return expired;
+    }
+
+    /// <summary>
+    /// Returns whether an operation's grace period has ended, which lets an OSD reject it first. Operations on volumes
+    /// never expire, because a guest cannot handle the error.
+    /// </summary>
+    private static bool HasExpired(PendingOp op, long revokedSinceMs, long nowMs)
+    {
+        long graceStartMs = Math.Max(revokedSinceMs, op.SubmittedMs);
+        return !op.IsVolumeOp && nowMs - graceStartMs >= GracePeriodMs;
     }
 
     public Exception CreateError(PendingOp op)

@@ -38,14 +38,7 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
                     return false;
                 }
 
-                _isBatchOpen = false;
-                foreach (OsdSession session in _sessionsToFlush)
-                {
-                    session.HoldsOps = false;
-                    session.Connection?.Flush();
-                }
-
-                _sessionsToFlush.Clear();
+                FlushBatch();
                 return true;
             }
         }
@@ -53,6 +46,19 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
         {
             LoopIteration.End();
         }
+    }
+
+    /// <summary>Closes the batch, and sends what it has queued on each connection. The caller holds the lock.</summary>
+    private void FlushBatch()
+    {
+        _isBatchOpen = false;
+        foreach (OsdSession session in _sessionsToFlush)
+        {
+            session.HoldsOps = false;
+            session.Connection?.Flush();
+        }
+
+        _sessionsToFlush.Clear();
     }
 
     /// <summary>
@@ -80,6 +86,12 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
             _batchSize = 0;
         }
 
+        AddToBatch(op);
+        return true;
+    }
+
+    private void AddToBatch(PendingOp op)
+    {
         _hasOnlySmallWrites &= op.IsSmallWrite;
         _batchSize++;
 
@@ -89,8 +101,6 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
             op.Session.HoldsOps = true;
             _sessionsToFlush.Add(op.Session);
         }
-
-        return true;
     }
 
     public void OnReply(PendingOp op)

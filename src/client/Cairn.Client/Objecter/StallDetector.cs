@@ -37,6 +37,19 @@ internal sealed class StallDetector(ILogger logger)
         List<PendingOp> stalled = [.. ops.Where(op => IsStalled(op, nowMs))];
         Volatile.Write(ref _stalled, stalled.Count);
 
+        if (stalled.Count == 0)
+        {
+            _lastWarnedMs.Clear();
+        }
+        else
+        {
+            WarnForEachPg(stalled, nowMs, describeBlocker);
+        }
+    }
+
+    /// <summary>Logs a warning for each PG with stalled operations, unless it has had one recently.</summary>
+    private void WarnForEachPg(List<PendingOp> stalled, long nowMs, Func<PendingOp, string> describeBlocker)
+    {
         // Operations that are only queued behind this client's other operations have no PG yet, and need no warning.
         IEnumerable<PendingOp> withPg = stalled.Where(static op => op.Target is not null);
         foreach (IGrouping<PgId, PendingOp> opsOfPg in withPg.GroupBy(static op => op.Target!.Pg))
@@ -51,11 +64,6 @@ internal sealed class StallDetector(ILogger logger)
             PendingOp oldest = opsOfPg.MinBy(static op => op.SubmittedMs)!;
             long waitedSeconds = (nowMs - oldest.SubmittedMs) / 1000;
             ClientLog.OperationsStalled(logger, pg, opsOfPg.Count(), describeBlocker(oldest), waitedSeconds);
-        }
-
-        if (stalled.Count == 0)
-        {
-            _lastWarnedMs.Clear();
         }
     }
 

@@ -117,10 +117,7 @@ internal sealed class SnapshotCoordinator(
         {
             // The PGs resume independently, so a PG that is not serving delays only this call.
             bool[] stayedPaused = await Task.WhenAll(resumes).WaitAsync(cancellationToken).NoContext();
-            bool allStayedPaused = stayedPaused.All(static stayed => stayed);
-
-            // A PG that was created by a split in the meantime has not been paused.
-            bool isConsistent = id != NoSnapshot && allStayedPaused && ArePgCountsUnchanged(startMap);
+            bool isConsistent = id != NoSnapshot && WereAllPgsPaused(stayedPaused, startMap);
             return (id, isConsistent);
         }
         catch (CairnException)
@@ -129,6 +126,10 @@ internal sealed class SnapshotCoordinator(
             throw;
         }
     }
+
+    /// <summary>Returns whether every PG stayed paused. A PG that a split has since created never was.</summary>
+    private bool WereAllPgsPaused(bool[] stayedPaused, OsdMap startMap) =>
+        stayedPaused.All(static stayed => stayed) && ArePgCountsUnchanged(startMap);
 
     /// <summary>Asks every PG to pause, and arranges for each to resume after <paramref name="mayResume"/>.</summary>
     /// <returns>
@@ -142,16 +143,16 @@ internal sealed class SnapshotCoordinator(
     {
         List<Task> pauses = [];
         List<Task<bool>> resumes = [];
-        foreach (IGrouping<long, PoolContext> group in namespaces.GroupBy(static n => n.PoolId))
+        foreach (IGrouping<long, PoolContext> namespacesOfPool in namespaces.GroupBy(static n => n.PoolId))
         {
-            PoolHandle pool = group.First().Handle;
-            string[] names = [.. group.Select(static n => n.Namespace)];
+            PoolHandle pool = namespacesOfPool.First().Handle;
+            string[] namespaceNames = [.. namespacesOfPool.Select(static n => n.Namespace)];
             foreach (PgId pg in TakeoverProtocol.GetBarrierPgs(startMap, pool.Id))
             {
-                Task<Eversion> pause = SubmitToPgAsync(pool, pg, new PauseOp(names), cancellationToken);
+                Task<Eversion> pause = SubmitToPgAsync(pool, pg, new PauseOp(namespaceNames), cancellationToken);
                 pauses.Add(pause);
 
-                Task<bool> resume = ResumePgAsync(pool, pg, names, pause, mayResume);
+                Task<bool> resume = ResumePgAsync(pool, pg, namespaceNames, pause, mayResume);
                 resumes.Add(resume);
             }
         }

@@ -50,12 +50,12 @@ internal sealed class StripeIntent
     /// <summary>Whether the outcome of the last commit is unknown, so that an OSD may still apply it.</summary>
     private bool _isCommitOutcomeUnknown;
 
-    private StripeIntent(PoolContext pool, string name, ulong generation, ObjectLock? held)
+    private StripeIntent(PoolContext pool, string name, ulong generation, ObjectLock? recordLock)
     {
         _pool = pool;
         _name = name;
         Generation = generation;
-        _recordLock = held;
+        _recordLock = recordLock;
         _stripes = pool.WithNamespace(StripeNamespace.GetName(pool.Namespace));
     }
 
@@ -104,7 +104,7 @@ internal sealed class StripeIntent
         }
         catch (NoSpaceException)
         {
-            intent = new StripeIntent(pool, name, layout.Generation, held: null);
+            intent = new StripeIntent(pool, name, layout.Generation, recordLock: null);
         }
 
         // The intent covers all stripe units after the first.
@@ -206,7 +206,7 @@ internal sealed class StripeIntent
             isOutcomeUnknown = false;
             return false;
         }
-        catch (CairnException e) when (e is not OperationTimeoutException && !e.MayBeApplied)
+        catch (CairnException e) when (IsDefiniteFailure(e))
         {
             isOutcomeUnknown = false;
             throw;
@@ -214,12 +214,21 @@ internal sealed class StripeIntent
         finally
         {
             // An intent must not remove any stripe units while its commit may still be applied.
-            foreach (StripeIntent intent in intents)
-            {
-                intent._isCommitOutcomeUnknown = isOutcomeUnknown;
-            }
+            RecordCommitOutcome(intents, isOutcomeUnknown);
         }
     }
+
+    private static void RecordCommitOutcome(List<StripeIntent> intents, bool isUnknown)
+    {
+        foreach (StripeIntent intent in intents)
+        {
+            intent._isCommitOutcomeUnknown = isUnknown;
+        }
+    }
+
+    /// <summary>Returns whether an error proves that the operation has not been applied, and never will be.</summary>
+    private static bool IsDefiniteFailure(CairnException error) =>
+        error is not OperationTimeoutException && !error.MayBeApplied;
 
     /// <summary>
     /// Writes a stripe unit of a generation that no layout references yet, and that therefore has no other writer.
@@ -289,7 +298,11 @@ internal sealed class StripeIntent
                 }
             }
 
-            await RemoveUnreferencedDataAndRecordAsync(onProgress: ExtendTimeout, limit.Token).NoContext();
+            await RemoveUnreferencedDataAndRecordAsync(
+                    onProgress: () => ExtendUnlessCanceled(limit, cancellationToken),
+                    limit.Token
+                )
+                .NoContext();
         }
         catch (Exception e) when (e is CairnException or OperationCanceledException or ObjectDisposedException)
         {
@@ -303,13 +316,13 @@ internal sealed class StripeIntent
                 await _recordLock.AbandonAsync().NoContext();
             }
         }
+    }
 
-        void ExtendTimeout()
+    private static void ExtendUnlessCanceled(TimeoutSource limit, CancellationToken cancellationToken)
+    {
+        if (!cancellationToken.IsCancellationRequested)
         {
-            if (!cancellationToken.IsCancellationRequested)
-            {
-                limit.Restart(CleanupTimeout);
-            }
+            limit.Restart(CleanupTimeout);
         }
     }
 
@@ -355,15 +368,8 @@ internal sealed class StripeIntent
         int missingInARow = 0;
         while (lastToRemove > lastKept)
         {
-            // Each round removes the last few stripe units in parallel.
             int count = Math.Min(StripedObject.MaxUnitsInFlight, lastToRemove - lastKept);
-            List<Task<bool>> removals = [];
-            for (int i = 0; i < count; i++)
-            {
-                removals.Add(TryRemoveUnitAsync(lastToRemove - i, cancellationToken));
-            }
-
-            bool[] existed = await Task.WhenAll(removals).NoContext();
+            bool[] existed = await RemoveInParallelAsync(lastToRemove, count, cancellationToken).NoContext();
             lastToRemove -= count;
             missingInARow = existed.Contains(true) ? 0 : missingInARow + count;
             onProgress?.Invoke();
@@ -372,6 +378,18 @@ internal sealed class StripeIntent
                 return;
             }
         }
+    }
+
+    /// <summary>Removes consecutive stripe units, from the last backward, and returns whether each existed.</summary>
+    private Task<bool[]> RemoveInParallelAsync(int last, int count, CancellationToken cancellationToken)
+    {
+        List<Task<bool>> removals = [];
+        for (int i = 0; i < count; i++)
+        {
+            removals.Add(TryRemoveUnitAsync(last - i, cancellationToken));
+        }
+
+        return Task.WhenAll(removals);
     }
 
     /// <returns>False if the stripe unit did not exist.</returns>
@@ -538,9 +556,9 @@ internal sealed class StripeIntent
         await RemoveUnitsAsync(lastKept, lastKnown, stopAtGap: false, onProgress, cancellationToken).NoContext();
 
         // If the object ends within a stripe unit, that unit may have data beyond the end.
-        if (lastKept > 0 && _recordLock is not null)
+        if (layout is not null && lastKept > 0 && _recordLock is not null)
         {
-            int lastLength = layout!.GetUnitLength(lastKept);
+            int lastLength = layout.GetUnitLength(lastKept);
             if (lastLength < layout.ObjectSize)
             {
                 await TrimUnitAsync(lastKept, lastLength, cancellationToken).NoContext();

@@ -121,12 +121,18 @@ internal sealed record StripeLayout(long Size, int ObjectSize, ulong Generation)
             return null;
         }
 
-        // A striped object has at least two stripe units, and their number fits in an int.
-        if (objectSize <= 0 || size <= objectSize || (size - 1) / objectSize >= int.MaxValue)
+        return AreValidSizes(size, objectSize) ? new StripeLayout(size, objectSize, generation) : null;
+    }
+
+    /// <summary>Returns whether the sizes yield at least two stripe units, and their number fits in an int.</summary>
+    private static bool AreValidSizes(long size, int objectSize)
+    {
+        if (objectSize <= 0 || size <= objectSize)
         {
-            return null;
+            return false;
         }
 
-        return new StripeLayout(size, objectSize, generation);
+        long lastUnitIndex = (size - 1) / objectSize;
+        return lastUnitIndex < int.MaxValue;
     }
 }

@@ -39,17 +39,22 @@ internal sealed class StripeUnitReader(Stream source)
         bool isLongerThanExpected = length == capacity && capacity < FullUnitBytes;
         if (isLongerThanExpected)
         {
-            byte[] larger = ArrayPool<byte>.Shared.Rent(FullUnitBytes);
-            buffer.AsSpan(0, length).CopyTo(larger);
-            BufferRelease.ReturnToSharedPool(buffer);
-            buffer = larger;
-
+            buffer = MoveToFullSizeBuffer(buffer, length);
             Memory<byte> rest = buffer.AsMemory(length, FullUnitBytes - length);
             length += await FillAsync(rest, cancellationToken).NoContext();
         }
 
         HasEnded = length < FullUnitBytes;
         return new StripeUnit(buffer, length);
+    }
+
+    /// <summary>Copies data into a buffer for a whole stripe unit, and returns the old buffer to the pool.</summary>
+    private static byte[] MoveToFullSizeBuffer(byte[] buffer, int length)
+    {
+        byte[] larger = ArrayPool<byte>.Shared.Rent(FullUnitBytes);
+        buffer.AsSpan(0, length).CopyTo(larger);
+        BufferRelease.ReturnToSharedPool(buffer);
+        return larger;
     }
 
     /// <summary>Reads until the buffer is full or the stream ends, and returns the number of bytes read.</summary>

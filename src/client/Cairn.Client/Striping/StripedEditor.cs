@@ -147,8 +147,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             return null;
         }
 
-        long keptInFirstUnit = Math.Min(before.Size, newLayout.GetUnitLength(0));
-        RequireUnitSize(index: 0, before.FirstUnitSize, expected: keptInFirstUnit);
+        RequireIntactFirstUnit(before, newLayout);
         RequireGrowthWithinLimit(before, newLayout);
 
         // From here on, a failure may leave unreferenced stripe units. The intent removes them when it ends, provided
@@ -177,6 +176,13 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
 
         return newLayout.Size;
+    }
+
+    /// <summary>Checks the size of the first stripe unit against the number of its bytes that the edit keeps.</summary>
+    private void RequireIntactFirstUnit(ObjectState before, StripeLayout newLayout)
+    {
+        long keptBytes = Math.Min(before.Size, newLayout.GetUnitLength(0));
+        RequireUnitSize(index: 0, before.FirstUnitSize, expected: keptBytes);
     }
 
     private void RequireGrowthWithinLimit(ObjectState before, StripeLayout newLayout)
@@ -430,6 +436,13 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             operation.Truncate(newLength);
         }
 
+        AddLayoutUpdate(operation, before, newLayout);
+        return operation;
+    }
+
+    /// <summary>Adds the step that stores the new layout, or removes the old one if the object becomes plain.</summary>
+    private static void AddLayoutUpdate(ObjectOperation operation, ObjectState before, StripeLayout? newLayout)
+    {
         // A striped object that shrinks to a single stripe unit becomes plain.
         if (newLayout is not null && newLayout.Size > newLayout.ObjectSize)
         {
@@ -439,8 +452,6 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         {
             operation.RemoveXattr(StripeLayout.Xattr);
         }
-
-        return operation;
     }
 
     /// <summary>

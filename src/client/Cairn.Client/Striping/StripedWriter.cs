@@ -17,6 +17,9 @@ namespace Cairn.Client.Striping;
 /// <param name="maxPlainBytes">The maximum size that is written as a single plain object.</param>
 internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainBytes, IProgress<long>? progress)
 {
+    /// <summary>The <see cref="StripeIntent.LastUnit"/> of an intent whose stripe units are all in use.</summary>
+    private const int NoUnitsToRemove = 0;
+
     private static readonly TimeSpan AbortTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>The intents of the new generation and of the one that it replaces.</summary>
@@ -106,8 +109,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         CancellationToken cancellationToken
     )
     {
-        // If the object cannot be replaced, reading its layout fails before much data is sent.
-        await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
+        // The layout is read only to fail early, before much data is sent, if the object cannot be replaced.
+        _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
 
         // The intent is a durable record, which ensures that the new stripe units are removed if they are never
         // committed.
@@ -122,7 +125,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         await ReplaceFirstObjectAsync(bufferedUnits, xattrs, cancellationToken).NoContext();
 
         // The layout now references all new stripe units, so the intent has none to remove.
-        intent.LastUnit = 0;
+        intent.LastUnit = NoUnitsToRemove;
         ReturnBuffersAndReportProgress(bufferedUnits);
     }
 
@@ -226,7 +229,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     {
         // The object has no layout if it is plain or does not exist.
         StripeLayout? storedLayout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-        if (storedLayout?.Generation == _newLayout.Generation)
+        bool isAlreadyCommitted = storedLayout?.Generation == _newLayout.Generation;
+        if (isAlreadyCommitted)
         {
             // An earlier attempt was applied, but its reply was lost. The retry then failed because it found our own
             // layout.
@@ -234,7 +238,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         }
 
         // The commit orphans the stripe units of the stored generation. Holding its intent ensures their removal.
-        if (storedLayout?.Generation != _replacedIntent?.Generation)
+        bool isIntentOutdated = storedLayout?.Generation != _replacedIntent?.Generation;
+        if (isIntentOutdated)
         {
             await SwitchReplacedIntentAsync(storedLayout, cancellationToken).NoContext();
         }

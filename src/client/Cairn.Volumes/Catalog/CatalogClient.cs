@@ -339,17 +339,10 @@ internal sealed class CatalogClient
         while (true)
         {
             await Task.Delay(HeartbeatInterval, Time).NoContext();
-            OpenHandle[] handles;
-            lock (_lock)
+            OpenHandle[] handles = GetValidHandlesOrStopHeartbeats();
+            if (handles.Length == 0)
             {
-                RemoveExpiredGracePeriods();
-                handles = [.. OpenedHandles.Where(static h => h.Error is null)];
-                if (handles.Length == 0)
-                {
-                    // The next handle that is opened starts a new loop.
-                    _isSendingHeartbeats = false;
-                    return;
-                }
+                return;
             }
 
             try
@@ -364,6 +357,25 @@ internal sealed class CatalogClient
             {
                 return; // The client was disposed.
             }
+        }
+    }
+
+    /// <summary>
+    /// Returns the handles for the next heartbeat. If there are none, it records that the heartbeat loop has ended, so
+    /// that the next handle that is opened starts a new one.
+    /// </summary>
+    private OpenHandle[] GetValidHandlesOrStopHeartbeats()
+    {
+        lock (_lock)
+        {
+            RemoveExpiredGracePeriods();
+            OpenHandle[] handles = [.. OpenedHandles.Where(static h => h.Error is null)];
+            if (handles.Length == 0)
+            {
+                _isSendingHeartbeats = false;
+            }
+
+            return handles;
         }
     }
 

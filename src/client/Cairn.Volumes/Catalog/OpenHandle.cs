@@ -52,11 +52,19 @@ internal sealed class OpenHandle
             _targets = [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }];
         }
 
-        // If the monitors drop the handle, this action registers it again. A command without an Open action of its own
-        // either creates a snapshot, which is read-only, or else belongs to a job, whose handle is writable.
-        _reopenAction = command.Open?.Clone() ?? new VolumeOpen { Writable = !isNewSnapshot, RunsJob = !isNewSnapshot };
-        _reopenAction.OpenedVersion = reply.OpenedVersion;
-        _reopenAction.Resuming = false;
+        _reopenAction = CreateReopenAction(command, reply);
+    }
+
+    /// <summary>Returns the action that registers a command's handle again if the monitors drop it.</summary>
+    private static VolumeOpen CreateReopenAction(VolumeCommand command, VolumeReply reply)
+    {
+        // A command without an Open action of its own either creates a snapshot, which is read-only, or else belongs
+        // to a job, whose handle is writable.
+        bool isNewSnapshot = command.SnapshotCreate is not null;
+        VolumeOpen open = command.Open?.Clone() ?? new() { Writable = !isNewSnapshot, RunsJob = !isNewSnapshot };
+        open.OpenedVersion = reply.OpenedVersion;
+        open.Resuming = false;
+        return open;
     }
 
     public CatalogClient Catalog => _catalog;

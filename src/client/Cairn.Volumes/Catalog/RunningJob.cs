@@ -27,7 +27,7 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
             await volume.AcquireLockAsync().WaitAsync(cancellationToken).NoContext();
 
             // Acquiring the lock has refreshed the record, which shows whether the job is still the current one.
-            OpenHandle handle = volume.Handle!;
+            OpenHandle handle = volume.RequiredHandle;
             VolumeJob? job = handle.Record.Job;
             if (job is null || job.Kind != kind)
             {

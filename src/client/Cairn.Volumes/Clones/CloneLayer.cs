@@ -76,12 +76,12 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
             // Only one call at a time copies up an object: the one that succeeds in registering its task.
             TaskCompletionSource completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            Task pending = _pendingCopyUps.GetOrAdd(number, completion.Task);
-            bool isAnotherCallCopying = pending != completion.Task;
+            Task registeredCopyUp = _pendingCopyUps.GetOrAdd(number, completion.Task);
+            bool isAnotherCallCopying = registeredCopyUp != completion.Task;
             if (isAnotherCallCopying)
             {
                 // If that copy-up fails, the next iteration retries it.
-                await pending.NoContext();
+                await registeredCopyUp.NoContext();
                 continue;
             }
 
@@ -188,9 +188,9 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         {
             // The rest of the object must keep the parent's data, so that is copied up first.
             await CopyUpAsync(number, isHint).NoContext();
-            long zeroStart = Math.Max(from, objectStart);
-            long zeroEnd = Math.Min(to, objectEnd);
-            ObjectOperation zero = new ObjectOperation().Zero(zeroStart - objectStart, zeroEnd - zeroStart);
+            long startInObject = Math.Max(from, objectStart) - objectStart;
+            long endInObject = Math.Min(to, objectEnd) - objectStart;
+            ObjectOperation zero = new ObjectOperation().Zero(startInObject, endInObject - startInObject);
             await volume.ModifyObjectAsync(number, zero, isHint).NoContext();
         }
 

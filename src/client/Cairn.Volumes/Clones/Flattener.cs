@@ -65,9 +65,8 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
                     continue;
                 }
 
-                // The pause grows with the time of the copy, which leaves a busy cluster to other clients.
-                TimeSpan pause = time.GetElapsedTime(copyStarted) * PauseFactor;
-                await Task.Delay(pause > MinPause ? pause : MinPause, time, stopping).NoContext();
+                TimeSpan pause = GetPauseAfterCopy(time.GetElapsedTime(copyStarted));
+                await Task.Delay(pause, time, stopping).NoContext();
 
                 // If the query for the parent's objects timed out, this pass would create an empty object for every
                 // hole. It ends after a while instead, and the next pass repeats the query.
@@ -89,5 +88,12 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         {
             return false;
         }
+    }
+
+    /// <summary>Returns a pause that grows with the time of a copy, which leaves a busy cluster to others.</summary>
+    private static TimeSpan GetPauseAfterCopy(TimeSpan copyDuration)
+    {
+        TimeSpan pause = copyDuration * PauseFactor;
+        return pause > MinPause ? pause : MinPause;
     }
 }

@@ -201,7 +201,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     {
         long firstObject = (long)chunk * ObjectBitmap.ChunkObjects;
         int count = (int)Math.Min(Objects - firstObject, ObjectBitmap.ChunkObjects);
-        (BitArray mayExist, bool timedOut) = await parent.Views.QueryAsync(FindOwnObjectsAsync).NoContext();
+        (BitArray mayExist, bool timedOut) = await FindOwnObjectsAsync(firstObject, count).NoContext();
 
         // If the parent is a clone itself, it also has the objects that it inherits.
         ParentLayer? grandparent = parent.View.Parent;
@@ -215,9 +215,20 @@ internal sealed class ParentLayer(Volume parent, long overlap)
 
         _objects.ReplaceChunk(chunk, mayExist);
 
-        // After a timeout, the result may include objects that do not exist. The chunk is noted for another query.
         bool isGrandparentInexact = grandparent is not null && grandparent._inexactChunks.ContainsKey(chunk);
-        if (timedOut || isGrandparentInexact)
+        RecordExactness(chunk, isInexact: timedOut || isGrandparentInexact);
+    }
+
+    /// <summary>Asks the OSDs which of a run of objects the parent has itself, as opposed to inheriting them.</summary>
+    private Task<(BitArray MayExist, bool TimedOut)> FindOwnObjectsAsync(long firstObject, int count) =>
+        parent.Views.QueryAsync(view =>
+            view.Objects.FindObjectsAsync(ObjectNames.GetRange(firstObject, count), ObjectBitmap.QueryTimeout)
+        );
+
+    /// <summary>Records whether a chunk may include objects that do not exist, and so needs another query.</summary>
+    private void RecordExactness(int chunk, bool isInexact)
+    {
+        if (isInexact)
         {
             _inexactChunks[chunk] = true;
         }
@@ -225,8 +236,5 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         {
             _inexactChunks.TryRemove(chunk, out _);
         }
-
-        Task<(BitArray MayExist, bool TimedOut)> FindOwnObjectsAsync(ReadView view) =>
-            view.Objects.FindObjectsAsync(ObjectNames.GetRange(firstObject, count), ObjectBitmap.QueryTimeout);
     }
 }

@@ -40,8 +40,8 @@ internal sealed class ExtentMapper(Volume volume)
             listedObjects = await ListObjectsAsync(cancellationToken).NoContext();
         }
 
-        // One query for which objects exist can cover several batches, so its result is cached. The cache starts empty.
-        FoundObjects cachedExistence = new(Parent: null, First: 0, new BitArray(0));
+        // With a listing, the objects after a batch may be skipped, so the query for existence does not look ahead.
+        ExistenceCache existence = new(end, objectsPerQuery: listedObjects is null ? FindBatchSize : MapBatchSize);
         while (offset < end)
         {
             cancellationToken.ThrowIfCancellationRequested();
@@ -58,7 +58,7 @@ internal sealed class ExtentMapper(Volume volume)
             long firstInBatch = GetObjectNumber(offset);
             long batchEnd = Math.Min(end, GetObjectStart(firstInBatch + MapBatchSize));
             IEnumerable<VolumeExtent> batch = await volume
-                .Views.QueryAsync(view => MapBatchAsync(view, offset, batchEnd))
+                .Views.QueryAsync(view => MapBatchAsync(view, offset, batchEnd, existence))
                 .NoContext();
             foreach (VolumeExtent extent in batch)
             {
@@ -66,20 +66,6 @@ internal sealed class ExtentMapper(Volume volume)
             }
 
             offset = batchEnd;
-        }
-
-        async Task<IEnumerable<VolumeExtent>> MapBatchAsync(ReadView view, long from, long to)
-        {
-            long lastInBatch = GetObjectNumber(to - 1);
-            bool isBatchCached = lastInBatch < cachedExistence.End && cachedExistence.Parent == view.Parent;
-            if (!isBatchCached)
-            {
-                // With a listing, the objects after this batch may be skipped, so the query does not look ahead.
-                int maxCount = listedObjects is null ? FindBatchSize : MapBatchSize;
-                cachedExistence = await FindObjectsAsync(view, from, end, maxCount).NoContext();
-            }
-
-            return await GetBatchExtentsAsync(view, from, to, cachedExistence).NoContext();
         }
     }
 
@@ -119,6 +105,19 @@ internal sealed class ExtentMapper(Volume volume)
         }
 
         return [.. numbers];
+    }
+
+    /// <summary>Returns the extents of a batch, after finding out which of its objects exist if necessary.</summary>
+    private async Task<IEnumerable<VolumeExtent>> MapBatchAsync(ReadView view, long from, long to, ExistenceCache cache)
+    {
+        long lastInBatch = GetObjectNumber(to - 1);
+        bool isBatchCached = lastInBatch < cache.Found.End && cache.Found.Parent == view.Parent;
+        if (!isBatchCached)
+        {
+            cache.Found = await FindObjectsAsync(view, from, cache.RangeEnd, cache.ObjectsPerQuery).NoContext();
+        }
+
+        return await GetBatchExtentsAsync(view, from, to, cache.Found).NoContext();
     }
 
     /// <summary>Returns the first offset in a range that is within a listed object, or else the range's end.</summary>
@@ -241,5 +240,16 @@ internal sealed class ExtentMapper(Volume volume)
         public long End => First + Exists.Length;
 
         public bool Contains(long number) => Exists[(int)(number - First)];
+    }
+
+    /// <summary>Holds the result of the latest query for which objects exist. It can cover several batches.</summary>
+    private sealed class ExistenceCache(long rangeEnd, int objectsPerQuery)
+    {
+        /// <summary>The end of the whole range of bytes that is being mapped.</summary>
+        public long RangeEnd => rangeEnd;
+
+        public int ObjectsPerQuery => objectsPerQuery;
+
+        public FoundObjects Found { get; set; } = new(Parent: null, First: 0, new BitArray(0));
     }
 }

@@ -190,14 +190,17 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     private async Task CopyFromSnapshotAsync(long number, long snapshot, CancellationToken cancellationToken)
     {
         string name = ObjectNames.Get(number);
-        ObjectInfo info = await QuerySnapshotAsync(objects => objects.StatAsync(name, cancellationToken)).NoContext();
+        ObjectInfo info = await StatAtSnapshotAsync(name, snapshot, cancellationToken).NoContext();
 
         // The object first becomes a hole of its former size, so only the ranges that had data need to be copied.
         ObjectOperation clear = new ObjectOperation().Truncate(0).Truncate(info.Size);
         await volume.ModifyObjectAsync(number, clear).NoContext();
 
-        IReadOnlyList<ObjectRange> allocated = await QuerySnapshotAsync(objects =>
-                objects.GetAllocatedRangesAsync(name, 0, info.Size, cancellationToken)
+        IReadOnlyList<ObjectRange> allocated = await GetAllocatedAtSnapshotAsync(
+                name,
+                snapshot,
+                info.Size,
+                cancellationToken
             )
             .NoContext();
         foreach (ObjectRange range in allocated)
@@ -205,17 +208,32 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             for (long offset = range.Offset; offset < range.End; offset += CopyPieceBytes)
             {
                 long length = Math.Min(CopyPieceBytes, range.End - offset);
-                byte[] data = await QuerySnapshotAsync(objects =>
-                        objects.ReadAsync(name, offset, length, cancellationToken)
-                    )
-                    .NoContext();
+                byte[] data = await ReadAtSnapshotAsync(name, snapshot, offset, length, cancellationToken).NoContext();
                 await volume.ModifyObjectAsync(number, new ObjectOperation().Write(offset, data)).NoContext();
             }
         }
-
-        Task<T> QuerySnapshotAsync<T>(Func<PoolContext, Task<T>> query) =>
-            volume.Views.QueryAsync(view => query(view.Objects.AtSnapshot(snapshot)));
     }
+
+    private Task<ObjectInfo> StatAtSnapshotAsync(string name, long snapshot, CancellationToken token) =>
+        volume.Views.QueryAsync(view => view.Objects.AtSnapshot(snapshot).StatAsync(name, token));
+
+    private Task<IReadOnlyList<ObjectRange>> GetAllocatedAtSnapshotAsync(
+        string name,
+        long snapshot,
+        long size,
+        CancellationToken token
+    ) =>
+        volume.Views.QueryAsync(view =>
+            view.Objects.AtSnapshot(snapshot).GetAllocatedRangesAsync(name, 0, size, token)
+        );
+
+    private Task<byte[]> ReadAtSnapshotAsync(
+        string name,
+        long snapshot,
+        long offset,
+        long length,
+        CancellationToken token
+    ) => volume.Views.QueryAsync(view => view.Objects.AtSnapshot(snapshot).ReadAsync(name, offset, length, token));
 
     private RangeSet ToVolumeRanges(long number, IEnumerable<ObjectRange> ranges)
     {
@@ -297,13 +315,13 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         ParentLayer? currentParent = volume.View.Parent;
         long earlierOverlap = earlierParent?.Size ?? 0;
         long currentOverlap = currentParent?.Size ?? 0;
-        if (earlierOverlap == currentOverlap)
+        ParentLayer? larger = earlierOverlap > currentOverlap ? earlierParent : currentParent;
+        if (larger is null || earlierOverlap == currentOverlap)
         {
             return;
         }
 
         // The objects in question are those between the ends of the two overlaps.
-        ParentLayer larger = earlierOverlap > currentOverlap ? earlierParent! : currentParent!;
         long first = Math.Min(earlierOverlap, currentOverlap) >> _objectSizeLog2;
         await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
         {
@@ -337,6 +355,16 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         VolumeRange growth = new(earlier.Size, volume.Size);
         changed = new RangeSet([.. changed.Ranges, growth]);
 
+        return ToWrittenAndZeroedExtents(changed, data, earlierData);
+    }
+
+    /// <summary>Divides changed ranges into data extents and holes, in order.</summary>
+    private static IEnumerable<VolumeExtent> ToWrittenAndZeroedExtents(
+        RangeSet changed,
+        RangeSet data,
+        RangeSet earlierData
+    )
+    {
         // A changed range was written if it has data now, and zeroed if it had data only at the snapshot.
         RangeSet written = changed.Intersect(data);
         RangeSet zeroed = changed.Except(data).Intersect(earlierData);

@@ -51,11 +51,17 @@ internal sealed class MirrorSynchronizer(
         MirrorCopy currentLocal = isSourceLocal ? source : destination;
         MirrorCopy currentRemote = isSourceLocal ? destination : source;
         await RecordPeerAsync(currentLocal, currentRemote).NoContext();
-
-        // The local copy keeps only the new snapshot. The remote copy also keeps those that have not expired.
-        await currentLocal.RemoveSnapshotsAsync(GetSnapshotsBefore(currentLocal, snapshot)).NoContext();
-        await currentRemote.RemoveSnapshotsAsync(FindExpiredSnapshots(currentRemote, snapshot)).NoContext();
+        await RemoveOldSnapshotsAsync(currentLocal, currentRemote, snapshot).NoContext();
         return new MirrorResult(source.Info, destination.Info, snapshot.Name, isFullTransfer, sent.Bytes);
+    }
+
+    /// <summary>
+    /// Leaves the local copy with only the newest mirror snapshot. The remote copy also keeps the unexpired ones.
+    /// </summary>
+    private async Task RemoveOldSnapshotsAsync(MirrorCopy local, MirrorCopy remote, VolumeSnapshot newest)
+    {
+        await local.RemoveSnapshotsAsync(GetSnapshotsBefore(local, newest)).NoContext();
+        await remote.RemoveSnapshotsAsync(FindExpiredSnapshots(remote, newest)).NoContext();
     }
 
     /// <summary>Whether a copy is in the cluster that runs the synchronization. Only that copy has a target.</summary>
@@ -283,40 +289,50 @@ internal sealed class MirrorSynchronizer(
     {
         VolumeTarget? recordedPeer = local.State.Peer;
         VolumeTarget sameName = remotePool.GetTarget(local.Info.Name);
-        VolumeTarget[] candidates = recordedPeer is null ? [sameName] : [recordedPeer, sameName];
-        foreach (VolumeTarget target in candidates)
-        {
-            try
-            {
-                (VolumePool pool, VolumeInfo found) = await VolumePool
-                    .FindAsync(remotePool.Catalog.Client, target, formerPath: "", token)
-                    .NoContext();
-                MirrorCopy remote = await MirrorCopy.GetAsync(pool, found, token).NoContext();
-                bool mirrorsThisVolume = !IsLocal(remote) && remote.State.Id == local.Info.OriginalId;
-                if (mirrorsThisVolume)
-                {
-                    bool isFirstTransferIncomplete = found.Operation == VolumeOperation.Import;
-                    return isFirstTransferIncomplete ? null : remote;
-                }
 
-                // An unrelated volume is an error only if it has the name that the remote copy needs. The recorded peer
-                // is just a hint, because any user of the volume can write it.
-                if (ReferenceEquals(target, sameName))
-                {
-                    throw new VolumeExistsException(
-                        $"volume {found} exists in the other cluster, but does not mirror {local.Info}; "
-                            + "rename or remove it there"
-                    );
-                }
-            }
-            catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
-            {
-                // The remote copy has been removed, or has not been recorded yet.
-            }
+        // The recorded peer is just a hint, because any user of the volume can write it.
+        RemoteVolume? recorded = recordedPeer is null ? null : await FindVolumeAsync(recordedPeer).NoContext();
+        if (recorded is not null && IsMirrorOf(recorded.Copy, local))
+        {
+            return recorded.IsFirstTransferIncomplete ? null : recorded.Copy;
         }
 
-        return null;
+        RemoteVolume? named = await FindVolumeAsync(sameName).NoContext();
+        if (named is null)
+        {
+            return null;
+        }
+
+        if (!IsMirrorOf(named.Copy, local))
+        {
+            throw new VolumeExistsException(
+                $"volume {named.Info} exists in the other cluster, but does not mirror {local.Info}; "
+                    + "rename or remove it there"
+            );
+        }
+
+        return named.IsFirstTransferIncomplete ? null : named.Copy;
     }
+
+    /// <summary>Looks up a volume in the other cluster. Returns null if it or its pool does not exist.</summary>
+    private async Task<RemoteVolume?> FindVolumeAsync(VolumeTarget target)
+    {
+        try
+        {
+            (VolumePool pool, VolumeInfo found) = await VolumePool
+                .FindAsync(remotePool.Catalog.Client, target, formerPath: "", token)
+                .NoContext();
+            MirrorCopy copy = await MirrorCopy.GetAsync(pool, found, token).NoContext();
+            return new RemoteVolume(found, copy);
+        }
+        catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
+        {
+            return null;
+        }
+    }
+
+    private static bool IsMirrorOf(MirrorCopy candidate, MirrorCopy local) =>
+        !IsLocal(candidate) && candidate.State.Id == local.Info.OriginalId;
 
     /// <summary>
     /// Returns the copy of a mirrored volume that sends its changes to the other. That is the one with the right to
@@ -424,41 +440,44 @@ internal sealed class MirrorSynchronizer(
             .NoContext();
         VolumeSnapshot snapshot = created[0];
 
-        bool isDataCopied = false;
-        long copiedBytes = 0;
+        SnapshotTransfer transfer = new(source, destination, commonBase, snapshot);
         try
         {
             RunningJob job = destination is null
                 ? await BeginFullImportAsync(source, snapshot).NoContext()
                 : await BeginDiffImportAsync(source, destination, snapshot).NoContext();
             VolumeImporter importer = new(destination?.Pool ?? remotePool);
-            VolumeInfo received = await importer.RunAsync(job, TransferAsync, token).NoContext();
-            return new SentSnapshot(snapshot, received, copiedBytes);
+            VolumeInfo received = await importer
+                .RunAsync(job, import => TransferAsync(transfer, import), token)
+                .NoContext();
+            return new SentSnapshot(snapshot, received, transfer.CopiedBytes);
         }
-        catch (CairnException) when (!isDataCopied)
+        catch (CairnException) when (!transfer.IsDataCopied)
         {
             // The snapshot is removed only if the data was not copied completely. After that, the standby may have
             // received the snapshot despite the error.
             await source.RemoveSnapshotsAsync([new SnapshotDescription { Name = name }]).NoContext();
             throw;
         }
+    }
 
-        async Task TransferAsync(RunningJob job)
+    /// <summary>Copies a snapshot's data into the volume of an import job, and records that in the transfer.</summary>
+    private async Task TransferAsync(SnapshotTransfer transfer, RunningJob import)
+    {
+        MirrorCopy source = transfer.Source;
+        if (transfer.Standby is not null)
         {
-            if (destination is not null)
-            {
-                await RequireStandbyUnchangedAsync(job, destination, source).NoContext();
-            }
-
-            // The source's snapshots after the common base are left over from failed attempts. They can be removed only
-            // now, when it is certain that the standby has none of them.
-            ulong baseId = commonBase?.Id ?? 0;
-            await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > baseId)).NoContext();
-
-            copiedBytes = await CopyAsync(source, since: (long?)commonBase?.Id, until: snapshot.Id, job.Volume)
-                .NoContext();
-            isDataCopied = true;
+            await RequireStandbyUnchangedAsync(import, transfer.Standby, source).NoContext();
         }
+
+        // The source's snapshots after the common base are left over from failed attempts. They can be removed only
+        // now, when it is certain that the standby has none of them.
+        ulong baseId = transfer.CommonBase?.Id ?? 0;
+        await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > baseId)).NoContext();
+
+        long? since = (long?)transfer.CommonBase?.Id;
+        transfer.CopiedBytes = await CopyAsync(source, since, until: transfer.Snapshot.Id, import.Volume).NoContext();
+        transfer.IsDataCopied = true;
     }
 
     /// <summary>Copies the changes between two snapshots, and returns the number of bytes of data.</summary>
@@ -543,4 +562,23 @@ internal sealed class MirrorSynchronizer(
     /// <param name="Destination">The volume that has received it.</param>
     /// <param name="Bytes">The number of bytes of data that were copied.</param>
     private readonly record struct SentSnapshot(VolumeSnapshot Snapshot, VolumeInfo Destination, long Bytes);
+
+    /// <summary>A volume in the other cluster, which may or may not mirror the local one.</summary>
+    private sealed record RemoteVolume(VolumeInfo Info, MirrorCopy Copy)
+    {
+        public bool IsFirstTransferIncomplete => Info.Operation == VolumeOperation.Import;
+    }
+
+    /// <summary>The transfer of one snapshot, and its progress. The first one has no standby and no base.</summary>
+    private sealed record SnapshotTransfer(
+        MirrorCopy Source,
+        MirrorCopy? Standby,
+        SnapshotDescription? CommonBase,
+        VolumeSnapshot Snapshot
+    )
+    {
+        public bool IsDataCopied { get; set; }
+
+        public long CopiedBytes { get; set; }
+    }
 }

@@ -64,19 +64,8 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         bool hasEnded = false;
         while (!hasEnded)
         {
-            // One byte more than fits in the volume is requested, to detect an input that is too long.
-            long requested = size - offset + 1;
-            byte[] data = new byte[Math.Clamp(requested, ForeignFormats.HeadBytes, TransferChunks.MaxBytes)];
-            int read = 0;
-
-            // The head of the image has already been read from the stream, to check its format.
-            bool isFirstChunk = offset == 0;
-            if (isFirstChunk)
-            {
-                head.CopyTo(data);
-                read = head.Length;
-            }
-
+            byte[] data = AllocateChunk(offset);
+            int read = CopyHeadIfFirstChunk(offset, data);
             read += await TransferChunks.FillAsync(input, data.AsMemory(read), cancellationToken).NoContext();
             RequireWithinVolume(offset + read);
 
@@ -92,6 +81,27 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         }
 
         RequireNotTruncated(offset);
+    }
+
+    /// <summary>Allocates the buffer for the chunk at an offset.</summary>
+    private byte[] AllocateChunk(long offset)
+    {
+        // One byte more than fits in the volume is requested, to detect an input that is too long.
+        long requested = size - offset + 1;
+        return new byte[Math.Clamp(requested, ForeignFormats.HeadBytes, TransferChunks.MaxBytes)];
+    }
+
+    /// <summary>Starts the first chunk with the bytes that have already been read to check the format.</summary>
+    /// <returns>The number of bytes copied.</returns>
+    private int CopyHeadIfFirstChunk(long offset, byte[] chunk)
+    {
+        if (offset != 0)
+        {
+            return 0;
+        }
+
+        head.CopyTo(chunk);
+        return head.Length;
     }
 
     private void RequireWithinVolume(long bytesRead)

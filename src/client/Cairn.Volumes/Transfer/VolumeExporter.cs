@@ -81,9 +81,16 @@ internal sealed class VolumeExporter(VolumePool pool)
         // Holes can be skipped by seeking only if the output has no existing data that would remain in them.
         bool skipsHoles = output.CanSeek && output.Position >= output.Length;
         byte[] zeros = skipsHoles ? [] : new byte[Math.Min(source.Size, TransferChunks.MaxBytes)];
+        ImageOutput image = new(output, skipsHoles, zeros);
 
         IAsyncEnumerable<VolumeExtent> extents = source.MapAsync(0, source.Size, cancellationToken);
-        await CopyAsync(source, extents, WriteRecordAsync, cancellationToken).NoContext();
+        await CopyAsync(
+                source,
+                extents,
+                record => WriteImageRecordAsync(image, record, progress, cancellationToken),
+                cancellationToken
+            )
+            .NoContext();
 
         // If the image ends with a hole, seeking alone has not extended the output.
         if (skipsHoles)
@@ -92,32 +99,38 @@ internal sealed class VolumeExporter(VolumePool pool)
         }
 
         await output.FlushAsync(cancellationToken).NoContext();
+    }
 
-        async Task WriteRecordAsync(DiffRecord record)
+    /// <summary>Appends the next run of data, or the next hole, to a raw image.</summary>
+    private static async Task WriteImageRecordAsync(
+        ImageOutput image,
+        DiffRecord record,
+        IProgress<long>? progress,
+        CancellationToken cancellationToken
+    )
+    {
+        if (record.Data is not null)
         {
-            if (record.Data is not null)
-            {
-                await output.WriteAsync(record.Data.Value, cancellationToken).NoContext();
-                progress?.Report(record.Length);
-                return;
-            }
+            await image.Stream.WriteAsync(record.Data.Value, cancellationToken).NoContext();
+            progress?.Report(record.Length);
+            return;
+        }
 
-            if (skipsHoles)
-            {
-                output.Position += record.Length;
-                progress?.Report(record.Length);
-                return;
-            }
+        if (image.SkipsHoles)
+        {
+            image.Stream.Position += record.Length;
+            progress?.Report(record.Length);
+            return;
+        }
 
-            // A hole can be of any size, so its zeros are written in chunks.
-            long remaining = record.Length;
-            while (remaining > 0)
-            {
-                int length = (int)Math.Min(remaining, TransferChunks.MaxBytes);
-                await output.WriteAsync(zeros.AsMemory(0, length), cancellationToken).NoContext();
-                progress?.Report(length);
-                remaining -= length;
-            }
+        // A hole can be of any size, so its zeros are written in chunks.
+        long remaining = record.Length;
+        while (remaining > 0)
+        {
+            int length = (int)Math.Min(remaining, TransferChunks.MaxBytes);
+            await image.Stream.WriteAsync(image.Zeros.AsMemory(0, length), cancellationToken).NoContext();
+            progress?.Report(length);
+            remaining -= length;
         }
     }
 
@@ -194,22 +207,29 @@ internal sealed class VolumeExporter(VolumePool pool)
 
         Task StartNextChunk(VolumeExtent chunk)
         {
-            latestCopy = CopyChunkAsync(chunk, previous: latestCopy);
+            latestCopy = CopyChunkAsync(source, chunk, previous: latestCopy, write, cancellationToken);
             return latestCopy;
         }
+    }
 
-        async Task CopyChunkAsync(VolumeExtent chunk, Task previous)
+    /// <summary>Reads a chunk at once, and writes it when the copy of the previous chunk has completed.</summary>
+    private static async Task CopyChunkAsync(
+        Volume source,
+        VolumeExtent chunk,
+        Task previous,
+        Func<DiffRecord, Task> write,
+        CancellationToken cancellationToken
+    )
+    {
+        DiffRecord record = new(chunk.Offset, chunk.Length, Data: null);
+        if (chunk.IsData)
         {
-            DiffRecord record = new(chunk.Offset, chunk.Length, Data: null);
-            if (chunk.IsData)
-            {
-                byte[] data = await TransferChunks.ReadAsync(source, chunk, cancellationToken).NoContext();
-                record = record with { Data = data };
-            }
-
-            await previous.NoContext();
-            await write(record).NoContext();
+            byte[] data = await TransferChunks.ReadAsync(source, chunk, cancellationToken).NoContext();
+            record = record with { Data = data };
         }
+
+        await previous.NoContext();
+        await write(record).NoContext();
     }
 
     /// <summary>Looks up a snapshot, or returns null if none is given.</summary>
@@ -232,4 +252,9 @@ internal sealed class VolumeExporter(VolumePool pool)
         snapshot is null
             ? pool.Snapshots.OpenTemporaryAsync(volume, cancellationToken)
             : pool.Snapshots.OpenAsync(volume, snapshot, cancellationToken);
+
+    /// <param name="Stream">The stream that receives a raw image.</param>
+    /// <param name="SkipsHoles">Whether holes are skipped by seeking.</param>
+    /// <param name="Zeros">The buffer from which holes are written otherwise.</param>
+    private sealed record ImageOutput(Stream Stream, bool SkipsHoles, byte[] Zeros);
 }

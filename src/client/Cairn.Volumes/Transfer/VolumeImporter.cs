@@ -162,23 +162,32 @@ internal sealed class VolumeImporter(VolumePool pool)
         CancellationToken cancellationToken
     )
     {
-        return Concurrency.ForEachAsync(records, TransferChunks.InFlight, ApplyRecordAsync, cancellationToken);
+        return Concurrency.ForEachAsync(
+            records,
+            TransferChunks.InFlight,
+            record => ApplyRecordAsync(volume, record, progress, cancellationToken),
+            cancellationToken
+        );
+    }
 
-        async Task ApplyRecordAsync(DiffRecord record)
+    /// <summary>Writes a record's data, or zeroes its range if it has none.</summary>
+    private static async Task ApplyRecordAsync(
+        Volume volume,
+        DiffRecord record,
+        IProgress<long>? progress,
+        CancellationToken cancellationToken
+    )
+    {
+        if (record.Data is null)
         {
-            if (record.Data is null)
-            {
-                await volume
-                    .WriteZeroesAsync(record.Offset, record.Length, allocate: false, cancellationToken)
-                    .NoContext();
-            }
-            else
-            {
-                await volume.WriteAsync(record.Offset, record.Data.Value, cancellationToken).NoContext();
-            }
-
-            progress?.Report(record.Data?.Length ?? 0);
+            await volume.WriteZeroesAsync(record.Offset, record.Length, allocate: false, cancellationToken).NoContext();
         }
+        else
+        {
+            await volume.WriteAsync(record.Offset, record.Data.Value, cancellationToken).NoContext();
+        }
+
+        progress?.Report(record.Data?.Length ?? 0);
     }
 
     /// <summary>Writes the records of a diff to the volume of an import job.</summary>
@@ -395,13 +404,7 @@ internal sealed class VolumeImporter(VolumePool pool)
     )
     {
         VolumeInfo volume = VolumeInfo.From(pool.Context, found.Record);
-        if (header.To is not null && DiffSnapshotNames.Find(found, header.To) is not null)
-        {
-            throw new VolumeExistsException(
-                $"this diff has already been applied: volume {volume} has a snapshot '{header.To}'",
-                ErrorCode.SnapshotExists
-            );
-        }
+        RequireNotYetApplied(found, volume, header);
 
         ulong fromId = FindBaseId(found, volume, header);
         await UndoInterruptedAsync(found.Record, force, cancellationToken).NoContext();
@@ -420,6 +423,18 @@ internal sealed class VolumeImporter(VolumePool pool)
 
         VolumeCommand command = CreateDiffCommand(header, fromId, force);
         return await pool.BeginJobAsync(volume, command, cancellationToken).NoContext();
+    }
+
+    /// <summary>Throws if the volume already has the snapshot at which a diff ends.</summary>
+    private static void RequireNotYetApplied(VolumeDescription found, VolumeInfo volume, DiffHeader header)
+    {
+        if (header.To is not null && DiffSnapshotNames.Find(found, header.To) is not null)
+        {
+            throw new VolumeExistsException(
+                $"this diff has already been applied: volume {volume} has a snapshot '{header.To}'",
+                ErrorCode.SnapshotExists
+            );
+        }
     }
 
     /// <summary>

@@ -82,39 +82,51 @@ internal sealed class VolumeMover(
 
         VolumeMover? mover = null;
         RunningJob? job = null;
-        VolumeInfo? moved = null;
+        bool isMoved = false;
         try
         {
             // The copy is a new volume, which an import job keeps other clients from opening.
-            VolumeCommand begin = new()
-            {
-                Volumes = { pool.GetTarget(source) },
-                MoveBegin = new(),
-                Force = options.Force,
-            };
+            VolumeCommand begin = CreateBeginCommand(pool.GetTarget(source), options.Force);
             job = await into.BeginJobAsync(options.NewName ?? source.Name, begin, token).NoContext();
 
             mover = new VolumeMover(pool, source, into, pacer, copy: job.Volume, options, token);
-            moved = await mover.RunAsync().NoContext();
+            VolumeInfo moved = await mover.RunAsync().NoContext();
+            isMoved = true;
             return moved;
         }
         finally
         {
             // The pacer is closed first, because that ends any pause or slowdown of the volume's clients.
             await pacer.CloseAsync().NoContext();
-            if (mover?._lastCopiedSnapshot is not null)
+            if (mover is not null)
             {
-                await mover._lastCopiedSnapshot.DisposeAsync().NoContext();
+                await mover.CloseLastCopiedSnapshotAsync().NoContext();
             }
 
             if (job is not null)
             {
                 await job.DisposeAsync().NoContext();
-                if (moved is null)
+                if (!isMoved)
                 {
                     await TryRemoveCopyAsync(into, job.Volume.Info).NoContext();
                 }
             }
+        }
+    }
+
+    private static VolumeCommand CreateBeginCommand(VolumeTarget moving, bool force) =>
+        new()
+        {
+            Volumes = { moving },
+            MoveBegin = new(),
+            Force = force,
+        };
+
+    private async Task CloseLastCopiedSnapshotAsync()
+    {
+        if (_lastCopiedSnapshot is not null)
+        {
+            await _lastCopiedSnapshot.DisposeAsync().NoContext();
         }
     }
 
@@ -295,7 +307,9 @@ internal sealed class VolumeMover(
         VolumeDescription state = await pool.Snapshots.DescribeAsync(source, token).NoContext();
 
         // A temporary snapshot may yet become permanent, and snapshots can only be copied in order.
-        VolumeHandle? temporaryOwner = state.Handles.FirstOrDefault(h => h.OwnsSnapshot && AwaitsCopy(h.Snapshot));
+        VolumeHandle? temporaryOwner = state.Handles.FirstOrDefault(h =>
+            h.OwnsSnapshot && AwaitsCopy(h.Snapshot, present)
+        );
         if (temporaryOwner is not null)
         {
             throw new VolumeException(
@@ -306,7 +320,7 @@ internal sealed class VolumeMover(
 
         foreach (SnapshotDescription description in state.Snapshots)
         {
-            if (!AwaitsCopy(description.Id))
+            if (!AwaitsCopy(description.Id, present))
             {
                 continue;
             }
@@ -318,12 +332,13 @@ internal sealed class VolumeMover(
                 await SendStepAsync(new VolumeMoveStep { Snapshot = description.Id }).NoContext();
             }
         }
+    }
 
-        bool AwaitsCopy(ulong id)
-        {
-            long copiedId = _lastCopiedSnapshot?.Info.SnapshotId ?? 0;
-            return (long)id > copiedId && (long)id < present.Info.SnapshotId;
-        }
+    /// <summary>Whether a snapshot is newer than the last one that was copied, and older than the present.</summary>
+    private bool AwaitsCopy(ulong id, Volume present)
+    {
+        long copiedId = _lastCopiedSnapshot?.Info.SnapshotId ?? 0;
+        return (long)id > copiedId && (long)id < present.Info.SnapshotId;
     }
 
     /// <returns>Null if the snapshot has been removed.</returns>
@@ -404,7 +419,7 @@ internal sealed class VolumeMover(
         VolumeReply paused = await SetPaceAsync(new VolumeMovePace(_pace) { Paused = true }).NoContext();
 
         // All I/O of the volume waits during the pause, so the last round is given only a limited time.
-        Task copying = CopyLastChangesAsync();
+        Task copying = CopyLastChangesAsync(paused);
         await copying
             .WaitAsync(MaxPause, _time, CancellationToken.None)
             .NoContext(ConfigureAwaitOptions.SuppressThrowing);
@@ -425,19 +440,25 @@ internal sealed class VolumeMover(
         // The wait above has suppressed any error, so the task is awaited again to throw it.
         await copying.NoContext();
 
-        // This one command replaces the source by the copy.
-        VolumeCommand commit = copy.Handle!.CreateCommand();
+        return await CommitAsync().NoContext();
+    }
+
+    /// <param name="paused">The reply to the command that has paused the volume's clients.</param>
+    private async Task CopyLastChangesAsync(VolumeReply paused)
+    {
+        // The content is final only once every PG enforces the pause.
+        await pool.WaitForFenceAsync(paused, Timeout.InfiniteTimeSpan, token).NoContext();
+        await CatchUpAsync().NoContext();
+    }
+
+    /// <summary>Replaces the source by the copy with a single command, and returns the moved volume.</summary>
+    private async Task<VolumeInfo> CommitAsync()
+    {
+        VolumeCommand commit = copy.RequiredHandle.CreateCommand();
         commit.Volumes.Add(pool.GetTarget(source));
         commit.MoveCommit = new VolumeMoveCommit { LockEpoch = (uint)copy.ExclusiveLock.AcquiredEpoch };
         VolumeReply reply = await pool.Catalog.SendAsync(commit, token).NoContext();
         return into.ToInfo(reply);
-
-        async Task CopyLastChangesAsync()
-        {
-            // The content is final only once every PG enforces the pause.
-            await pool.WaitForFenceAsync(paused, Timeout.InfiniteTimeSpan, token).NoContext();
-            await CatchUpAsync().NoContext();
-        }
     }
 
     /// <summary>

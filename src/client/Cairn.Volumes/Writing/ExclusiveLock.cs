@@ -97,7 +97,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// Whether reads may rely on <see cref="Objects"/>. A suspended process may have missed a takeover.
     /// </summary>
     private bool IsObjectMapCurrent =>
-        _isOwner && !_isShared && volume.Handle!.HasLease && ReferenceEquals(_lockNamespace, volume.Objects);
+        _isOwner && !_isShared && volume.RequiredHandle.HasLease && ReferenceEquals(_lockNamespace, volume.Objects);
 
     /// <summary>Formats the lock owners for a message.</summary>
     public static string FormatOwners(IEnumerable<NamespaceLockOwner> owners) =>
@@ -263,7 +263,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             // The refresh only determines which error is reported. The write fails in either case.
         }
 
-        VolumeException? handleError = volume.Handle!.Error;
+        VolumeException? handleError = volume.RequiredHandle.Error;
         if (handleError is not null)
         {
             return new VolumeException(handleError.Reason, handleError.Message, cause);
@@ -294,7 +294,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
 
         // The monitors remember the address (endpoint) of a former owner, in case its clients reconnect there. If none
         // will, the release asks them to forget it, and is sent even if the lock is no longer held.
-        string endpointToForget = mayReconnect ? "" : volume.Handle!.Endpoint;
+        string endpointToForget = mayReconnect ? "" : volume.RequiredHandle.Endpoint;
         try
         {
             bool mustForgetEndpoint = _hasEverOwned && endpointToForget.Length > 0;
@@ -621,14 +621,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             await earlier.GiveWayIfLostAsync(ownEntry, _closing.Token).NoContext();
         }
 
-        if (!TryRegisterAsProcessWriter())
-        {
-            WasRefused = true;
-            throw new VolumeException(
-                ErrorCode.VolumeInUse,
-                "this process already has the volume open for writing; reuse that instance or close it first"
-            );
-        }
+        RegisterAsProcessWriterOrRefuse();
 
         try
         {
@@ -647,6 +640,19 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
 
         BeginOwnership();
+    }
+
+    /// <summary>Makes this instance the process's only writer of the volume, or throws if another one is.</summary>
+    private void RegisterAsProcessWriterOrRefuse()
+    {
+        if (!TryRegisterAsProcessWriter())
+        {
+            WasRefused = true;
+            throw new VolumeException(
+                ErrorCode.VolumeInUse,
+                "this process already has the volume open for writing; reuse that instance or close it first"
+            );
+        }
     }
 
     /// <summary>Waits until the PGs reject the previous owner, and loads an object's chunk of the object map.</summary>
@@ -742,7 +748,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     {
         if (result.Code == ErrorCode.VolumeInvalidated)
         {
-            volume.Handle!.Invalidate(result.Message);
+            volume.RequiredHandle.Invalidate(result.Message);
         }
 
         // If another client won the race, the current map identifies it, and the next attempt is based on that.
@@ -757,7 +763,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     private Command CreateAcquireCommand(PoolContext objects, NamespaceLock state)
     {
         CairnClient client = catalog.Client;
-        OpenHandle handle = volume.Handle!;
+        OpenHandle handle = volume.RequiredHandle;
 
         // A shared writer cannot join an exclusive one, which relies on being the only writer and would not see the
         // other's writes.
@@ -901,12 +907,11 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 bool isProvenAbsent = recheckedExistence is not null && !recheckedExistence[i];
                 if (isProvenAbsent)
                 {
-                    CorrectObjectMap(candidates[i], first, to);
+                    CorrectObjectMap(absentObject: candidates[i], first, to);
+                    continue;
                 }
-                else
-                {
-                    yield return candidates[i];
-                }
+
+                yield return candidates[i];
             }
 
             next = endInChunk;

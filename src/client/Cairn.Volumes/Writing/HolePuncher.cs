@@ -33,7 +33,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         // object, so that the object can be removed. That is not safe in a shared volume, whose other writers may
         // already know a larger size.
         bool reachesVolumeEnd = end >= volume.Size && !volume.IsShared;
-        long extendedEnd = reachesVolumeEnd ? layout.GetObjectStart(layout.CountObjects(end)) : end;
+        long extendedEnd = reachesVolumeEnd ? RoundUpToObjectBoundary(end) : end;
 
         // The ticket becomes ready when all earlier writes that overlap the range have completed. It covers the
         // extended range, because the volume may grow in the meantime.
@@ -73,6 +73,8 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         }
     }
 
+    private long RoundUpToObjectBoundary(long offset) => layout.GetObjectStart(layout.CountObjects(offset));
+
     /// <summary>Removes the data beyond the volume's end after it has been shrunk.</summary>
     public ValueTask TrimBeyondEndAsync()
     {
@@ -99,7 +101,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         // A range without objects needs no I/O, so no OSD has confirmed that this process may still write. The lease
         // suffices for a hint, and for a job, whose completion the monitors check.
         bool leaseSuffices = isHint || _isJob;
-        bool isConfirmed = hasObjects || (leaseSuffices && volume.Handle!.HasLease);
+        bool isConfirmed = hasObjects || (leaseSuffices && volume.RequiredHandle.HasLease);
         if (!isConfirmed)
         {
             await ConfirmLockAsync().NoContext();
@@ -183,9 +185,9 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
             return;
         }
 
-        long zeroStart = Math.Max(from, objectStart);
-        long zeroEnd = Math.Min(to, objectEnd);
-        ObjectOperation zero = new ObjectOperation().Zero(zeroStart - objectStart, zeroEnd - zeroStart);
+        long startInObject = Math.Max(from, objectStart) - objectStart;
+        long endInObject = Math.Min(to, objectEnd) - objectStart;
+        ObjectOperation zero = new ObjectOperation().Zero(startInObject, endInObject - startInObject);
         await volume.ModifyObjectAsync(number, zero, isHint).NoContext();
     }
 }

@@ -7,6 +7,7 @@ internal static class ZeroWriter
 
     private static readonly Lazy<byte[]> Zeroes = new(static () => new byte[ChunkBytes]);
 
+    /// <summary>Writes zeros to a range in aligned chunks, after all earlier writes that overlap it.</summary>
     public static async ValueTask WriteAsync(Volume volume, VolumeWriter writer, long offset, long length)
     {
         // One ticket covers all chunks, so that a later write cannot overtake any of them.
@@ -18,7 +19,7 @@ internal static class ZeroWriter
             long end = offset + length;
             while (offset < end)
             {
-                long bytesToChunkBoundary = ChunkBytes - (offset & (ChunkBytes - 1));
+                long bytesToChunkBoundary = ChunkBytes - (offset % ChunkBytes);
                 int count = (int)Math.Min(bytesToChunkBoundary, end - offset);
                 await WriteChunkAsync(volume, writer, offset, count).NoContext();
                 offset += count;

@@ -78,14 +78,16 @@ internal sealed class BackupObjectCodec(byte[]? key)
         Span<byte> tag = stored.AsSpan(^TagBytes);
         try
         {
-            if (key is not null)
+            if (key is null)
             {
-                using AesGcm cipher = CreateCipher(path, stored);
-                cipher.Decrypt(Nonce, ciphertext: frame, tag, plaintext: frame);
+                bool isChecksumValid = tag.SequenceEqual(Hash(path, frame));
+                return isChecksumValid ? TryDecompress(frame, maxBytes) : null;
             }
-            else if (!tag.SequenceEqual(Hash(path, frame)))
+
+            // The decryption throws if the tag does not match.
+            using (AesGcm cipher = CreateCipher(path, stored))
             {
-                return null;
+                cipher.Decrypt(Nonce, ciphertext: frame, tag, plaintext: frame);
             }
 
             return TryDecompress(frame, maxBytes);

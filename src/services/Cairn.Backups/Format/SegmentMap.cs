@@ -111,13 +111,7 @@ internal sealed class SegmentMap
         int changedBlocks = 0;
         foreach (VolumeExtent change in changes)
         {
-            Invariant.Require(
-                change.Offset % BlockBytes == 0 && change.Length % BlockBytes == 0,
-                $"the change of {change.Length} bytes at offset {change.Offset} covers only part of a block"
-            );
-
-            int first = (int)(change.Offset / BlockBytes);
-            int count = (int)(change.Length / BlockBytes);
+            (int first, int count) = ToBlockRange(change);
             Array.Fill(_places, Unmapped, first, count);
             changedBlocks += count;
 
@@ -219,6 +213,33 @@ internal sealed class SegmentMap
     /// <summary>Returns the number of packs that a backup writes for some blocks.</summary>
     private static int CountNewPacks(int blocks) => Math.Min(PacksPerBackup, (blocks + PackBlocks - 1) / PackBlocks);
 
+    /// <summary>
+    /// Adds up to a budget of blocks from the packs that are less than half live, the emptiest first.
+    /// </summary>
+    private static void AddBlocksOfSparsePacks(List<int> blocksToStore, List<LivePack> packs, int budget)
+    {
+        IEnumerable<LivePack> sparse = packs.Where(static pack => pack.IsMostlyDead);
+        foreach (LivePack pack in sparse.OrderBy(static pack => pack.LiveFraction))
+        {
+            int count = Math.Min(budget, pack.LiveBlocks.Length);
+            blocksToStore.AddRange(pack.LiveBlocks.AsSpan(0, count));
+            budget -= count;
+        }
+    }
+
+    /// <summary>Converts a range of bytes, which must consist of whole blocks, to a range of blocks.</summary>
+    private static (int First, int Count) ToBlockRange(VolumeExtent change)
+    {
+        Invariant.Require(
+            change.Offset % BlockBytes == 0 && change.Length % BlockBytes == 0,
+            $"the change of {change.Length} bytes at offset {change.Offset} covers only part of a block"
+        );
+
+        int first = (int)(change.Offset / BlockBytes);
+        int count = (int)(change.Length / BlockBytes);
+        return (first, count);
+    }
+
     /// <summary>Chooses unchanged blocks to store again, so that their old packs are no longer needed.</summary>
     /// <param name="blocksToStore">The blocks that will be stored, to which the chosen ones are added.</param>
     /// <param name="budget">The number of blocks to move. More are moved if <see cref="MaxPacks"/> requires it.</param>
@@ -235,14 +256,7 @@ internal sealed class SegmentMap
             budget = Math.Max(budget - live.Length, 0);
         }
 
-        // The rest of the budget is spent on the packs that are less than half live, the emptiest first.
-        IEnumerable<LivePack> sparse = packs.Where(static pack => pack.IsMostlyDead);
-        foreach (LivePack pack in sparse.OrderBy(static pack => pack.LiveFraction))
-        {
-            int count = Math.Min(budget, pack.LiveBlocks.Length);
-            blocksToStore.AddRange(pack.LiveBlocks.AsSpan(0, count));
-            budget -= count;
-        }
+        AddBlocksOfSparsePacks(blocksToStore, packs, budget);
     }
 
     /// <summary>

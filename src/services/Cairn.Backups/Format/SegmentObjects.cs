@@ -30,7 +30,7 @@ internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.
                 $"a manifest would list segment {segment.Number} twice"
             );
 
-            uint indexOwner = GetOrAddOwner(segment.Owner);
+            uint indexOwner = GetOrAddOwner(manifest, ownerPositions, segment.Owner);
             Manifest.Types.Segment encoded = new() { Number = segment.Number, Owner = indexOwner };
             foreach (PackId pack in segment.Packs)
             {
@@ -40,7 +40,7 @@ internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.
                 );
 
                 // A pack is stored as one number, which combines the position of its owner with its own number.
-                uint packOwner = GetOrAddOwner(pack.Owner);
+                uint packOwner = GetOrAddOwner(manifest, ownerPositions, pack.Owner);
                 encoded.Packs.Add((packOwner * SegmentMap.PacksPerBackup) + (uint)pack.Number);
             }
 
@@ -48,19 +48,19 @@ internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.
         }
 
         return manifest;
+    }
 
-        // The manifest lists the name of each owner once, and refers to it by its position in that list.
-        uint GetOrAddOwner(string owner)
+    /// <summary>Returns the position of an owner in the manifest's list of owners, and adds it if it is new.</summary>
+    private static uint GetOrAddOwner(Manifest manifest, Dictionary<string, uint> ownerPositions, string owner)
+    {
+        if (!ownerPositions.TryGetValue(owner, out uint position))
         {
-            if (!ownerPositions.TryGetValue(owner, out uint position))
-            {
-                position = (uint)manifest.Owners.Count;
-                ownerPositions.Add(owner, position);
-                manifest.Owners.Add(owner);
-            }
-
-            return position;
+            position = (uint)manifest.Owners.Count;
+            ownerPositions.Add(owner, position);
+            manifest.Owners.Add(owner);
         }
+
+        return position;
     }
 
     /// <summary>

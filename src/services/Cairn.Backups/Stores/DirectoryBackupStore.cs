@@ -204,7 +204,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
         {
             try
             {
-                return FileOwnership.RunAsOwner(root, RunWhileMounted);
+                return FileOwnership.RunAsOwner(root, () => RunWhileMounted(path, work));
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
@@ -212,14 +212,17 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
                 throw new BackupException(code, $"cannot {verb} {path} in {root}: {e.Message}", e);
             }
         }
+    }
 
-        // The second check catches a file system that was unmounted during the work.
-        T RunWhileMounted()
-        {
-            RequireMounted();
-            T result = work(Path.Combine(root, path));
-            RequireMounted();
-            return result;
-        }
+    /// <summary>
+    /// Runs work on the full path of an object. The second check catches a file system that was unmounted during the
+    /// work.
+    /// </summary>
+    private T RunWhileMounted<T>(string path, Func<string, T> work)
+    {
+        RequireMounted();
+        T result = work(Path.Combine(root, path));
+        RequireMounted();
+        return result;
     }
 }

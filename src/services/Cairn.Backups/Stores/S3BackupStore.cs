@@ -49,13 +49,7 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
             throw CreateInvalidLocation();
         }
 
-        if (location.AccessKey == "" || location.SecretKey == "")
-        {
-            throw new BackupException(
-                ErrorCode.Usage,
-                $"cannot access {url}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-            );
-        }
+        RequireCredentials(location, url);
 
         if (url.Scheme == "https")
         {
@@ -114,18 +108,7 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
                 return [.. names.Distinct().Order(StringComparer.Ordinal)];
             }
 
-            // A listing that cannot be continued is an error, because garbage collection would take the part for the
-            // whole.
-            string? next = page.NextContinuationToken;
-            if (string.IsNullOrEmpty(next) || next == request.ContinuationToken)
-            {
-                throw new BackupException(
-                    ErrorCode.IoError,
-                    $"cannot list {path} in {_url}: the server does not continue the listing"
-                );
-            }
-
-            request.ContinuationToken = next;
+            request.ContinuationToken = GetNextToken(page, request.ContinuationToken, path);
         }
     }
 
@@ -215,6 +198,18 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
             _ => failure.GetBaseException().Message,
         };
 
+    /// <summary>Throws unless a location has both an access key and a secret key.</summary>
+    private static void RequireCredentials(BackupLocation location, Uri url)
+    {
+        if (location.AccessKey == "" || location.SecretKey == "")
+        {
+            throw new BackupException(
+                ErrorCode.Usage,
+                $"cannot access {url}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+            );
+        }
+    }
+
     /// <returns>Null if the object does not exist, or no bytes if its length is unknown or too large.</returns>
     private async Task<byte[]?> GetObjectAsync(string path, CancellationToken token)
     {
@@ -232,6 +227,24 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
         {
             return null;
         }
+    }
+
+    /// <summary>
+    /// Returns the token that continues a truncated listing. A listing that cannot be continued is an error, because
+    /// garbage collection would take the part for the whole.
+    /// </summary>
+    private string GetNextToken(ListObjectsV2Response page, string? previous, string path)
+    {
+        string? next = page.NextContinuationToken;
+        if (string.IsNullOrEmpty(next) || next == previous)
+        {
+            throw new BackupException(
+                ErrorCode.IoError,
+                $"cannot list {path} in {_url}: the server does not continue the listing"
+            );
+        }
+
+        return next;
     }
 
     private Task<PutObjectResponse> PutObjectAsync(string path, ArraySegment<byte> content, CancellationToken token)

@@ -19,32 +19,7 @@ public sealed class UserDirectory(S3Catalog catalog)
         CancellationToken token
     )
     {
-        return catalog.UpdateAsync(AddUserAsync, token);
-
-        async Task<UserRecord> AddUserAsync(CatalogTransaction transaction)
-        {
-            string name = user.Name;
-            ValidateName(name);
-
-            UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + name);
-            RequireNew(existing, $"The user '{name}' already exists.");
-
-            // The catalog keeps a tombstone for each removed user.
-            if (!reuseName)
-            {
-                ReferenceRecord? removed = await transaction.GetAsync<ReferenceRecord>(S3Catalog.RemovedUsers + name);
-                RequireNew(
-                    removed,
-                    $"A user '{name}' was removed, and a new one would get its rights in ACLs and policies; "
-                        + "use --reuse-name to accept that."
-                );
-            }
-
-            UserRecord created = user.Clone();
-            transaction.Remove(S3Catalog.RemovedUsers + name);
-            await AddKeyAsync(transaction, created, keyId, secret);
-            return await SaveAsync(transaction, oldEmail: "", created);
-        }
+        return catalog.UpdateAsync(transaction => AddUserAsync(transaction, user, keyId, secret, reuseName), token);
     }
 
     /// <summary>Changes the attributes of a user.</summary>
@@ -206,6 +181,38 @@ public sealed class UserDirectory(S3Catalog catalog)
 
         transaction.Set(S3Catalog.Users + user.Name, user);
         return user;
+    }
+
+    /// <summary>Adds a user and its first access key to the catalog, and returns the stored record.</summary>
+    private static async Task<UserRecord> AddUserAsync(
+        CatalogTransaction transaction,
+        UserRecord user,
+        string keyId,
+        string secret,
+        bool reuseName
+    )
+    {
+        string name = user.Name;
+        ValidateName(name);
+
+        UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + name);
+        RequireNew(existing, $"The user '{name}' already exists.");
+
+        // The catalog keeps a tombstone for each removed user.
+        if (!reuseName)
+        {
+            ReferenceRecord? removed = await transaction.GetAsync<ReferenceRecord>(S3Catalog.RemovedUsers + name);
+            RequireNew(
+                removed,
+                $"A user '{name}' was removed, and a new one would get its rights in ACLs and policies; "
+                    + "use --reuse-name to accept that."
+            );
+        }
+
+        UserRecord created = user.Clone();
+        transaction.Remove(S3Catalog.RemovedUsers + name);
+        await AddKeyAsync(transaction, created, keyId, secret);
+        return await SaveAsync(transaction, oldEmail: "", created);
     }
 
     /// <summary>Reads, changes and saves a user in one transaction.</summary>

@@ -74,10 +74,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                 finally
                 {
                     // A large buffer goes back to the budget after its write, or at once if none was started.
-                    Task inFlight = largeBuffer is null
-                        ? Task.CompletedTask
-                        : ReturnBufferAfterWriteAsync(write, largeBuffer);
-                    writesInFlight.Enqueue(inFlight);
+                    writesInFlight.Enqueue(TrackBackgroundWrite(write, largeBuffer));
                 }
 
                 // The transfer has only one small buffer, which cannot be refilled until it has been written.
@@ -211,16 +208,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
             Memory<byte> room = cipher is null ? buffer : buffer.Slice(storedBytes, SegmentCipher.PlainBytes);
             int readBytes = await source.ReadAtLeastAsync(room, room.Length, throwOnEndOfStream: false, token);
 
-            int bytesWithTag = readBytes;
-            if (cipher is not null && readBytes > 0)
-            {
-                bytesWithTag += SegmentCipher.TagBytes;
-                long segmentNumber = (offset + storedBytes) / SegmentCipher.StoredBytes;
-                cipher.Encrypt(segmentNumber, buffer.Span.Slice(storedBytes, bytesWithTag));
-            }
-
             plainBytes += readBytes;
-            storedBytes += bytesWithTag;
+            storedBytes += SealSegment(cipher, buffer.Span[storedBytes..], readBytes, offset + storedBytes);
 
             bool hasStreamEnded = readBytes < room.Length;
             if (hasStreamEnded)
@@ -283,12 +272,38 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     }
 
     /// <summary>
+    /// Encrypts the data at the start of a buffer in place if there is a cipher, and returns its stored length, which
+    /// then includes the tag.
+    /// </summary>
+    private static int SealSegment(SegmentCipher? cipher, Span<byte> buffer, int plainBytes, long storedOffset)
+    {
+        if (cipher is null || plainBytes == 0)
+        {
+            return plainBytes;
+        }
+
+        int bytesWithTag = plainBytes + SegmentCipher.TagBytes;
+        long segmentNumber = storedOffset / SegmentCipher.StoredBytes;
+        cipher.Encrypt(segmentNumber, buffer[..bytesWithTag]);
+        return bytesWithTag;
+    }
+
+    /// <summary>
     /// Returns a large buffer if the rest of a blob may not fit in a small one, and the budget has one.
     /// </summary>
     private byte[]? TryRentLargeBuffer(Blob blob, long limit)
     {
         bool needsLarge = limit - blob.Size > SegmentCipher.PlainBytes && !blob.HasInline;
         return needsLarge ? budget.TryRent() : null;
+    }
+
+    /// <summary>
+    /// Returns a task that ends when a write from a large buffer has ended and the buffer has been returned. A write
+    /// from the small buffer is awaited directly, so it needs no tracking.
+    /// </summary>
+    private Task TrackBackgroundWrite(Task write, byte[]? largeBuffer)
+    {
+        return largeBuffer is null ? Task.CompletedTask : ReturnBufferAfterWriteAsync(write, largeBuffer);
     }
 
     /// <summary>

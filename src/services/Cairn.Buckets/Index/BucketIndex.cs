@@ -177,6 +177,18 @@ internal sealed class BucketIndex(
         return transaction;
     }
 
+    /// <summary>
+    /// Loads the newest noncurrent version, if the page has one, under both its alias and its real name.
+    /// </summary>
+    private static void LoadNewestNoncurrent(KeyTransaction transaction, string alias, StepOutput page)
+    {
+        if (page.Entries is [var newest])
+        {
+            transaction.Load(alias, newest.Value);
+            transaction.Load(newest.Key, newest.Value);
+        }
+    }
+
     /// <summary>Reads the shard that owns a key, and a snapshot of the named entries.</summary>
     private async Task<(IndexShard, KeyTransaction)> LoadAsync(string key, string[] entryNames, CancellationToken token)
     {
@@ -193,12 +205,9 @@ internal sealed class BucketIndex(
 
         KeyTransaction transaction = CreateSnapshot(key, entryNames, namedEntries: shard.Steps[0]);
 
-        // The second step has found the newest noncurrent version, if there is one. It is loaded under both its alias
-        // and its real name.
-        if (needsNewest && shard.Steps[1].Entries is [var newest])
+        if (needsNewest)
         {
-            transaction.Load(newestAlias, newest.Value);
-            transaction.Load(newest.Key, newest.Value);
+            LoadNewestNoncurrent(transaction, newestAlias, page: shard.Steps[1]);
         }
 
         return (shard, transaction);

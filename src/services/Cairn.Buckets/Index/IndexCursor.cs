@@ -76,14 +76,13 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
 
             bool hasMovedToNextShard = _nextKey == shard.Header.High;
             bool wasEmpty = _unreturned.Count == 0 && hasMovedToNextShard;
-            if (!wasEmpty)
+            if (wasEmpty)
             {
-                continue;
+                emptyShards++;
             }
 
             // Two empty shards suggest a long run of them, which is faster to skip with concurrent reads.
-            emptyShards++;
-            if (emptyShards > 1)
+            if (wasEmpty && emptyShards > 1)
             {
                 await SkipEmptyShardsAsync(shard, token);
             }

@@ -195,6 +195,18 @@ internal readonly struct ShardEditor(ShardMap map)
         return batches;
     }
 
+    /// <summary>Returns the total usage of the index entries in a page.</summary>
+    private static BucketUsage SumUsage(StepOutput page)
+    {
+        BucketUsage total = default;
+        foreach (OmapEntry entry in page.Entries)
+        {
+            total += new IndexItem(entry).Usage;
+        }
+
+        return total;
+    }
+
     private Task RunStepAsync(IndexShard shard, CancellationToken token) =>
         shard.Header.State switch
         {
@@ -330,8 +342,16 @@ internal readonly struct ShardEditor(ShardMap map)
             return;
         }
 
-        // One change of the header gives up the keys from the boundary on, links to the former spare that now owns
-        // them, and subtracts their usage.
+        ObjectOperation link = CreateLinkToTarget(shard, copiedUsage.Value);
+        await map.TryAsync(shard.Id, link, token);
+    }
+
+    /// <summary>
+    /// Returns the change with which a splitting shard gives up the keys from the boundary on, links to the former
+    /// spare that now owns them, and subtracts their usage.
+    /// </summary>
+    private ObjectOperation CreateLinkToTarget(IndexShard shard, BucketUsage movedUsage)
+    {
         string newSpare = map.Options.NewId();
         ObjectOperation link = shard.Change(header =>
         {
@@ -340,9 +360,9 @@ internal readonly struct ShardEditor(ShardMap map)
             header.Next = header.Spare;
             header.Spare = newSpare;
         });
-        BucketUsage usageChange = -copiedUsage.Value;
+        BucketUsage usageChange = -movedUsage;
         usageChange.AddTo(link);
-        await map.TryAsync(shard.Id, link, token);
+        return link;
     }
 
     /// <summary>
@@ -370,10 +390,7 @@ internal readonly struct ShardEditor(ShardMap map)
 
                 // The writes are conditional, so that a slow gateway cannot overwrite a target that is already in use.
                 await WritePageAsync(targetId, page.Entries, static batch => WhileFilling().SetOmap(batch), token);
-                foreach (OmapEntry entry in page.Entries)
-                {
-                    copied += new IndexItem(entry).Usage;
-                }
+                copied += SumUsage(page);
 
                 hasMore = page.More;
                 if (hasMore)

@@ -356,7 +356,8 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
             // The update fails if another gateway has changed the hint since it was read.
             ObjectOperation update = CreateHintUpdate(name, raw, old, next);
             OperationResult? result = await TryAsync(RootId, update, token);
-            if (result is not null)
+            bool isApplied = result is not null;
+            if (isApplied)
             {
                 return;
             }

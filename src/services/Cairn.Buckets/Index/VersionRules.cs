@@ -122,7 +122,8 @@ public static class VersionRules
         }
 
         // The previous latest version becomes noncurrent, unless it has just been destroyed.
-        if (latest is not null && latest.Id != oldNullVersion?.Id)
+        bool wasLatestDestroyed = latest?.Id == oldNullVersion?.Id;
+        if (latest is not null && !wasLatestDestroyed)
         {
             ObjectRecord demoted = latest.Clone();
             demoted.NoncurrentMs = nowMs;
