@@ -51,13 +51,18 @@ public readonly record struct EntityName(EntityType Type, string Id)
     public static bool TryParse(string? text, out EntityName name)
     {
         name = default;
-        int dot = text?.IndexOf('.', StringComparison.Ordinal) ?? -1;
+        if (text is null)
+        {
+            return false;
+        }
+
+        int dot = text.IndexOf('.', StringComparison.Ordinal);
         if (dot <= 0)
         {
             return false;
         }
 
-        string id = text![(dot + 1)..];
+        string id = text[(dot + 1)..];
         EntityType? type = text[..dot] switch
         {
             "osd" => EntityType.Osd,

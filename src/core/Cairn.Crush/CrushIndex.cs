@@ -181,18 +181,28 @@ internal sealed record CrushIndex
         CrushIndex next = this with { NewIds = newIds, EditedBuckets = EditedBuckets.Add(bucket.Id) };
         foreach (CrushItem item in removed)
         {
-            List<int> parents = [.. next.GetParents(item.Id)];
-            parents.Remove(bucket.Id);
-            next = next.WithParents(item.Id, parents);
+            next = next.WithoutParent(item.Id, bucket.Id);
         }
 
         foreach (CrushItem item in added)
         {
-            IEnumerable<int> parents = next.GetParents(item.Id).Append(bucket.Id).Order();
-            next = next.WithParents(item.Id, parents);
+            next = next.WithParent(item.Id, bucket.Id);
         }
 
         return next;
+    }
+
+    private CrushIndex WithoutParent(int item, int parent)
+    {
+        List<int> parents = [.. GetParents(item)];
+        parents.Remove(parent);
+        return WithParents(item, parents);
+    }
+
+    private CrushIndex WithParent(int item, int parent)
+    {
+        IEnumerable<int> parents = GetParents(item).Append(parent).Order();
+        return WithParents(item, parents);
     }
 
     /// <summary>

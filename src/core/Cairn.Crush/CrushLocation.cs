@@ -12,16 +12,7 @@ public readonly record struct CrushLocation(string Type, string Name)
         var parts = ImmutableArray.CreateBuilder<CrushLocation>();
         foreach (string part in text.Split([' ', '\t', ','], StringSplitOptions.RemoveEmptyEntries))
         {
-            int equals = part.IndexOf('=', StringComparison.Ordinal);
-            if (equals <= 0 || equals == part.Length - 1)
-            {
-                throw new CrushException(
-                    ErrorCode.CrushLocationInvalid,
-                    $"invalid CRUSH location '{part}': expected TYPE=NAME pairs, such as root=default host=a"
-                );
-            }
-
-            var location = new CrushLocation(part[..equals], part[(equals + 1)..]);
+            CrushLocation location = ParsePart(part);
             if (parts.Any(p => p.Type == location.Type))
             {
                 throw new CrushException(
@@ -34,6 +25,21 @@ public readonly record struct CrushLocation(string Type, string Name)
         }
 
         return parts.ToImmutable();
+    }
+
+    /// <summary>Parses one <c>type=name</c> pair. Neither side may be empty.</summary>
+    private static CrushLocation ParsePart(string part)
+    {
+        int equals = part.IndexOf('=', StringComparison.Ordinal);
+        if (equals <= 0 || equals == part.Length - 1)
+        {
+            throw new CrushException(
+                ErrorCode.CrushLocationInvalid,
+                $"invalid CRUSH location '{part}': expected TYPE=NAME pairs, such as root=default host=a"
+            );
+        }
+
+        return new CrushLocation(part[..equals], part[(equals + 1)..]);
     }
 
     public override string ToString() => $"{Type}={Name}";

@@ -145,6 +145,11 @@ public sealed partial record CrushMap
             );
         }
 
+        RequireNoShadowsInRegularBuckets(shadows);
+    }
+
+    private void RequireNoShadowsInRegularBuckets(HashSet<int> shadows)
+    {
         // Shadow trees are created and removed with their classes, so regular buckets must not depend on them.
         foreach (CrushBucket bucket in Buckets.Values.Where(b => !shadows.Contains(b.Id)))
         {
@@ -189,55 +194,60 @@ public sealed partial record CrushMap
     internal void ValidateHierarchy()
     {
         var measured = new Dictionary<int, SubtreeSize>();
-        var onCurrentPath = new HashSet<int>();
-        var pending = new Stack<BucketVisit>();
-
-        foreach (int start in Buckets.Keys)
+        foreach (int bucketId in Buckets.Keys)
         {
-            EnterIfUnmeasured(start);
-
-            // This is a depth-first search. It does not recurse, because the depth is not yet known to be safe.
-            while (pending.TryPop(out BucketVisit visit))
+            if (!measured.ContainsKey(bucketId))
             {
-                CrushBucket bucket = Buckets[visit.BucketId];
-                int childIndex = FindChildBucket(bucket, visit.NextIndex);
-                if (childIndex >= 0)
-                {
-                    // The search resumes with this bucket's next item once the child has been measured.
-                    pending.Push(new BucketVisit(visit.BucketId, NextIndex: childIndex + 1));
-                    EnterIfUnmeasured(bucket.Items[childIndex].Id);
-                }
-                else
-                {
-                    // All children have been measured, so the bucket itself can be checked against the limits.
-                    onCurrentPath.Remove(visit.BucketId);
-                    measured.Add(visit.BucketId, MeasureSubtree(bucket, measured));
-                }
+                MeasureDepthFirst(bucketId, measured);
             }
-        }
-
-        void EnterIfUnmeasured(int id)
-        {
-            if (measured.ContainsKey(id))
-            {
-                return;
-            }
-
-            if (!onCurrentPath.Add(id))
-            {
-                throw new CrushException(ErrorCode.CrushMapInvalid, $"bucket '{Buckets[id].Name}' contains itself");
-            }
-
-            pending.Push(new BucketVisit(id, NextIndex: 0));
         }
     }
 
-    /// <summary>Returns the index of the first item from <paramref name="start"/> on that is a bucket, or -1.</summary>
-    private static int FindChildBucket(CrushBucket bucket, int start)
+    /// <summary>
+    /// Adds the size of a bucket and of its descendants to <paramref name="measured"/>, children first. It does not
+    /// recurse, because the depth is not yet known to be safe.
+    /// </summary>
+    private void MeasureDepthFirst(int rootId, Dictionary<int, SubtreeSize> measured)
+    {
+        var idsOnPath = new HashSet<int> { rootId };
+        var path = new Stack<BucketVisit>();
+        path.Push(new BucketVisit(rootId, NextIndex: 0));
+
+        while (path.TryPop(out BucketVisit visit))
+        {
+            CrushBucket bucket = Buckets[visit.BucketId];
+            int childIndex = FindUnmeasuredChildBucket(bucket, visit.NextIndex, measured);
+            if (childIndex < 0)
+            {
+                // All children have been measured, so the bucket itself can be checked against the limits.
+                idsOnPath.Remove(visit.BucketId);
+                measured.Add(visit.BucketId, MeasureSubtree(bucket, measured));
+                continue;
+            }
+
+            int childId = bucket.Items[childIndex].Id;
+            if (!idsOnPath.Add(childId))
+            {
+                throw new CrushException(
+                    ErrorCode.CrushMapInvalid,
+                    $"bucket '{Buckets[childId].Name}' contains itself"
+                );
+            }
+
+            // The child is visited next, and then the search resumes with the item after it.
+            path.Push(new BucketVisit(visit.BucketId, NextIndex: childIndex + 1));
+            path.Push(new BucketVisit(childId, NextIndex: 0));
+        }
+    }
+
+    /// <summary>Returns the index of the first unmeasured bucket from <paramref name="start"/> on, or -1.</summary>
+    private static int FindUnmeasuredChildBucket(CrushBucket bucket, int start, Dictionary<int, SubtreeSize> measured)
     {
         for (int i = start; i < bucket.Items.Length; i++)
         {
-            if (bucket.Items[i].Id < 0)
+            int id = bucket.Items[i].Id;
+            bool isBucket = id < 0;
+            if (isBucket && !measured.ContainsKey(id))
             {
                 return i;
             }

@@ -80,6 +80,7 @@ public sealed unsafe class CodingMatrix
         }
 
         // The multiplication gets one array of pointers: first the inputs, and then the outputs.
+        // Each buffer has a pin at the same index. Disposing of a pin that was never set does nothing.
         int length = inputs[0].Length;
         int count = Inputs + Outputs;
         byte** buffers = stackalloc byte*[count];

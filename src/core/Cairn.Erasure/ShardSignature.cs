@@ -61,9 +61,7 @@ public static class ShardSignature
         ReadOnlyMemory<byte>[] sourceBytes = [.. sources.Select(static s => s.Bytes)];
         foreach ((int shard, ReadOnlyMemory<byte> actual) in shards.Except(sources))
         {
-            Memory<byte> expected = new byte[actual.Length];
-            CodingMatrix decoder = code.GetDecoder(sourceShards, wanted: [shard]);
-            decoder.Apply(sourceBytes, [expected]);
+            Memory<byte> expected = DecodeShard(code, sourceShards, sourceBytes, shard, actual.Length);
             if (!actual.Span.SequenceEqual(expected.Span))
             {
                 return false;
@@ -71,6 +69,21 @@ public static class ShardSignature
         }
 
         return true;
+    }
+
+    /// <summary>Computes the content of one shard from the content of k source shards.</summary>
+    private static Memory<byte> DecodeShard(
+        ReedSolomon code,
+        int[] sourceShards,
+        ReadOnlyMemory<byte>[] sourceBytes,
+        int shard,
+        int length
+    )
+    {
+        Memory<byte> decoded = new byte[length];
+        CodingMatrix decoder = code.GetDecoder(sourceShards, wanted: [shard]);
+        decoder.Apply(sourceBytes, [decoded]);
+        return decoded;
     }
 
     private static CodingMatrix CreateAdder(int factor)

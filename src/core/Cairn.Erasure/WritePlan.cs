@@ -87,9 +87,7 @@ public sealed class WritePlan
         List<ShardRange> restOfStripes = FindRestOfStripes(changed);
 
         // Where any data shard has new or kept data, parity must be computed. Elsewhere it becomes zero.
-        IEnumerable<ByteRange> newData = _shards.SelectMany(static shard => shard.Written);
-        IEnumerable<ByteRange> keptData = restOfStripes.Select(static kept => kept.Range);
-        _encodedRanges = ByteRange.Merge(newData.Concat(keptData));
+        _encodedRanges = FindRangesWithData(restOfStripes);
         _zeroedParityRanges = [.. changed.SelectMany(range => range.Except(_encodedRanges))];
 
         // There are two ways to compute it: read the rest of the stripes and encode them, or read the old data and
@@ -97,6 +95,14 @@ public sealed class WritePlan
         List<ShardRange> oldDataAndParity = restOfStripes.Count == 0 ? [] : FindOldDataAndParity();
         _updatesParity = GetCost(oldDataAndParity, isAvailable) < GetCost(restOfStripes, isAvailable);
         Reads = _updatesParity ? oldDataAndParity : restOfStripes;
+    }
+
+    /// <summary>Returns the ranges in which any data shard gets new data or keeps old data.</summary>
+    private List<ByteRange> FindRangesWithData(List<ShardRange> restOfStripes)
+    {
+        IEnumerable<ByteRange> newData = _shards.SelectMany(static shard => shard.Written);
+        IEnumerable<ByteRange> keptData = restOfStripes.Select(static kept => kept.Range);
+        return ByteRange.Merge(newData.Concat(keptData));
     }
 
     /// <summary>The old content that <see cref="Encode"/> needs. Whole stripes and new objects need none.</summary>
@@ -143,29 +149,24 @@ public sealed class WritePlan
 
     /// <summary>
     /// Computes the new data and parity in one range of the shards, and adds the writes for them.
-    /// <paramref name="old"/> holds the content of each of <see cref="Reads"/>.
+    /// <paramref name="readResults"/> holds the content of each of <see cref="Reads"/>.
     /// </summary>
     private void EncodeRange(
         ByteRange range,
-        IReadOnlyList<ReadOnlyMemory<byte>> old,
+        IReadOnlyList<ReadOnlyMemory<byte>> readResults,
         Func<int, Memory<byte>> allocate,
         List<RangeWrite>[] writesByShard
     )
     {
         // A parity update needs only the data shards that change, whereas encoding needs all of them.
         int[] dataShards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
-        ReadOnlyMemory<byte>[] newData = BuildNewData(dataShards, range, old, allocate);
+        ReadOnlyMemory<byte>[] newData = BuildNewData(dataShards, range, readResults, allocate);
 
-        var newParity = new Memory<byte>[_code.ParityShards];
-        for (int i = 0; i < newParity.Length; i++)
-        {
-            newParity[i] = allocate(range.Length);
-        }
-
+        Memory<byte>[] newParity = AllocateParity(range.Length, allocate);
         if (_updatesParity)
         {
             CodingMatrix updater = _code.GetParityUpdater(dataShards);
-            ReadOnlyMemory<byte>[] inputs = LoadUpdaterInputs(dataShards, newData, range, old, allocate);
+            ReadOnlyMemory<byte>[] inputs = LoadUpdaterInputs(dataShards, newData, range, readResults, allocate);
             updater.Apply(inputs, newParity);
         }
         else
@@ -185,18 +186,30 @@ public sealed class WritePlan
         }
     }
 
+    /// <summary>Returns one buffer, with any content, for each parity shard.</summary>
+    private Memory<byte>[] AllocateParity(int length, Func<int, Memory<byte>> allocate)
+    {
+        var parity = new Memory<byte>[_code.ParityShards];
+        for (int i = 0; i < parity.Length; i++)
+        {
+            parity[i] = allocate(length);
+        }
+
+        return parity;
+    }
+
     /// <summary>Returns the content that each of the data shards has in a range after the writes.</summary>
     private ReadOnlyMemory<byte>[] BuildNewData(
         int[] dataShards,
         ByteRange range,
-        IReadOnlyList<ReadOnlyMemory<byte>> old,
+        IReadOnlyList<ReadOnlyMemory<byte>> readResults,
         Func<int, Memory<byte>> allocate
     )
     {
         var newData = new ReadOnlyMemory<byte>[dataShards.Length];
         for (int i = 0; i < dataShards.Length; i++)
         {
-            Memory<byte> bytes = LoadOldContent(dataShards[i], range, old, allocate);
+            Memory<byte> bytes = LoadOldContent(dataShards[i], range, readResults, allocate);
             ApplyWrites(dataShards[i], range, bytes);
             newData[i] = bytes;
         }
@@ -209,11 +222,11 @@ public sealed class WritePlan
         int[] dataShards,
         ReadOnlyMemory<byte>[] newData,
         ByteRange range,
-        IReadOnlyList<ReadOnlyMemory<byte>> old,
+        IReadOnlyList<ReadOnlyMemory<byte>> readResults,
         Func<int, Memory<byte>> allocate
     )
     {
-        ReadOnlyMemory<byte> LoadOld(int shard) => LoadOldContent(shard, range, old, allocate);
+        ReadOnlyMemory<byte> LoadOld(int shard) => LoadOldContent(shard, range, readResults, allocate);
 
         return [.. dataShards.Select(LoadOld), .. newData, .. GetParityShards().Select(LoadOld)];
     }
@@ -379,12 +392,12 @@ public sealed class WritePlan
 
     /// <summary>
     /// Returns a new buffer for a range of a shard. It has the old content that has been read, and zeroes wherever
-    /// else no write will go. <paramref name="old"/> holds the content of each of <see cref="Reads"/>.
+    /// else no write will go. <paramref name="readResults"/> holds the content of each of <see cref="Reads"/>.
     /// </summary>
     private Memory<byte> LoadOldContent(
         int shard,
         ByteRange range,
-        IReadOnlyList<ReadOnlyMemory<byte>> old,
+        IReadOnlyList<ReadOnlyMemory<byte>> readResults,
         Func<int, Memory<byte>> allocate
     )
     {
@@ -405,7 +418,7 @@ public sealed class WritePlan
             if (read.Shard == shard && !read.Range.Intersect(range).IsEmpty)
             {
                 int start = (int)(read.Range.From - range.From);
-                old[i].CopyTo(bytes[start..]);
+                readResults[i].CopyTo(bytes[start..]);
             }
         }
 

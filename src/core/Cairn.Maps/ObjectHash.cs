@@ -34,6 +34,19 @@ public static class ObjectHash
         byte[]? rented = maxBytes > MaxStackBytes ? ArrayPool<byte>.Shared.Rent(maxBytes) : null;
         Span<byte> bytes = rented is null ? stackalloc byte[MaxStackBytes] : rented;
 
+        int length = EncodeKey(nspace, name, bytes);
+        uint hash = Rjenkins(bytes[..length]);
+        if (rented is not null)
+        {
+            BufferRelease.ReturnToSharedPool(rented);
+        }
+
+        return hash;
+    }
+
+    /// <summary>Writes the bytes that are hashed for an object, and returns their number.</summary>
+    private static int EncodeKey(string nspace, string name, Span<byte> bytes)
+    {
         int length = 0;
         if (nspace.Length > 0)
         {
@@ -43,13 +56,7 @@ public static class ObjectHash
         }
 
         length += Encoding.UTF8.GetBytes(name, bytes[length..]);
-        uint hash = Rjenkins(bytes[..length]);
-        if (rented is not null)
-        {
-            BufferRelease.ReturnToSharedPool(rented);
-        }
-
-        return hash;
+        return length;
     }
 
     /// <summary>Computes the same hash from a namespace and name that are already UTF-8.</summary>

@@ -229,26 +229,15 @@ public static class PgPlacement
     /// </summary>
     private static int ChoosePrimaryPosition(this OsdMap map, ReadOnlySpan<int> set, uint crushInput)
     {
-        int firstRejected = -1;
         for (int i = 0; i < set.Length; i++)
         {
-            if (set[i] == Hole)
-            {
-                continue;
-            }
-
-            if (IsAcceptedAsPrimary(map, set[i], crushInput))
+            if (set[i] != Hole && IsAcceptedAsPrimary(map, set[i], crushInput))
             {
                 return i;
             }
-
-            if (firstRejected < 0)
-            {
-                firstRejected = i;
-            }
         }
 
-        return firstRejected;
+        return set.IndexOfAnyExcept(Hole);
     }
 
     /// <summary>

@@ -149,8 +149,15 @@ public sealed class PoolMapping
             return new PoolMapping(this, next);
         }
 
-        // A change of the CRUSH settings, or a higher weight, can move any PG.
-        if (!HasSameCrushSettings(next, pool) || !TryFindLoweredWeights(next, out HashSet<int> lowered))
+        // A change of the CRUSH settings can move any PG.
+        if (!HasSameCrushSettings(next, pool))
+        {
+            return Compute(next, Pool.Id);
+        }
+
+        // An OSD with a higher weight can attract any PG.
+        bool hasRaisedWeight = !TryFindLoweredWeights(next, out HashSet<int> lowered);
+        if (hasRaisedWeight)
         {
             return Compute(next, Pool.Id);
         }

@@ -42,16 +42,16 @@ public sealed class MetricFamily(string name, MetricKind kind, string help)
         foreach ((double bound, long inBucket) in buckets)
         {
             cumulative += inBucket;
-            AddBucket(bound.ToString(CultureInfo.InvariantCulture), cumulative);
+            AddBucket(bound.ToString(CultureInfo.InvariantCulture), cumulative, labels);
         }
 
         // Other threads update the counters while they are read, so the buckets may already add up to more than the
         // total.
-        long all = Math.Max(cumulative, count);
-        AddBucket("+Inf", all);
-        AddSummary(sum, all, labels);
-
-        void AddBucket(string bound, long upToBound) =>
-            _samples.Add(new MetricSample("_bucket", [.. labels, ("le", bound)], upToBound));
+        long total = Math.Max(cumulative, count);
+        AddBucket("+Inf", total, labels);
+        AddSummary(sum, total, labels);
     }
+
+    private void AddBucket(string bound, long countUpToBound, (string Name, string Value)[] labels) =>
+        _samples.Add(new MetricSample("_bucket", [.. labels, ("le", bound)], countUpToBound));
 }

@@ -56,6 +56,18 @@ public static class PrometheusText
     )
     {
         text.Append(name).Append(sample.Suffix);
+        AppendLabels(text, sample, commonLabels);
+        text.Append(CultureInfo.InvariantCulture, $" {sample.Value}\n");
+    }
+
+    /// <summary>Appends <c>{label="value",...}</c>, or nothing if no label has a value.</summary>
+    private static void AppendLabels(
+        StringBuilder text,
+        MetricSample sample,
+        IReadOnlyList<(string Name, string Value)> commonLabels
+    )
+    {
+        // AppendLabel writes the opening brace if the text still ends here, and a comma otherwise.
         int labelsStart = text.Length;
         foreach ((string label, string value) in sample.Labels)
         {
@@ -71,14 +83,11 @@ public static class PrometheusText
             }
         }
 
-        // The first label has opened the braces, if there was any.
         bool hasLabels = text.Length > labelsStart;
         if (hasLabels)
         {
             text.Append('}');
         }
-
-        text.Append(CultureInfo.InvariantCulture, $" {sample.Value}\n");
     }
 
     /// <summary>Appends a label, unless its value is empty. The first label of a sample opens the braces.</summary>

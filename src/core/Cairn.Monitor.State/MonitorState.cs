@@ -118,11 +118,15 @@ public sealed record MonitorState
 
     public OsdRecord GetOsdRecord(OsdId osd) => Osds.GetValueOrDefault(osd, OsdRecord.None);
 
+    /// <summary>Returns the map, for code that runs only once the cluster has one.</summary>
+    internal OsdMap RequireMap() => Map ?? throw new InvalidOperationException("the cluster has no map yet");
+
     /// <summary>Returns the OSD itself, followed by all OSDs of its parent bucket if that bucket is a host.</summary>
     private List<OsdId> GetOsdsOnSameHost(OsdId osd)
     {
         List<OsdId> osds = [osd];
-        CrushTree tree = Map!.Crush.Tree;
+        OsdMap map = RequireMap();
+        CrushTree tree = map.Crush.Tree;
         ImmutableArray<CrushLocation> location = tree.GetLocation(osd.Value);
         if (location.IsEmpty || location[0].Type != "host")
         {
@@ -133,7 +137,7 @@ public sealed record MonitorState
         foreach (int device in tree.GetDevicesUnder(hostId))
         {
             OsdId neighbor = new(device);
-            if (Map.GetOsd(neighbor) is not null)
+            if (map.GetOsd(neighbor) is not null)
             {
                 osds.Add(neighbor);
             }

@@ -27,22 +27,9 @@ public static class MonitorStateCodec
             OldestFull = UnsafeByteOperations.UnsafeWrap(state.History.OldestFull),
         };
 
-        foreach ((uint number, ImmutableArray<ulong> digests) in state.Digests.Blocks)
-        {
-            snapshot.Digests.Add(new DigestBlock { Number = number, Digests = { digests } });
-        }
-
-        snapshot.Deltas.AddRange(state.History.AllDeltas.Select(UnsafeByteOperations.UnsafeWrap));
-        foreach ((OsdId osd, State.OsdRecord record) in state.Osds)
-        {
-            snapshot.Osds.Add(EncodeOsdRecord(osd, record));
-        }
-
-        foreach ((Guid id, CommandResult result) in state.Commands.GetEntries())
-        {
-            snapshot.Commands.Add(new RememberedCommand { Id = WireGuid.Write(id), Result = result });
-        }
-
+        WriteDigestsAndDeltas(state, snapshot);
+        WriteOsdRecords(state, snapshot);
+        WriteCommandResults(state, snapshot);
         WriteConfig(state, snapshot);
         WriteMutes(state, snapshot);
         snapshot.Log.AddRange(state.Log.GetRecords());
@@ -54,6 +41,32 @@ public static class MonitorStateCodec
         snapshot.SafetyRevision = state.SafetyRevision;
         state.Volumes.WriteTo(snapshot);
         return snapshot.ToByteArray();
+    }
+
+    private static void WriteCommandResults(MonitorState state, MonitorSnapshot snapshot)
+    {
+        foreach ((Guid id, CommandResult result) in state.Commands.GetEntries())
+        {
+            snapshot.Commands.Add(new RememberedCommand { Id = WireGuid.Write(id), Result = result });
+        }
+    }
+
+    private static void WriteOsdRecords(MonitorState state, MonitorSnapshot snapshot)
+    {
+        foreach ((OsdId osd, State.OsdRecord record) in state.Osds)
+        {
+            snapshot.Osds.Add(EncodeOsdRecord(osd, record));
+        }
+    }
+
+    private static void WriteDigestsAndDeltas(MonitorState state, MonitorSnapshot snapshot)
+    {
+        foreach ((uint number, ImmutableArray<ulong> digests) in state.Digests.Blocks)
+        {
+            snapshot.Digests.Add(new DigestBlock { Number = number, Digests = { digests } });
+        }
+
+        snapshot.Deltas.AddRange(state.History.AllDeltas.Select(UnsafeByteOperations.UnsafeWrap));
     }
 
     /// <summary>Rebuilds the entire state from a Raft snapshot.</summary>
@@ -84,6 +97,12 @@ public static class MonitorStateCodec
             state = RestoreMaps(state, snapshot);
         }
 
+        return RestoreTables(state, snapshot);
+    }
+
+    /// <summary>Restores everything other than the maps, the clocks and the feature level.</summary>
+    private static MonitorState RestoreTables(MonitorState state, MonitorSnapshot snapshot)
+    {
         var digestBlocks = snapshot.Digests.Select(b => KeyValuePair.Create(b.Number, b.Digests.ToImmutableArray()));
         var osds = snapshot.Osds.Select(o => KeyValuePair.Create(new OsdId(o.Osd), DecodeOsdRecord(o)));
         var options = snapshot.Config.Select(c => KeyValuePair.Create(new ConfigKey(c.Section, c.Name), c.Value));

@@ -23,10 +23,7 @@ public sealed class Utf8Order : IComparer<string>
             return left.Length.CompareTo(right.Length);
         }
 
-        // A binary omap key represents each raw byte as an unpaired low surrogate.
-        bool hasLowSurrogate = char.IsLowSurrogate(left[prefixLength]) || char.IsLowSurrogate(right[prefixLength]);
-        bool followsHighSurrogate = prefixLength > 0 && char.IsHighSurrogate(left[prefixLength - 1]);
-        if (hasLowSurrogate && !followsHighSurrogate)
+        if (DiffersAtRawByte(left, right, prefixLength))
         {
             // The first difference is a raw byte of a binary key, so the rest must be compared as bytes.
             byte[] leftBytes = OmapKeyEncoding.GetBytes(left[prefixLength..]);
@@ -36,6 +33,17 @@ public sealed class Utf8Order : IComparer<string>
 
         // The first different code unit decides, ranked so that surrogate pairs sort last, as they do in UTF-8.
         return GetRank(left[prefixLength]).CompareTo(GetRank(right[prefixLength]));
+    }
+
+    /// <summary>
+    /// Whether either string has a raw byte at the index of their first difference. A binary omap key represents each
+    /// raw byte as an unpaired low surrogate.
+    /// </summary>
+    private static bool DiffersAtRawByte(ReadOnlySpan<char> left, ReadOnlySpan<char> right, int index)
+    {
+        bool hasLowSurrogate = char.IsLowSurrogate(left[index]) || char.IsLowSurrogate(right[index]);
+        bool followsHighSurrogate = index > 0 && char.IsHighSurrogate(left[index - 1]);
+        return hasLowSurrogate && !followsHighSurrogate;
     }
 
     /// <summary>Returns a code unit's rank in UTF-8 order, in which the surrogates come after all others.</summary>

@@ -35,15 +35,7 @@ internal sealed class StatsRecount(PgContext pg)
     {
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = pg.Catalog.ListObjects(pg.Id, _lastCounted, BatchSize);
 
-        // The catalog does not show the unapplied writes yet, so their effect on this batch is added separately.
-        foreach (InFlightWrite write in unapplied)
-        {
-            if (IsInRangeOfBatch(write.Entry.Object, batch))
-            {
-                _objects += write.ObjectDelta;
-                _bytes += write.ByteDelta;
-            }
-        }
+        AddUnappliedWrites(unapplied, batch);
 
         _objects += batch.Count(static o => !o.Stat.IsWhiteout);
         _bytes += batch.Sum(static o => (long)o.Stat.Size);
@@ -59,6 +51,22 @@ internal sealed class StatsRecount(PgContext pg)
         pg.Bytes = _bytes;
         IsDone = true;
         return true;
+    }
+
+    /// <summary>Counts the effect on a batch of the writes that the catalog does not show yet.</summary>
+    private void AddUnappliedWrites(
+        IEnumerable<InFlightWrite> unapplied,
+        IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch
+    )
+    {
+        foreach (InFlightWrite write in unapplied)
+        {
+            if (IsInRangeOfBatch(write.Entry.Object, batch))
+            {
+                _objects += write.ObjectDelta;
+                _bytes += write.ByteDelta;
+            }
+        }
     }
 
     /// <summary>

@@ -27,10 +27,10 @@ internal static class FoldingCrc32C
     private const byte HighHalves = 0x11;
 
     // Each pair of factors shifts a value past the number of bytes in its name.
-    private static readonly (ulong Low, ulong High) Fold64 = Crc32CPolynomial.GetFoldConstants(64);
-    private static readonly (ulong Low, ulong High) Fold256 = Crc32CPolynomial.GetFoldConstants(256);
-    private static readonly (ulong Low, ulong High) Fold32 = Crc32CPolynomial.GetFoldConstants(32);
-    private static readonly (ulong Low, ulong High) Fold128 = Crc32CPolynomial.GetFoldConstants(128);
+    private static readonly (ulong Low, ulong High) ShiftBy64Bytes = Crc32CPolynomial.GetFoldConstants(64);
+    private static readonly (ulong Low, ulong High) ShiftBy256Bytes = Crc32CPolynomial.GetFoldConstants(256);
+    private static readonly (ulong Low, ulong High) ShiftBy32Bytes = Crc32CPolynomial.GetFoldConstants(32);
+    private static readonly (ulong Low, ulong High) ShiftBy128Bytes = Crc32CPolynomial.GetFoldConstants(128);
 
     /// <summary>
     /// Adds one or more full groups of 256 bytes to a CRC state, using 512-bit registers, and advances the span past
@@ -41,7 +41,7 @@ internal static class FoldingCrc32C
     public static uint Update512(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte start = ref MemoryMarshal.GetReference(data);
-        Vector512<ulong> shiftByGroup = Broadcast512(Fold256.Low, Fold256.High);
+        Vector512<ulong> shiftByGroup = Broadcast512(ShiftBy256Bytes.Low, ShiftBy256Bytes.High);
 
         // The first group fills the four registers, and the incoming state is added to its first bytes.
         Vector512<ulong> a = Load512(ref start, 0) ^ Vector512.CreateScalar((ulong)state);
@@ -61,7 +61,7 @@ internal static class FoldingCrc32C
         }
 
         // The four registers are folded into the last one.
-        Vector512<ulong> shiftByRegister = Broadcast512(Fold64.Low, Fold64.High);
+        Vector512<ulong> shiftByRegister = Broadcast512(ShiftBy64Bytes.Low, ShiftBy64Bytes.High);
         b ^= Fold(a, shiftByRegister);
         c ^= Fold(b, shiftByRegister);
         d ^= Fold(c, shiftByRegister);
@@ -82,7 +82,7 @@ internal static class FoldingCrc32C
     public static uint Update256(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte start = ref MemoryMarshal.GetReference(data);
-        Vector256<ulong> shiftByGroup = Vector256.Create(Vector128.Create(Fold128.Low, Fold128.High));
+        Vector256<ulong> shiftByGroup = Vector256.Create(Vector128.Create(ShiftBy128Bytes.Low, ShiftBy128Bytes.High));
 
         // The first group fills the four registers, and the incoming state is added to its first bytes.
         Vector256<ulong> a = Load256(ref start, 0) ^ Vector256.CreateScalar((ulong)state);
@@ -102,7 +102,7 @@ internal static class FoldingCrc32C
         }
 
         // The four registers are folded into the last one.
-        Vector256<ulong> shiftByRegister = Vector256.Create(Vector128.Create(Fold32.Low, Fold32.High));
+        Vector256<ulong> shiftByRegister = Vector256.Create(Vector128.Create(ShiftBy32Bytes.Low, ShiftBy32Bytes.High));
         b ^= Fold(a, shiftByRegister);
         c ^= Fold(b, shiftByRegister);
         d ^= Fold(c, shiftByRegister);

@@ -141,7 +141,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         return new CrushBucket
         {
             Id = id,
-            Name = "",
+            Name = "", // The names are in a later section of the input.
             Type = type,
             Algorithm = (BucketAlgorithm)algorithm,
             Hash = hash,
@@ -285,7 +285,7 @@ internal ref struct CrushBinaryReader(ReadOnlySpan<byte> bytes)
         return new CrushRule
         {
             Id = id,
-            Name = "",
+            Name = "", // The names are in a later section of the input.
             Type = (CrushRuleType)type,
             MinSize = minSize,
             MaxSize = maxSize,

@@ -37,23 +37,10 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         WriteInt32(ruleSlots);
         WriteInt32(map.Mapper.MaxDevices);
 
-        // Both tables have a slot for every id, even an unused one. Bucket ids count down from -1.
-        for (int slot = 0; slot < bucketSlots; slot++)
-        {
-            WriteBucket(map.Buckets.GetValueOrDefault(-1 - slot));
-        }
+        WriteBucketTable(bucketSlots);
+        WriteRuleTable(ruleSlots);
 
-        for (int id = 0; id < ruleSlots; id++)
-        {
-            WriteRule(map.Rules.GetValueOrDefault(id));
-        }
-
-        var bucketNames = map.Buckets.Values.Select(bucket => KeyValuePair.Create(bucket.Id, bucket.Name));
-        var deviceNames = map.Devices.Values.Select(device => KeyValuePair.Create(device.Id, device.Name));
-        var ruleNames = map.Rules.Values.Select(rule => KeyValuePair.Create(rule.Id, rule.Name));
-        WriteNames(map.Types);
-        WriteNames([.. bucketNames, .. deviceNames]);
-        WriteNames([.. ruleNames]);
+        WriteNameTables();
 
         WriteTunables(map.Tunables);
         WriteItemClasses();
@@ -61,6 +48,35 @@ internal sealed class CrushBinaryWriter(CrushMap map)
         WriteShadowBuckets();
         WriteChooseArgs();
         return _bytes.WrittenSpan.ToArray();
+    }
+
+    /// <summary>Writes a slot for every bucket id, even an unused one. Bucket ids count down from -1.</summary>
+    private void WriteBucketTable(int slotCount)
+    {
+        for (int slot = 0; slot < slotCount; slot++)
+        {
+            WriteBucket(map.Buckets.GetValueOrDefault(-1 - slot));
+        }
+    }
+
+    /// <summary>Writes a slot for every rule id, even an unused one.</summary>
+    private void WriteRuleTable(int slotCount)
+    {
+        for (int id = 0; id < slotCount; id++)
+        {
+            WriteRule(map.Rules.GetValueOrDefault(id));
+        }
+    }
+
+    /// <summary>Writes the names of the types, of the buckets and devices, and of the rules.</summary>
+    private void WriteNameTables()
+    {
+        var bucketNames = map.Buckets.Values.Select(bucket => KeyValuePair.Create(bucket.Id, bucket.Name));
+        var deviceNames = map.Devices.Values.Select(device => KeyValuePair.Create(device.Id, device.Name));
+        var ruleNames = map.Rules.Values.Select(rule => KeyValuePair.Create(rule.Id, rule.Name));
+        WriteNames(map.Types);
+        WriteNames([.. bucketNames, .. deviceNames]);
+        WriteNames([.. ruleNames]);
     }
 
     /// <summary>Writes one slot of the table of buckets. The slot is empty if the bucket is null.</summary>

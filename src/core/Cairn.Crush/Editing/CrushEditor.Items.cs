@@ -46,26 +46,22 @@ public sealed partial class CrushEditor
     public void Move(string name, IReadOnlyList<CrushLocation> location)
     {
         int id = _draft.GetItemId(name);
-        uint weight = _draft.Tree.GetWeight(id) ?? 0;
+        uint oldWeight = _draft.Tree.GetWeight(id) ?? 0;
         if (IsAtLocation(id, location))
         {
             return;
         }
 
-        // The location is validated first, so that an invalid one does not leave the item unlinked. The item may
-        // already be in the existing bucket: a host that moves into a new rack below its current root is unlinked from
-        // that root before it is added.
+        // The location is validated first, so that an invalid one does not leave the item unlinked.
         ValidateLocation(id, location);
+
+        // The item is unlinked before it is added, because the new location may include its current parent.
         Unlink(id);
 
         // A device keeps the weight that it had in its old parent, whereas a bucket weighs as much as its items.
         bool isBucket = id < 0;
-        if (isBucket)
-        {
-            weight = _draft.Buckets[id].Weight;
-        }
-
-        AddItem(id, weight, name, location);
+        uint newWeight = isBucket ? _draft.Buckets[id].Weight : oldWeight;
+        AddItem(id, newWeight, name, location);
     }
 
     /// <summary>Links a bucket under an additional parent, like <c>osd crush link</c>.</summary>

@@ -185,15 +185,7 @@ public sealed class WeightSetEditor
             CrushBucket bucket = _draft.Buckets[parent];
             ChooseArg arg = _draft.ChooseArgs[setId].Buckets.GetValueOrDefault(parent) ?? new ChooseArg();
 
-            // A bucket without weights in the set starts from its own. If it has fewer positions than the item, its
-            // last list of weights is repeated.
-            ChooseArg effective = arg.WeightSet.IsEmpty ? CreateFromBucketWeights(bucket, positions: 1) : arg;
-            List<ImmutableArray<uint>> weightSet = [];
-            for (int position = 0; position < itemWeights.Count; position++)
-            {
-                ImmutableArray<uint> oldWeights = GetWeights(effective, position);
-                weightSet.Add(WithWeight(oldWeights, bucket, item, itemWeights[position]));
-            }
+            List<ImmutableArray<uint>> weightSet = ReplaceItemWeights(bucket, arg, item, itemWeights);
 
             SetChooseArg(setId, parent, arg with { WeightSet = [.. weightSet] });
 
@@ -201,6 +193,27 @@ public sealed class WeightSetEditor
             uint[] totals = [.. weightSet.Select(weights => SumChecked(bucket, weights))];
             SetAndPropagateWeights(setId, parent, totals);
         }
+    }
+
+    /// <summary>Returns a bucket's list of weights for each position, with the weight of one item replaced.</summary>
+    private static List<ImmutableArray<uint>> ReplaceItemWeights(
+        CrushBucket bucket,
+        ChooseArg arg,
+        int item,
+        IReadOnlyList<uint> itemWeights
+    )
+    {
+        // A bucket without weights in the set starts from its own. If it has fewer positions than the item, its
+        // last list of weights is repeated.
+        ChooseArg effective = arg.WeightSet.IsEmpty ? CreateFromBucketWeights(bucket, positions: 1) : arg;
+        List<ImmutableArray<uint>> weightSet = [];
+        for (int position = 0; position < itemWeights.Count; position++)
+        {
+            ImmutableArray<uint> oldWeights = GetWeights(effective, position);
+            weightSet.Add(WithWeight(oldWeights, bucket, item, itemWeights[position]));
+        }
+
+        return weightSet;
     }
 
     private void SetChooseArg(long setId, int bucket, ChooseArg arg)

@@ -43,36 +43,26 @@ public sealed partial class CrushMapper
         counts = counts[..inputs.Length];
         results.Fill(CrushMap.NoItem);
 
-        // A rule has a plan only if the vectorized mapper can run it.
-        bool isRuleInRange = (uint)rule < (uint)_plans.Length;
-        BatchPlan? plan = isRuleInRange ? _plans[rule] : null;
+        BatchPlan? plan = FindBatchPlan(rule);
         bool isWorthBatching = Straw2Kernel.IsSupported && inputs.Length > 1 && wanted > 0;
-        if (plan is not null && isWorthBatching)
+        if (plan is null || !isWorthBatching)
         {
-            int[] chosenBuckets = ArrayPool<int>.Shared.Rent(Straw2Batch.Width * wanted);
-            BatchTables tables = FindChooseArgs(chooseArgs)?.Batch ?? _batchTables;
+            // The scalar mapper handles one input at a time.
+            for (int i = 0; i < inputs.Length; i++)
+            {
+                counts[i] = Map(rule, inputs[i], results.Slice(i * wanted, wanted), reweights, chooseArgs);
+            }
 
-            var batch = new BatchMapper(
-                _buckets,
-                plan,
-                tables,
-                inputs,
-                wanted,
-                results,
-                counts,
-                reweights,
-                chosenBuckets
-            );
-            batch.Execute();
-
-            ArrayPool<int>.Shared.Return(chosenBuckets);
             return;
         }
 
-        // Otherwise the scalar mapper handles one input at a time.
-        for (int i = 0; i < inputs.Length; i++)
-        {
-            counts[i] = Map(rule, inputs[i], results.Slice(i * wanted, wanted), reweights, chooseArgs);
-        }
+        int[] chosenBuckets = ArrayPool<int>.Shared.Rent(Straw2Batch.Width * wanted);
+        BatchTables tables = FindChooseArgs(chooseArgs)?.Batch ?? _batchTables;
+        var batch = new BatchMapper(_buckets, plan, tables, inputs, wanted, results, counts, reweights, chosenBuckets);
+        batch.Execute();
+        ArrayPool<int>.Shared.Return(chosenBuckets);
     }
+
+    /// <summary>Returns null if the rule does not exist, or the vectorized mapper cannot run it.</summary>
+    private BatchPlan? FindBatchPlan(int rule) => rule >= 0 && rule < _plans.Length ? _plans[rule] : null;
 }

@@ -131,20 +131,7 @@ public sealed partial class CrushMapper
             }
             else
             {
-                // An indep step uses all its positions, and leaves holes in those that it cannot fill.
-                int positions = Math.Min(wanted, chosen.Length - count);
-                Span<int> chosenPart = chosen.Slice(count, positions);
-                Span<int> leavesPart = leaves.Slice(count, positions);
-                ChooseIndep(
-                    ref context,
-                    node,
-                    choice,
-                    chosenPart,
-                    firstPosition: 0,
-                    endPosition: positions,
-                    leavesPart
-                );
-                count += positions;
+                count += ChooseIndepWithHoles(ref context, node, choice, chosen[count..], leaves[count..]);
             }
         }
 
@@ -154,6 +141,24 @@ public sealed partial class CrushMapper
             leaves[..count].CopyTo(chosen);
         }
 
+        return count;
+    }
+
+    /// <summary>
+    /// Chooses items below a node for as many of the wanted positions as fit in <paramref name="chosen"/>. A position
+    /// that cannot be filled becomes a hole.
+    /// </summary>
+    /// <returns>The number of positions used, including holes.</returns>
+    private int ChooseIndepWithHoles(
+        scoped ref RuleContext context,
+        int node,
+        in ChooseParameters choice,
+        scoped Span<int> chosen,
+        scoped Span<int> leaves
+    )
+    {
+        int count = Math.Min(choice.Wanted, chosen.Length);
+        ChooseIndep(ref context, node, choice, chosen[..count], firstPosition: 0, endPosition: count, leaves[..count]);
         return count;
     }
 

@@ -45,17 +45,9 @@ public sealed partial class CrushMapper
         _tunables = map.Tunables;
         _buckets = new FlatBucketTable(map);
 
-        // A bucket may contain a device that the map does not declare.
-        int declaredDevices = map.Devices.IsEmpty ? 0 : map.Devices.Keys.Max() + 1;
-        int referencedDevices = _buckets.Items.Length == 0 ? 0 : _buckets.Items.Max() + 1;
-        MaxDevices = Math.Max(declaredDevices, referencedDevices);
+        MaxDevices = CountDeviceSlots(map, _buckets.Items);
 
-        int ruleSlots = map.Rules.IsEmpty ? 0 : map.Rules.Keys.Max() + 1;
-        _rules = new CrushRule?[ruleSlots];
-        foreach (CrushRule rule in map.Rules.Values)
-        {
-            _rules[rule.Id] = rule;
-        }
+        _rules = IndexRulesById(map);
 
         foreach ((long id, ChooseArgs args) in map.ChooseArgs)
         {
@@ -66,6 +58,27 @@ public sealed partial class CrushMapper
         _batchTables = new BatchTables(_buckets.Items, _buckets.Weights);
         var planner = new BatchPlanner(_buckets, _tunables);
         _plans = [.. _rules.Select(planner.CreatePlan)];
+    }
+
+    /// <summary>Returns the rules in an array that is indexed by id. An unused id has a null entry.</summary>
+    private static CrushRule?[] IndexRulesById(CrushMap map)
+    {
+        int ruleSlots = map.Rules.IsEmpty ? 0 : map.Rules.Keys.Max() + 1;
+        var rules = new CrushRule?[ruleSlots];
+        foreach (CrushRule rule in map.Rules.Values)
+        {
+            rules[rule.Id] = rule;
+        }
+
+        return rules;
+    }
+
+    /// <summary>Returns the highest device id plus one. A bucket may contain a device that is not declared.</summary>
+    private static int CountDeviceSlots(CrushMap map, int[] bucketItems)
+    {
+        int declaredDevices = map.Devices.IsEmpty ? 0 : map.Devices.Keys.Max() + 1;
+        int referencedDevices = bucketItems.Length == 0 ? 0 : bucketItems.Max() + 1;
+        return Math.Max(declaredDevices, referencedDevices);
     }
 
     /// <summary>The highest device id + 1.</summary>

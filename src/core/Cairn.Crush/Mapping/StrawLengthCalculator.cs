@@ -20,9 +20,10 @@ public static class StrawLengthCalculator
     {
         var lengths = new uint[weights.Length];
         int[] order = GetAscendingOrder(weights);
+        bool isVersion0 = calcVersion == 0;
 
         int itemsLeft = weights.Length;
-        double straw = 1.0;
+        double currentLength = 1.0;
         double weightBelow = 0;
         double previousWeight = 0;
         for (int rank = 0; rank < order.Length; rank++)
@@ -39,7 +40,7 @@ public static class StrawLengthCalculator
                 continue;
             }
 
-            lengths[order[rank]] = (uint)(long)(straw * CrushWeight.One);
+            lengths[order[rank]] = (uint)(long)(currentLength * CrushWeight.One);
             if (rank == order.Length - 1)
             {
                 break;
@@ -48,7 +49,7 @@ public static class StrawLengthCalculator
             uint nextWeight = weights[order[rank + 1]];
 
             // Version 0 gives items of equal weight the same length, without updating the totals.
-            if (calcVersion == 0 && nextWeight == weight)
+            if (isVersion0 && nextWeight == weight)
             {
                 continue;
             }
@@ -58,9 +59,10 @@ public static class StrawLengthCalculator
             weightBelow += (weight - previousWeight) * itemsLeft;
 
             // Version 1 counts one item per step. Version 0 subtracts all items that have the next weight.
-            itemsLeft -= calcVersion == 0 ? CountEqualWeights(weights, order, rank + 1) : 1;
+            int finishedItems = isVersion0 ? CountEqualWeights(weights, order, rank + 1) : 1;
+            itemsLeft -= finishedItems;
 
-            straw *= GetGrowthFactor(weightBelow, weightStep: nextWeight - weight, itemsLeft);
+            currentLength *= GetGrowthFactor(weightBelow, weightStep: nextWeight - weight, itemsLeft);
             previousWeight = weight;
         }
 

@@ -60,58 +60,43 @@ internal sealed partial class CrushCompiler
     /// </summary>
     private List<BucketSyntax> SortByDependency()
     {
-        var order = new List<BucketSyntax>(_syntax.Buckets.Count);
-        var done = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
-        var ancestorsInProgress = new HashSet<BucketSyntax>(ReferenceEqualityComparer.Instance);
-        var path = new Stack<SyntaxVisit>();
-
+        var sort = new DependencySort();
         foreach (BucketSyntax start in _syntax.Buckets)
         {
-            Enter(start, errorPosition: start.Name);
+            sort.Enter(start, errorPosition: start.Name);
 
             // This is a depth-first search. It does not recurse, because the nesting may be deep.
-            while (path.TryPop(out SyntaxVisit visit))
+            while (sort.Path.TryPop(out SyntaxVisit visit))
             {
-                BucketSyntax bucket = visit.Bucket;
-                if (visit.NextIndex == bucket.Items.Count)
+                if (visit.NextIndex == visit.Bucket.Items.Count)
                 {
-                    // All children are in the result, so the bucket can follow them.
-                    ancestorsInProgress.Remove(bucket);
-                    done.Add(bucket);
-                    order.Add(bucket);
-                    continue;
+                    sort.Finish(visit.Bucket);
                 }
-
-                // The search resumes with the next item after this one, which is either a bucket or a device.
-                path.Push(new SyntaxVisit(bucket, visit.NextIndex + 1));
-
-                Token item = bucket.Items[visit.NextIndex].Name;
-                if (_bucketsByName.TryGetValue(item.Text, out BucketSyntax? child))
+                else
                 {
-                    Enter(child, errorPosition: item);
-                }
-                else if (!_items.ContainsKey(item.Text))
-                {
-                    throw item.CreateError($"item '{item.Text}' in bucket '{bucket.Name.Text}' is not defined");
+                    VisitNextItem(visit, sort);
                 }
             }
         }
 
-        return order;
+        return sort.Order;
+    }
 
-        void Enter(BucketSyntax bucket, Token errorPosition)
+    /// <summary>Enters the next item of a bucket if it is a bucket, and otherwise checks that it is a device.</summary>
+    private void VisitNextItem(SyntaxVisit visit, DependencySort sort)
+    {
+        // The search later resumes with the item after this one.
+        BucketSyntax bucket = visit.Bucket;
+        sort.Path.Push(new SyntaxVisit(bucket, visit.NextIndex + 1));
+
+        Token item = bucket.Items[visit.NextIndex].Name;
+        if (_bucketsByName.TryGetValue(item.Text, out BucketSyntax? child))
         {
-            if (ancestorsInProgress.Contains(bucket))
-            {
-                string ancestors = string.Join(" in ", path.Select(visit => visit.Bucket.Name.Text));
-                throw errorPosition.CreateError($"bucket '{bucket.Name.Text}' contains itself: {ancestors}");
-            }
-
-            if (!done.Contains(bucket))
-            {
-                ancestorsInProgress.Add(bucket);
-                path.Push(new SyntaxVisit(bucket, NextIndex: 0));
-            }
+            sort.Enter(child, errorPosition: item);
+        }
+        else if (!_items.ContainsKey(item.Text))
+        {
+            throw item.CreateError($"item '{item.Text}' in bucket '{bucket.Name.Text}' is not defined");
         }
     }
 
@@ -137,12 +122,7 @@ internal sealed partial class CrushCompiler
             throw syntax.IdToken.CreateError($"duplicate bucket id {id}");
         }
 
-        foreach ((Token className, int shadow) in syntax.ShadowIds)
-        {
-            // As in Ceph, a class is created even if no device has it. It gets an empty tree.
-            int classId = GetOrAddClassId(className.Text);
-            _shadowIds[new ShadowKey(id, classId)] = shadow;
-        }
+        RecordShadowIds(syntax, id);
 
         var bucket = new CrushBucket
         {
@@ -155,6 +135,17 @@ internal sealed partial class CrushCompiler
         };
         _items.Add(bucket.Name, id);
         _buckets.Add(id, bucket);
+    }
+
+    /// <summary>Records the id that the text gives to the bucket's shadow (its copy) for each device class.</summary>
+    private void RecordShadowIds(BucketSyntax syntax, int id)
+    {
+        foreach ((Token className, int shadow) in syntax.ShadowIds)
+        {
+            // As in Ceph, a class is created even if no device has it. It gets an empty tree.
+            int classId = GetOrAddClassId(className.Text);
+            _shadowIds[new ShadowKey(id, classId)] = shadow;
+        }
     }
 
     /// <summary>
@@ -281,4 +272,41 @@ internal sealed partial class CrushCompiler
     /// A bucket in the depth-first search, and the index of its first item that is still to be visited.
     /// </summary>
     private readonly record struct SyntaxVisit(BucketSyntax Bucket, int NextIndex);
+
+    /// <summary>The state of the depth-first search that sorts the buckets.</summary>
+    private sealed class DependencySort
+    {
+        private readonly HashSet<BucketSyntax> _finished = new(ReferenceEqualityComparer.Instance);
+        private readonly HashSet<BucketSyntax> _inProgress = new(ReferenceEqualityComparer.Instance);
+
+        /// <summary>The finished buckets, children before their parents.</summary>
+        public List<BucketSyntax> Order { get; } = [];
+
+        /// <summary>The buckets in progress, with the innermost on top.</summary>
+        public Stack<SyntaxVisit> Path { get; } = new();
+
+        /// <summary>Starts to visit a bucket, unless it is finished. Rejects a cycle.</summary>
+        public void Enter(BucketSyntax bucket, Token errorPosition)
+        {
+            if (_inProgress.Contains(bucket))
+            {
+                string ancestors = string.Join(" in ", Path.Select(visit => visit.Bucket.Name.Text));
+                throw errorPosition.CreateError($"bucket '{bucket.Name.Text}' contains itself: {ancestors}");
+            }
+
+            if (!_finished.Contains(bucket))
+            {
+                _inProgress.Add(bucket);
+                Path.Push(new SyntaxVisit(bucket, NextIndex: 0));
+            }
+        }
+
+        /// <summary>Appends a bucket whose children are all finished to the order.</summary>
+        public void Finish(BucketSyntax bucket)
+        {
+            _inProgress.Remove(bucket);
+            _finished.Add(bucket);
+            Order.Add(bucket);
+        }
+    }
 }

@@ -41,26 +41,26 @@ internal sealed partial class CrushCompiler
     /// </summary>
     private CrushMap BuildMap()
     {
-        var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
-        foreach ((int id, Token name) in _syntax.Types)
-        {
-            // If an id has several names, the last one wins.
-            types[id] = name.Text;
-        }
-
-        // Type 0 is the device type. It is named "osd" if the text has no name for it.
-        types.TryAdd(0, "osd");
-
         var map = new CrushMap
         {
             Tunables = _tunables,
             Devices = _devices.ToImmutableSortedDictionary(),
-            Types = types.ToImmutable(),
+            Types = BuildTypeNames(),
             Buckets = _buckets.ToImmutableSortedDictionary(),
             Classes = _classIds.ToImmutableSortedDictionary(entry => entry.Value, entry => entry.Key),
             Shadows = _shadowIds.ToImmutableSortedDictionary(),
         };
 
+        ValidateHierarchy(map);
+
+        // Rules and weight sets can refer to shadow buckets, so those are built first.
+        map = ShadowTreeBuilder.PopulateClasses(map);
+        map = map with { Rules = CompileRules(map) };
+        return map with { ChooseArgs = CompileChooseArgs(map) };
+    }
+
+    private void ValidateHierarchy(CrushMap map)
+    {
         try
         {
             map.ValidateHierarchy();
@@ -70,11 +70,20 @@ internal sealed partial class CrushCompiler
             // The exception has no position in the text, so it is reported at the last bucket.
             throw _syntax.Buckets[^1].Name.CreateError(e.Message, e.Code);
         }
+    }
 
-        // Rules and weight sets can refer to shadow buckets, so those are built first.
-        map = ShadowTreeBuilder.PopulateClasses(map);
-        map = map with { Rules = CompileRules(map) };
-        return map with { ChooseArgs = CompileChooseArgs(map) };
+    private ImmutableSortedDictionary<int, string> BuildTypeNames()
+    {
+        var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
+        foreach ((int id, Token name) in _syntax.Types)
+        {
+            // If an id has several names, the last one wins.
+            types[id] = name.Text;
+        }
+
+        // Type 0 is the device type. It is named "osd" if the text has no name for it.
+        types.TryAdd(0, "osd");
+        return types.ToImmutable();
     }
 
     private void SetTunables()
@@ -196,11 +205,8 @@ internal sealed partial class CrushCompiler
             throw step.Name.CreateError($"in rule '{rule.Name.Text}' type '{step.Name.Text}' not defined");
         }
 
-        // The second argument of a choose step is its bucket type.
-        return compiled with
-        {
-            Arg2 = type,
-        };
+        // The arguments of a choose step are its count and its bucket type.
+        return new CrushStep(step.Op, Arg1: step.Number, Arg2: type);
     }
 
     /// <summary>Returns the item that a take step names, or its shadow bucket if the step has a class.</summary>
@@ -284,6 +290,18 @@ internal sealed partial class CrushCompiler
             throw arg.BucketToken.CreateError($"bucket {arg.Bucket} does not exist");
         }
 
+        RequireOneValuePerItem(arg, bucket);
+
+        return new ChooseArg
+        {
+            WeightSet = arg.WeightSet is null ? existing.WeightSet : [.. arg.WeightSet.Select(ParseWeights)],
+            Ids = arg.Ids is null ? existing.Ids : [.. arg.Ids],
+        };
+    }
+
+    /// <summary>Checks that each list of weights or ids in the entry is as long as the bucket.</summary>
+    private static void RequireOneValuePerItem(ChooseArgSyntax arg, CrushBucket bucket)
+    {
         int size = bucket.Items.Length;
         foreach (List<Token> weights in arg.WeightSet ?? [])
         {
@@ -299,12 +317,6 @@ internal sealed partial class CrushCompiler
         {
             throw arg.BucketToken.CreateError($"bucket {arg.Bucket} needs exactly {size} ids but got {arg.Ids.Count}");
         }
-
-        return new ChooseArg
-        {
-            WeightSet = arg.WeightSet is null ? existing.WeightSet : [.. arg.WeightSet.Select(ParseWeights)],
-            Ids = arg.Ids is null ? existing.Ids : [.. arg.Ids],
-        };
     }
 
     private static ImmutableArray<uint> ParseWeights(List<Token> weights) =>

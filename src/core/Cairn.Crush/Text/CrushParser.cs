@@ -21,6 +21,19 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
             ParseDeclaration(map);
         }
 
+        ParseBucketsAndRules(map);
+
+        while (!Next.IsEnd)
+        {
+            map.ChooseArgs.Add(ParseChooseArgs());
+        }
+
+        return map;
+    }
+
+    /// <summary>Parses the buckets and then the rules, up to choose_args or the end of the text.</summary>
+    private void ParseBucketsAndRules(CrushSyntax map)
+    {
         while (!Next.IsEnd && Next.Text != "choose_args")
         {
             if (Next.Text == "rule")
@@ -39,13 +52,6 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
                 map.Buckets.Add(ParseBucket());
             }
         }
-
-        while (!Next.IsEnd)
-        {
-            map.ChooseArgs.Add(ParseChooseArgs());
-        }
-
-        return map;
     }
 
     private void ParseDeclaration(CrushSyntax map)
@@ -247,22 +253,28 @@ internal sealed partial class CrushParser(List<Token> tokens, CrushTextDialect d
         List<List<Token>> weightSet = [];
         while (TryConsume("["))
         {
-            List<Token> weights = [];
-            while (!TryConsume("]"))
-            {
-                if (Next.IsEnd)
-                {
-                    throw CreateUnexpectedTokenError("a weight or ]");
-                }
-
-                weights.Add(Consume());
-            }
-
-            weightSet.Add(weights);
+            weightSet.Add(ParseWeightsUntilBracket());
         }
 
         Expect("]", expected: "[ or ]");
         return weightSet;
+    }
+
+    /// <summary>Parses the weights that follow an opening bracket, and consumes the closing bracket.</summary>
+    private List<Token> ParseWeightsUntilBracket()
+    {
+        List<Token> weights = [];
+        while (!TryConsume("]"))
+        {
+            if (Next.IsEnd)
+            {
+                throw CreateUnexpectedTokenError("a weight or ]");
+            }
+
+            weights.Add(Consume());
+        }
+
+        return weights;
     }
 
     private List<int> ParseIds()

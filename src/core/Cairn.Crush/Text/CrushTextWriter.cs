@@ -137,13 +137,7 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
     {
         WriteLine($"{map.Tree.GetTypeName(bucket.Id)} {bucket.Name} {{");
         WriteLine($"\tid {bucket.Id}\t\t# do not change unnecessarily");
-        foreach (int classId in map.Classes.Keys)
-        {
-            if (map.Shadows.TryGetValue(new ShadowKey(bucket.Id, classId), out int shadow))
-            {
-                WriteLine($"\tid {shadow} class {map.Classes[classId]}\t\t# do not change unnecessarily");
-            }
-        }
+        WriteShadowIds(bucket);
 
         WriteLine($"\t# weight {FormatWeight(bucket.Weight)}");
         WriteLine($"\talg {BucketAlgorithmNames.GetName(bucket.Algorithm)}{GetAlgorithmRemark(bucket)}");
@@ -151,6 +145,13 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
         string hashName = bucket.Hash == 0 ? "rjenkins1" : "unknown";
         WriteLine($"\thash {bucket.Hash}\t# {hashName}");
 
+        WriteItems(bucket);
+
+        WriteLine($"}}");
+    }
+
+    private void WriteItems(CrushBucket bucket)
+    {
         bool showsPositions = bucket.Algorithm is BucketAlgorithm.Uniform or BucketAlgorithm.Tree;
         for (int i = 0; i < bucket.Items.Length; i++)
         {
@@ -158,8 +159,18 @@ internal sealed class CrushTextWriter(CrushMap map, CrushTextDialect dialect)
             string position = showsPositions ? $" pos {i}" : "";
             WriteLine($"\titem {map.Tree.GetName(item.Id)} weight {FormatWeight(item.Weight)}{position}");
         }
+    }
 
-        WriteLine($"}}");
+    /// <summary>Writes the id of the bucket's shadow (its copy) for each device class.</summary>
+    private void WriteShadowIds(CrushBucket bucket)
+    {
+        foreach (int classId in map.Classes.Keys)
+        {
+            if (map.Shadows.TryGetValue(new ShadowKey(bucket.Id, classId), out int shadow))
+            {
+                WriteLine($"\tid {shadow} class {map.Classes[classId]}\t\t# do not change unnecessarily");
+            }
+        }
     }
 
     private static string GetAlgorithmRemark(CrushBucket bucket) =>

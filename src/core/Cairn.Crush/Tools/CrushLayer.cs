@@ -27,13 +27,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
             );
         }
 
-        // Type 0 is the device type, and each layer has the next higher type.
-        var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
-        types.Add(0, "osd");
-        for (int i = 0; i < layers.Count; i++)
-        {
-            types.Add(i + 1, layers[i].Type);
-        }
+        ImmutableSortedDictionary<int, string> types = CreateTypeNames(layers);
 
         // The hierarchy is built from the devices up. Each layer groups the items at the top so far.
         var buckets = ImmutableSortedDictionary.CreateBuilder<int, CrushBucket>();
@@ -45,7 +39,7 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
 
         var map = new CrushMap
         {
-            Types = types.ToImmutable(),
+            Types = types,
             Buckets = buckets.ToImmutable(),
             Devices = CreateDevices(devices),
         };
@@ -55,6 +49,19 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
         var editor = new CrushEditor(map);
         editor.Rules.CreateReplicated("replicated_rule", firstRoot, failureDomain: layers[0].Type);
         return editor.ToMap();
+    }
+
+    private static ImmutableSortedDictionary<int, string> CreateTypeNames(IReadOnlyList<CrushLayer> layers)
+    {
+        // Type 0 is the device type, and each layer has the next higher type.
+        var types = ImmutableSortedDictionary.CreateBuilder<int, string>();
+        types.Add(0, "osd");
+        for (int i = 0; i < layers.Count; i++)
+        {
+            types.Add(i + 1, layers[i].Type);
+        }
+
+        return types.ToImmutable();
     }
 
     private static bool AreValid(IReadOnlyList<CrushLayer> layers)

@@ -43,6 +43,14 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
             PrintHexWeights(weights);
         }
 
+        TestRequestedRules(weights);
+
+        PrintTriesHistogram();
+    }
+
+    /// <summary>Tests the rules in the requested range of ids, or all rules if no range was requested.</summary>
+    private void TestRequestedRules(uint[] weights)
+    {
         int highestRule = map.Rules.IsEmpty ? -1 : map.Rules.Keys.Max();
         InclusiveRange rules = FindRange(options.MinRule, options.MaxRule) ?? new InclusiveRange(0, highestRule);
         int lastRule = Math.Min(rules.Last, highestRule);
@@ -58,7 +66,10 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
                 Print($"rule {id} dne");
             }
         }
+    }
 
+    private void PrintTriesHistogram()
+    {
         // The histogram of tries is empty unless it was requested.
         for (int i = 0; i < _triesHistogram.Length; i++)
         {
@@ -184,12 +195,9 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         for (long chunkStart = inputRange.First; chunkStart <= inputRange.Last; chunkStart += inputs.Length)
         {
             int chunkLength = (int)Math.Min(inputs.Length, inputRange.Last - chunkStart + 1);
-            for (int i = 0; i < chunkLength; i++)
-            {
-                inputs[i] = GetInput((uint)(chunkStart + i));
-            }
-
-            Map(rule, inputs.AsSpan(0, chunkLength), numRep, results, resultSizes, weights);
+            Span<uint> chunk = inputs.AsSpan(0, chunkLength);
+            FillInputs(chunk, firstX: chunkStart);
+            Map(rule, chunk, numRep, results, resultSizes, weights);
 
             for (int i = 0; i < chunkLength; i++)
             {
@@ -200,6 +208,15 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
 
         return tally;
+    }
+
+    /// <summary>Fills a buffer with the CRUSH inputs for consecutive values of x.</summary>
+    private void FillInputs(Span<uint> inputs, long firstX)
+    {
+        for (int i = 0; i < inputs.Length; i++)
+        {
+            inputs[i] = GetInput((uint)(firstX + i));
+        }
     }
 
     /// <summary>Returns the CRUSH input for x, which is hashed with the pool id if the options have one.</summary>
@@ -304,16 +321,12 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
     private int GetMaxResultSize(CrushRule rule)
     {
         int maxSize = Math.Max(CrushBinary.GetBucketSlotCount(map), map.Mapper.MaxDevices);
+
+        // The second argument of a choose step is the bucket type.
         IEnumerable<CrushStep> chooseSteps = rule.Steps.Where(step => step.IsChoose);
         foreach (IGrouping<int, CrushStep> stepsOfType in chooseSteps.GroupBy(step => step.Arg2))
         {
-            // The arguments of a choose step are a count (Arg1) and a bucket type (Arg2). Like Ceph's crushtool, this
-            // counts the buckets of a type once per step that chooses it, and uses the count of the last such step.
-            int bucketsOfType = map.Buckets.Values.Count(bucket => bucket.Type == stepsOfType.Key);
-            int available = bucketsOfType * stepsOfType.Count();
-            int wanted = stepsOfType.Last().Arg1;
-
-            int reachable = wanted > 0 ? Math.Min(wanted, available) : available;
+            int reachable = CountReachableBuckets(stepsOfType);
             if (reachable > 0)
             {
                 maxSize = Math.Min(maxSize, reachable);
@@ -321,6 +334,18 @@ public sealed class CrushTester(CrushMap map, CrushTestOptions options, TextWrit
         }
 
         return maxSize;
+    }
+
+    /// <summary>
+    /// Returns how many buckets the choose steps for one type can select. Like Ceph's crushtool, it counts the buckets
+    /// of the type once per step, and limits that to the count of the last step.
+    /// </summary>
+    private int CountReachableBuckets(IGrouping<int, CrushStep> stepsOfType)
+    {
+        int bucketsOfType = map.Buckets.Values.Count(bucket => bucket.Type == stepsOfType.Key);
+        int available = bucketsOfType * stepsOfType.Count();
+        int wanted = stepsOfType.Last().Arg1;
+        return wanted > 0 ? Math.Min(wanted, available) : available;
     }
 
     /// <summary>Appends a result to the line that was started in <see cref="_line"/>, and prints the line.</summary>

@@ -40,11 +40,8 @@ public sealed record DataMovementEstimate(
         ReadOnlySpan<uint> inputs
     )
     {
-        var oldResults = new int[inputs.Length * numRep];
-        var newResults = new int[inputs.Length * numRep];
-        var counts = new int[inputs.Length];
-        before.Mapper.MapMany(rule, inputs, numRep, oldResults, counts, beforeWeights, chooseArgs: 0);
-        after.Mapper.MapMany(rule, inputs, numRep, newResults, counts, afterWeights, chooseArgs: 0);
+        int[] oldResults = MapAll(before, beforeWeights, rule, numRep, inputs);
+        int[] newResults = MapAll(after, afterWeights, rule, numRep, inputs);
 
         long replicas = 0;
         long moved = 0;
@@ -76,6 +73,21 @@ public sealed record DataMovementEstimate(
             inputsTouched,
             minimumMovedFraction
         );
+    }
+
+    /// <summary>Returns <paramref name="numRep"/> positions for each input. An unfilled position is a hole.</summary>
+    private static int[] MapAll(
+        CrushMap map,
+        ReadOnlySpan<uint> reweights,
+        int rule,
+        int numRep,
+        ReadOnlySpan<uint> inputs
+    )
+    {
+        var results = new int[inputs.Length * numRep];
+        var counts = new int[inputs.Length];
+        map.Mapper.MapMany(rule, inputs, numRep, results, counts, reweights, chooseArgs: 0);
+        return results;
     }
 
     private static int CountMovedReplicas(ReadOnlySpan<int> oldDevices, ReadOnlySpan<int> newDevices)

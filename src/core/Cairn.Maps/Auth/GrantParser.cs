@@ -106,49 +106,46 @@ internal static class GrantParser
         ref string error
     )
     {
-        for (int i = 0; i < words.Length; i++)
+        while (!words.IsEmpty)
         {
-            // If the restriction has two words, this also advances the index to the second.
-            (string key, string value) = ReadRestriction(words, ref i);
+            (string key, string value, int wordCount) = ReadRestriction(words);
+            string lastWord = words[wordCount - 1];
             if (!allowRestrictions)
             {
-                error = $"unexpected '{words[i]}' after the permissions";
+                error = $"unexpected '{lastWord}' after the permissions";
                 return null;
             }
 
             Grant? restricted = value.Length == 0 ? null : ApplyRestriction(grant, key, Unquote(value));
             if (restricted is null)
             {
-                error = $"expected {RestrictionSyntax}, found '{words[i]}'";
+                error = $"expected {RestrictionSyntax}, found '{lastWord}'";
                 return null;
             }
 
             grant = restricted;
+            words = words[wordCount..];
         }
 
         return grant;
     }
 
-    /// <summary>
-    /// Reads the restriction that starts at <paramref name="index"/>, and leaves the index at the word that ends it.
-    /// The value is empty if it is missing.
-    /// </summary>
-    private static (string Key, string Value) ReadRestriction(ReadOnlySpan<string> words, ref int index)
+    /// <summary>Reads the restriction at the start of the words. The value is empty if it is missing.</summary>
+    private static (string Key, string Value, int WordCount) ReadRestriction(ReadOnlySpan<string> words)
     {
-        string[] keyAndValue = words[index].Split('=', 2);
+        string[] keyAndValue = words[0].Split('=', 2);
         string key = keyAndValue[0];
         if (keyAndValue.Length == 2)
         {
-            return (key, keyAndValue[1]);
+            return (key, keyAndValue[1], WordCount: 1);
         }
 
-        if (index + 1 < words.Length)
+        if (words.Length > 1)
         {
-            index++;
-            return (key, words[index]);
+            return (key, words[1], WordCount: 2);
         }
 
-        return (key, "");
+        return (key, "", WordCount: 1);
     }
 
     /// <summary>Parses <c>profile NAME [ARGUMENT]</c> for a profile that confers a role.</summary>
@@ -258,7 +255,7 @@ internal static class GrantParser
 
         if (!isKnownProfile || !hasValidArguments)
         {
-            error = $"expected {ProfileSyntax}, found '{string.Join(' ', words!)}'";
+            error = $"expected {ProfileSyntax}, found '{string.Join(' ', words.ToArray())}'";
             return null;
         }
 

@@ -38,6 +38,13 @@ public sealed record MonCaps(Access Access)
             out error
         );
 
+        caps = CombineGrants(grants);
+        return isValid;
+    }
+
+    /// <summary>Returns the capabilities that the grants confer together.</summary>
+    private static MonCaps CombineGrants(ImmutableArray<Grant> grants)
+    {
         Access access = Access.None;
         Role roles = Role.None;
         foreach (Grant grant in grants)
@@ -51,13 +58,12 @@ public sealed record MonCaps(Access Access)
             }
         }
 
-        caps = new MonCaps(access)
+        return new MonCaps(access)
         {
             VolumeGrants = [.. grants.Where(static g => g.IsVolumeProfile)],
             Roles = roles,
             UserGrants = [.. grants.Where(static g => g.User is not null)],
         };
-        return isValid;
     }
 
     /// <summary>Parses a capability string. An invalid string grants nothing.</summary>

@@ -131,13 +131,7 @@ internal sealed class MapEncoding
             var entry = new Wire.PgOsds();
             foreach ((PgId pg, ImmutableArray<OsdId> osds) in temps)
             {
-                entry.Pool = pg.Pool;
-                entry.Seed = pg.Seed;
-                entry.Osds.Clear();
-                foreach (OsdId osd in osds)
-                {
-                    entry.Osds.Add(osd.Value);
-                }
+                OverwriteEntry(entry, pg, osds);
 
                 // The entry is written as one element of the repeated field in the full map.
                 output.WriteTag(Wire.OsdMapFull.PgTempFieldNumber, WireFormat.WireType.LengthDelimited);
@@ -146,6 +140,17 @@ internal sealed class MapEncoding
         }
 
         return bytes.ToArray();
+    }
+
+    private static void OverwriteEntry(Wire.PgOsds entry, PgId pg, ImmutableArray<OsdId> osds)
+    {
+        entry.Pool = pg.Pool;
+        entry.Seed = pg.Seed;
+        entry.Osds.Clear();
+        foreach (OsdId osd in osds)
+        {
+            entry.Osds.Add(osd.Value);
+        }
     }
 
     private static byte[] Join(IEnumerable<byte[]> segments)

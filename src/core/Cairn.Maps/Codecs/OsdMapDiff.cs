@@ -232,24 +232,26 @@ internal static class OsdMapDiff
         bool hasNew = newEntries.MoveNext();
         while (hasOld && hasNew)
         {
-            int order = oldEntries.Current.Key.CompareTo(newEntries.Current.Key);
+            (PgId oldPg, T oldValue) = oldEntries.Current;
+            (PgId newPg, T newValue) = newEntries.Current;
+            int order = oldPg.CompareTo(newPg);
             if (order < 0)
             {
                 // Only the old dictionary has this PG.
-                yield return CreateRemovalEntry(oldEntries.Current.Key);
+                yield return CreateRemovalEntry(oldPg);
                 hasOld = oldEntries.MoveNext();
             }
             else if (order > 0)
             {
                 // Only the current dictionary has this PG.
-                yield return encode(newEntries.Current.Key, newEntries.Current.Value);
+                yield return encode(newPg, newValue);
                 hasNew = newEntries.MoveNext();
             }
             else
             {
-                if (!areEqual(oldEntries.Current.Value, newEntries.Current.Value))
+                if (!areEqual(oldValue, newValue))
                 {
-                    yield return encode(newEntries.Current.Key, newEntries.Current.Value);
+                    yield return encode(newPg, newValue);
                 }
 
                 hasOld = oldEntries.MoveNext();

@@ -88,9 +88,7 @@ public sealed class IdRangeSet
         var ranges = ImmutableArray.CreateBuilder<(long First, long Last)>(bounds.Count / 2);
         for (int i = 0; i < bounds.Count; i += 2)
         {
-            bool isOrderedPair = i + 1 < bounds.Count && bounds[i] <= bounds[i + 1];
-            bool hasGapAfterPrevious = i == 0 || bounds[i - 1] < bounds[i] - 1;
-            if (!isOrderedPair || !hasGapAfterPrevious)
+            if (!IsValidRangeAt(bounds, i))
             {
                 throw new MapFormatException($"invalid pool ID ranges: {string.Join(", ", bounds)}");
             }
@@ -99,5 +97,19 @@ public sealed class IdRangeSet
         }
 
         return new IdRangeSet(ranges.MoveToImmutable());
+    }
+
+    /// <summary>Whether a complete range starts at an index of the list, with a gap after the previous range.</summary>
+    private static bool IsValidRangeAt(IReadOnlyList<long> bounds, int index)
+    {
+        if (index + 1 >= bounds.Count)
+        {
+            return false;
+        }
+
+        long first = bounds[index];
+        long last = bounds[index + 1];
+        bool hasGapAfterPrevious = index == 0 || bounds[index - 1] < first - 1;
+        return first <= last && hasGapAfterPrevious;
     }
 }

@@ -109,13 +109,8 @@ public sealed record NamespaceState(NamespaceId Id)
         NamespaceWriter? writer = FindWriter(entity, incarnation);
         if (writer is not null)
         {
-            if (startedIn >= writer.Since)
-            {
-                return null;
-            }
-
-            return $"stale operation: {entity} issued it before acquiring the lock "
-                + $"on namespace '{Id.Name}' in epoch {writer.Since}";
+            bool startedBeforeLock = startedIn < writer.Since;
+            return startedBeforeLock ? FormatStaleOperationError(entity, writer) : null;
         }
 
         if (!Writers.IsEmpty)
@@ -126,6 +121,10 @@ public sealed record NamespaceState(NamespaceId Id)
         // A namespace without writers is open to all clients, unless it belongs to a volume.
         return VolumeNamespace.IsVolume(Id.Name) ? VolumeNamespace.FormatNotLockedError(Id.Name) : null;
     }
+
+    private string FormatStaleOperationError(string entity, NamespaceWriter writer) =>
+        $"stale operation: {entity} issued it before acquiring the lock "
+        + $"on namespace '{Id.Name}' in epoch {writer.Since}";
 
     private sealed class CachedEncoding(NamespaceState state, byte[] bytes)
     {

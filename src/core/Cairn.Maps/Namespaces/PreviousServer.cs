@@ -47,11 +47,10 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
             servers.Add(server with { IsTakenOver = server.IsTakenOver || !canShare });
         }
 
-        servers.RemoveAll(IsServedByCurrentWriter);
+        // An endpoint that a current writer serves is not a previous server.
+        servers.RemoveAll(candidate => candidate.Name == writer.Endpoint);
+        servers.RemoveAll(candidate => others.Any(other => other.HasEndpoint(candidate.Name)));
         return KeepNewestPerEndpoint(servers);
-
-        bool IsServedByCurrentWriter(PreviousServer candidate) =>
-            candidate.Name == writer.Endpoint || others.Any(other => other.HasEndpoint(candidate.Name));
     }
 
     /// <summary>Returns a namespace's previous servers after a writer has stopped writing, newest first.</summary>

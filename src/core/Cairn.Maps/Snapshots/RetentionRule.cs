@@ -88,16 +88,15 @@ public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonth
         if (named is not null)
         {
             rule = new RetentionRule(named.Seconds, named.Months, count);
+            return rule.ValidationError is null;
         }
-        else if (TryParseDuration(period, out uint seconds))
-        {
-            rule = new RetentionRule(seconds, PeriodMonths: 0, count);
-        }
-        else
+
+        if (!TryParseDuration(period, out uint seconds))
         {
             return false;
         }
 
+        rule = new RetentionRule(seconds, PeriodMonths: 0, count);
         return rule.ValidationError is null;
     }
 

@@ -38,7 +38,9 @@ public static class SnapshotScheduleCodec
     {
         foreach ((NamespaceId id, SnapshotSchedule schedule) in current)
         {
-            if (!ReferenceEquals(old.GetValueOrDefault(id), schedule))
+            // Schedules are immutable, so a changed one is a different object.
+            bool isNewOrChanged = !ReferenceEquals(old.GetValueOrDefault(id), schedule);
+            if (isNewOrChanged)
             {
                 yield return ToWire(schedule);
             }

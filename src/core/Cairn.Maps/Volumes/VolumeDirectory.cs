@@ -99,7 +99,8 @@ public static class VolumeDirectory
         foreach ((string volumeId, SnapshotRecord snapshot) in newestFirst)
         {
             bool isValidName = VolumeNames.ValidateSnapshot(snapshot.Name) is null;
-            if (isValidName && !usedNames.Contains((volumeId, snapshot.Name)))
+            bool isUsedByNewerSnapshot = usedNames.Contains((volumeId, snapshot.Name));
+            if (isValidName && !isUsedByNewerSnapshot)
             {
                 usedNames.Add((volumeId, snapshot.Name));
             }
@@ -185,8 +186,7 @@ public static class VolumeDirectory
             return objectSizeError;
         }
 
-        SizeHistoryEntry currentSizes = SizeHistory.GetAtSnapshot(record, snapshot: 0);
-        if (!record.SizeHistory.All(AreValidSizes) || !AreValidSizes(currentSizes))
+        if (!HasValidSizes(record))
         {
             return "a size is out of range";
         }
@@ -214,6 +214,14 @@ public static class VolumeDirectory
         }
 
         return null;
+    }
+
+    /// <summary>Whether the volume's earlier sizes and its current ones are all in range.</summary>
+    private static bool HasValidSizes(VolumeRecord record)
+    {
+        // Snapshot 0 stands for the current state of the volume.
+        SizeHistoryEntry currentSizes = SizeHistory.GetAtSnapshot(record, snapshot: 0);
+        return record.SizeHistory.All(AreValidSizes) && AreValidSizes(currentSizes);
     }
 
     private static bool AreValidSizes(SizeHistoryEntry sizes) =>

@@ -161,7 +161,18 @@ internal sealed class EntryApplier
         CommandResultCache resultCache = CacheAndLogNewCommands();
         ClusterLogRecorder.RecordOsdChanges(_draft, _draft.PreviousMap, map);
 
-        state = state with
+        state = WithDraftRecords(state, resultCache);
+        if (_isProvisional)
+        {
+            state = ProvisionalLevel.RemoveNewerRecords(state);
+        }
+
+        return new AppliedEntry(state, _results, _draft.Events);
+    }
+
+    /// <summary>Returns the state with the draft's records other than the map, and with trimmed histories.</summary>
+    private MonitorState WithDraftRecords(MonitorState state, CommandResultCache resultCache) =>
+        state with
         {
             History = TrimHistory(_draft, state.History),
             Osds = _draft.Osds,
@@ -176,13 +187,6 @@ internal sealed class EntryApplier
             Operations = _draft.Operations,
             SafetyRevision = _draft.SafetyRevision,
         };
-        if (_isProvisional)
-        {
-            state = ProvisionalLevel.RemoveNewerRecords(state);
-        }
-
-        return new AppliedEntry(state, _results, _draft.Events);
-    }
 
     /// <summary>
     /// Applies a change, unless its safety check is outdated. The safety revision counts the destructive changes that
@@ -231,22 +235,14 @@ internal sealed class EntryApplier
     {
         MonitorState state = _draft.PreviousState;
         OsdMap previous = _draft.PreviousMap;
-        OsdMap next = _draft.Map;
-        if (ReferenceEquals(next, previous) || next.Equals(previous))
+        if (ReferenceEquals(_draft.Map, previous) || _draft.Map.Equals(previous))
         {
             return state;
         }
 
         RedundantPgTempFinder pgTempCache = state.PgTempCache;
-        next = MapCleaner.RemoveStaleEntries(previous, next, ref pgTempCache);
-        next = next with { Epoch = _draft.NextEpoch, ModifiedUnixMs = _draft.StampUnixMs };
-
-        // A map records the digest of its parent, except at the provisional level.
-        if (!_isProvisional)
-        {
-            next = next.AsSuccessorOf(previous);
-        }
-
+        OsdMap cleaned = MapCleaner.RemoveStaleEntries(previous, _draft.Map, ref pgTempCache);
+        OsdMap next = StampAsNextEpoch(cleaned, previous);
         RequireIdsNotReusable(previous, next);
 
         MapHistory history = state.History.Append(previous, next);
@@ -260,6 +256,15 @@ internal sealed class EntryApplier
             Digests = hasParentDigest ? state.Digests.WithMap(previous).WithMap(next) : state.Digests,
             PgTempCache = pgTempCache,
         };
+    }
+
+    /// <summary>
+    /// Gives a map its epoch and its modification time and, except at the provisional level, the digest of its parent.
+    /// </summary>
+    private OsdMap StampAsNextEpoch(OsdMap map, OsdMap previous)
+    {
+        OsdMap stamped = map with { Epoch = _draft.NextEpoch, ModifiedUnixMs = _draft.StampUnixMs };
+        return _isProvisional ? stamped : stamped.AsSuccessorOf(previous);
     }
 
     private static void RequireIdsNotReusable(OsdMap previous, OsdMap next)
@@ -386,6 +391,18 @@ internal sealed class EntryApplier
         }
 
         Guid id = WireGuid.Read(commandId);
+        ChangeResult? earlierResult = FindEarlierResult(id);
+        if (earlierResult is null)
+        {
+            _newCommands.Add(new NewCommand(id, index));
+        }
+
+        return earlierResult;
+    }
+
+    /// <summary>Returns the result of an earlier command with the same ID, or null if there was none.</summary>
+    private ChangeResult? FindEarlierResult(Guid id)
+    {
         CommandResult? cached = _draft.PreviousState.Commands.Find(id);
         if (cached is not null)
         {
@@ -401,7 +418,6 @@ internal sealed class EntryApplier
             }
         }
 
-        _newCommands.Add(new NewCommand(id, index));
         return null;
     }
 

@@ -10,7 +10,10 @@ namespace Cairn.Monitor.State.Applying;
 /// </summary>
 public static class ExpensiveCommandFilter
 {
-    /// <summary>Replaces such commands in an entry that the leader has applied in a trial run.</summary>
+    /// <summary>
+    /// Replaces each refused command that is expensive to evaluate with its result, so that no monitor evaluates it
+    /// again. The leader has already applied the entry in a trial run.
+    /// </summary>
     /// <param name="entry">The entry, which is modified in place.</param>
     /// <param name="trialResults">The result of each of its changes in the trial run.</param>
     /// <returns>Whether any command was replaced.</returns>

@@ -17,7 +17,7 @@ namespace Cairn.Monitor.State.Autoscaling;
 /// </summary>
 public static class PgAutoscaler
 {
-    /// <summary>Creates a plan for every pool, including those that need no change. At most one plan is due.</summary>
+    /// <summary>Creates a plan for every pool, including those that need no change. At most one may run now.</summary>
     /// <param name="pgs">A view of every PG in the map.</param>
     /// <param name="fullest">
     /// The OSD with the highest utilization. See <see cref="ClusterStats.GetFullestOsd"/>.
@@ -58,7 +58,9 @@ public static class PgAutoscaler
             AutoscalerReason = $"target is {poolPlan.TargetPgNum}; {poolPlan.Reason}",
         };
 
-    /// <summary>Gives a due plan a wait reason, which makes it no longer due, unless it can run now.</summary>
+    /// <summary>
+    /// Gives a plan that is ready to run a reason to wait, unless it is the chosen one and the cluster is ready too.
+    /// </summary>
     /// <param name="clusterWaitReason">Why no pool can be scaled now, or null if one can.</param>
     private static PoolScalingPlan PostponeIfBlocked(
         PoolScalingPlan plan,
@@ -137,7 +139,8 @@ public static class PgAutoscaler
     {
         // Whatever stops the balancer from moving data stops the autoscaler too, except the balancer being switched
         // off.
-        string? balancerIdleReason = BalancerPolicy.GetIdleReason(map, pgs, new BalancerOptions());
+        BalancerOptions enabledBalancer = new();
+        string? balancerIdleReason = BalancerPolicy.GetIdleReason(map, pgs, enabledBalancer);
         if (balancerIdleReason is not null)
         {
             return balancerIdleReason;

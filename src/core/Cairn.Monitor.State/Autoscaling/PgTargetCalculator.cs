@@ -59,7 +59,20 @@ internal sealed class PgTargetCalculator
             reason = "pg_num is rounded to a power of two so that PGs are equal in size";
         }
 
-        // The target is halved, which keeps it a power of two, until it overloads no OSD.
+        return ReduceUntilNoOverload(pool, weights, target, reason);
+    }
+
+    /// <summary>
+    /// Halves a target, which keeps it a power of two, until it overloads no OSD, but not below the current PG count.
+    /// If it is halved, the overload becomes the reason why it is not higher.
+    /// </summary>
+    private (uint Target, string Reason) ReduceUntilNoOverload(
+        Pool pool,
+        IReadOnlyDictionary<int, double> weights,
+        uint target,
+        string reason
+    )
+    {
         while (target > pool.PgNum)
         {
             string? overloadReason = GetOverloadReason(pool, target, weights);

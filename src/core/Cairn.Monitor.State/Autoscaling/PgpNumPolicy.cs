@@ -14,21 +14,23 @@ namespace Cairn.Monitor.State.Autoscaling;
 /// <remarks>Source: Ceph, <c>pgp_num</c> follows <c>pg_num</c> since Nautilus.</remarks>
 public static class PgpNumPolicy
 {
-    /// <summary>Finds the pools whose pgp_num can be raised now.</summary>
+    /// <summary>
+    /// Finds the pools whose new PGs are ready to move to their own OSDs, which is started by raising pgp_num.
+    /// </summary>
     /// <param name="getPgs">Lists the PGs. That is expensive, so it is only called while a pool is splitting.</param>
     /// <returns>The commands to propose. They have no IDs yet.</returns>
     public static ImmutableArray<PoolSet> Evaluate(OsdMap map, Func<IReadOnlyList<PgView>> getPgs)
     {
-        IReadOnlyList<PgView>? pgs = null;
-        var commands = ImmutableArray.CreateBuilder<PoolSet>();
-        foreach (Pool pool in map.Pools.Values)
+        Pool[] splittingPools = [.. map.Pools.Values.Where(IsSplitting)];
+        if (splittingPools.Length == 0)
         {
-            if (!IsSplitting(pool))
-            {
-                continue;
-            }
+            return [];
+        }
 
-            pgs ??= getPgs();
+        IReadOnlyList<PgView> pgs = getPgs();
+        var commands = ImmutableArray.CreateBuilder<PoolSet>();
+        foreach (Pool pool in splittingPools)
+        {
             PgView[] poolPgs = [.. pgs.Where(view => view.Pg.Pool == pool.Id)];
             if (poolPgs.Length == pool.PgNum && poolPgs.All(IsActiveAndClean))
             {

@@ -75,25 +75,34 @@ internal sealed class PoolBalancer
                 return false;
             }
 
-            // The search for a move is not repeated for an OSD until some other move has changed the placement.
-            if (_unmovableOsds.Contains(osd))
+            if (TryMoveReplicaFrom(osd, deviation, maxDeviation))
             {
-                continue;
+                return true;
             }
-
-            Move? move = FindBestMove(osd, deviation, maxDeviation);
-            if (move is null)
-            {
-                _unmovableOsds.Add(osd);
-                continue;
-            }
-
-            MoveReplica(move.Value.Seed, osd, move.Value.To);
-            _unmovableOsds.Clear();
-            return true;
         }
 
         return false;
+    }
+
+    /// <summary>Makes the best move from an OSD, and returns false if none is possible.</summary>
+    private bool TryMoveReplicaFrom(int osd, double deviation, double maxDeviation)
+    {
+        // A failed search is not repeated for an OSD until some other move has changed the placement.
+        if (_unmovableOsds.Contains(osd))
+        {
+            return false;
+        }
+
+        Move? move = FindBestMove(osd, deviation, maxDeviation);
+        if (move is null)
+        {
+            _unmovableOsds.Add(osd);
+            return false;
+        }
+
+        MoveReplica(move.Value.Seed, osd, move.Value.To);
+        _unmovableOsds.Clear();
+        return true;
     }
 
     /// <summary>
@@ -198,17 +207,23 @@ internal sealed class PoolBalancer
     }
 
     /// <summary>
-    /// Finds the emptiest OSD that can accept one of the source's replicas. A deviation is an OSD's number of PGs minus
-    /// its fair share. If the source is not overfull, only underfull targets qualify.
+    /// Finds the best move from an OSD. An overfull OSD may give a replica to any emptier OSD, and any other OSD only
+    /// to an underfull one.
     /// </summary>
     /// <returns>The move, or null if none is possible.</returns>
     private Move? FindBestMove(int from, double sourceDeviation, double maxDeviation)
     {
-        // A target must be below this deviation. The limit falls with each move that is found, so that only a better
-        // move can replace it.
         bool isSourceOverfull = sourceDeviation > maxDeviation;
         double exclusiveDeviationLimit = isSourceOverfull ? double.MaxValue : -maxDeviation;
+        return FindMoveToEmptiestOsd(from, sourceDeviation, exclusiveDeviationLimit);
+    }
 
+    /// <summary>
+    /// Tries each PG of an OSD, and returns the move with the emptiest target, or null if no target's deviation (its
+    /// number of PGs minus its fair share) is below the limit.
+    /// </summary>
+    private Move? FindMoveToEmptiestOsd(int from, double sourceDeviation, double exclusiveDeviationLimit)
+    {
         Move? best = null;
         foreach (uint seed in GetPgs(from))
         {
@@ -216,6 +231,8 @@ internal sealed class PoolBalancer
             if (to is not null)
             {
                 best = new Move(seed, to.Value);
+
+                // The remaining PGs have to find an even emptier target.
                 exclusiveDeviationLimit = _deviationByOsd[to.Value];
             }
 
@@ -266,14 +283,17 @@ internal sealed class PoolBalancer
             return false;
         }
 
-        // An OSD that is already the source of one of this PG's pairs can only be added back by undoing that pair.
-        List<UpmapPair>? pairs = _pairsByPg.GetValueOrDefault(seed);
-        if (pairs is not null && pairs.Any(pair => pair.From == to && pair.To != from))
-        {
-            return false;
-        }
+        return !IsReplacedByOtherOsd(seed, from, to) && _topology.CanReplace(GetMembers(seed), from, to);
+    }
 
-        return _topology.CanReplace(GetMembers(seed), from, to);
+    /// <summary>
+    /// Whether an upmap pair of the PG has replaced <paramref name="to"/> with an OSD other than
+    /// <paramref name="from"/>. A replaced OSD can only be added back by undoing its pair.
+    /// </summary>
+    private bool IsReplacedByOtherOsd(uint seed, int from, int to)
+    {
+        List<UpmapPair>? pairs = _pairsByPg.GetValueOrDefault(seed);
+        return pairs is not null && pairs.Any(pair => pair.From == to && pair.To != from);
     }
 
     private void MoveReplica(uint seed, int from, int to)

@@ -31,7 +31,8 @@ internal sealed class RuleTopology
             }
             else if (step.IsChoose)
             {
-                chosenTypes.Add(step.Arg2);
+                int bucketType = step.Arg2;
+                chosenTypes.Add(bucketType);
             }
             else if (step.Op == CrushOp.Emit && root is not null && chosenTypes.Count > 0)
             {

@@ -24,7 +24,7 @@ internal static partial class AuthHandler
     public static ChangeResult Add(Draft draft, AuthAdd command)
     {
         ClientCaps requested = ReadCaps(command.Caps);
-        ChangeResult? refusal = ValidateAndResolve(draft, command.Entity, ref requested);
+        ChangeResult? refusal = ValidateAndBindVolumeIds(draft, command.Entity, ref requested);
         if (refusal is not null)
         {
             return refusal;
@@ -65,7 +65,7 @@ internal static partial class AuthHandler
         }
 
         ClientCaps requested = ReadCaps(command.Caps);
-        ChangeResult? refusal = ValidateAndResolve(draft, command.Entity, ref requested);
+        ChangeResult? refusal = ValidateAndBindVolumeIds(draft, command.Entity, ref requested);
         if (refusal is not null)
         {
             return refusal;
@@ -105,28 +105,31 @@ internal static partial class AuthHandler
         }
 
         string[] entities = [.. command.Hosts.Select(static host => $"client.{host}")];
+        return GrantToAllOrNone(draft, command, entities);
+    }
 
+    /// <summary>Adds the command's grants to the capabilities of each client, unless any of them is refused.</summary>
+    private static ChangeResult GrantToAllOrNone(Draft draft, HostGrant command, string[] entities)
+    {
         // The changes are collected in a copy, which is stored only if all of them are accepted.
         var auth = draft.Map.Auth;
         foreach (string entity in entities)
         {
             ClientCaps oldCaps = ClientCaps.Get(draft.Map, entity);
-            ChangeResult? unsuitable = command.Add
-                ? CheckCanBecomeHost(entity, oldCaps)
-                : CheckHostExists(draft, entity);
+            ChangeResult? unsuitable = CheckGrantee(draft, command, entity, oldCaps);
             if (unsuitable is not null)
             {
                 return unsuitable;
             }
 
-            ClientCaps caps = AddHostGrants(oldCaps, command);
-            ChangeResult? invalid = Validate(entity, caps);
+            ClientCaps newCaps = AddHostGrants(oldCaps, command);
+            ChangeResult? invalid = Validate(entity, newCaps);
             if (invalid is not null)
             {
                 return invalid;
             }
 
-            auth = auth.SetItem(entity, caps);
+            auth = auth.SetItem(entity, newCaps);
         }
 
         string[] newEntities = [.. entities.Where(entity => !draft.Map.Auth.ContainsKey(entity))];
@@ -139,6 +142,12 @@ internal static partial class AuthHandler
         draft.Map = draft.Map with { Auth = auth };
         return ChangeResult.Ok($"updated the capabilities of {CatalogView.FormatList(entities, entities.Length)}");
     }
+
+    /// <summary>
+    /// Refuses a client that cannot become a host if hosts are being added, or else one that is missing.
+    /// </summary>
+    private static ChangeResult? CheckGrantee(Draft draft, HostGrant command, string entity, ClientCaps caps) =>
+        command.Add ? CheckCanBecomeHost(entity, caps) : CheckHostExists(draft, entity);
 
     /// <summary>
     /// Removes a client together with its publications, certificates, tokens and secrets. It is not an error if the
@@ -172,22 +181,28 @@ internal static partial class AuthHandler
             }
         }
 
-        // The message of the unpublishing is a suffix for the result, and is empty if nothing was published.
-        bool existed = draft.Map.Auth.ContainsKey(command.Entity);
+        return RemoveClient(draft, command.Entity);
+    }
+
+    /// <summary>Unpublishes a client's volumes and, if that succeeds, removes its capabilities and keys.</summary>
+    private static ChangeResult RemoveClient(Draft draft, string entity)
+    {
+        bool existed = draft.Map.Auth.ContainsKey(entity);
         ChangeResult unpublished = CatalogEditor.Run(draft, ClientCaps.Administrator, editor =>
-            VolumePublishHandler.UnpublishAll(editor, command.Entity)
+            VolumePublishHandler.UnpublishAll(editor, entity)
         );
         if (unpublished.Status != CommandStatus.Ok)
         {
             return unpublished;
         }
 
-        draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(command.Entity) };
+        draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(entity) };
 
         // Certificates and tokens can exist without capabilities, and would get those of a later client with this name.
-        KeyRevocationHandler.RevokeOnRemoval(draft, command.Entity);
+        KeyRevocationHandler.RevokeOnRemoval(draft, entity);
 
-        string outcome = existed ? $"removed {command.Entity}" : $"{command.Entity} does not exist";
+        // The message of the unpublishing is empty if nothing was published.
+        string outcome = existed ? $"removed {entity}" : $"{entity} does not exist";
         return ChangeResult.Ok(outcome + unpublished.Message);
     }
 
@@ -219,7 +234,7 @@ internal static partial class AuthHandler
     /// <summary>Refuses to remove a client that has open volumes or secrets.</summary>
     private static ChangeResult? CheckUnconfirmedRemoval(Draft draft, string entity)
     {
-        string? openVolumes = OpenVolumeGuard.List(draft, (client, _) => client == entity);
+        string? openVolumes = OpenVolumeGuard.List(draft, isAffected: (client, _) => client == entity);
         if (openVolumes is not null)
         {
             return ChangeResult.Refused(
@@ -296,7 +311,7 @@ internal static partial class AuthHandler
 
     /// <summary>Validates the capabilities, and then binds their per-volume grants to volume IDs.</summary>
     /// <returns>The refusal, or null if <paramref name="caps"/> has been resolved.</returns>
-    private static ChangeResult? ValidateAndResolve(Draft draft, string entity, ref ClientCaps caps)
+    private static ChangeResult? ValidateAndBindVolumeIds(Draft draft, string entity, ref ClientCaps caps)
     {
         ChangeResult? refusal = Validate(entity, caps);
         if (refusal is not null)

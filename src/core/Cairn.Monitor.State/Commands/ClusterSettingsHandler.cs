@@ -25,21 +25,25 @@ internal static partial class ClusterSettingsHandler
             }
         }
 
-        OsdMapFlags flags = draft.Map.Flags;
-        foreach (string name in command.Set)
-        {
-            flags |= OsdMapFlagNames.Find(name)!.Value;
-        }
-
-        foreach (string name in command.Unset)
-        {
-            flags &= ~OsdMapFlagNames.Find(name)!.Value;
-        }
-
+        OsdMapFlags flagsToSet = CombineFlags(command.Set);
+        OsdMapFlags flagsToClear = CombineFlags(command.Unset);
+        OsdMapFlags flags = (draft.Map.Flags | flagsToSet) & ~flagsToClear;
         draft.Map = draft.Map with { Flags = flags };
 
         string message = flags == OsdMapFlags.None ? "no flags are set" : $"flags set: {OsdMapFlagNames.Format(flags)}";
         return ChangeResult.Ok(message);
+    }
+
+    /// <summary>Combines the flags with the given names, which the caller has validated.</summary>
+    private static OsdMapFlags CombineFlags(IEnumerable<string> names)
+    {
+        OsdMapFlags flags = OsdMapFlags.None;
+        foreach (string name in names)
+        {
+            flags |= OsdMapFlagNames.Find(name)!.Value;
+        }
+
+        return flags;
     }
 
     public static ChangeResult SetFullRatios(Draft draft, SetFullRatios command)

@@ -84,8 +84,9 @@ internal static class CrushEditApplier
             string? shortage = CheckPlacement(draft, next, pool, ref workSpent);
             if (shortage is not null && !force)
             {
+                bool wasExpensive = workSpent > CrushMapper.MaxWork;
                 ChangeResult refusal = ChangeResult.Refused(ErrorCode.PlacementImpossible, shortage);
-                return refusal with { WasExpensive = workSpent > CrushMapper.MaxWork };
+                return refusal with { WasExpensive = wasExpensive };
             }
 
             if (workSpent > MaxWorkForAllPools)

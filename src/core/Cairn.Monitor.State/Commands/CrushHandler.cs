@@ -3,6 +3,7 @@ using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using CrushBucket = Cairn.Crush.CrushBucket;
 using CrushException = Cairn.Crush.CrushException;
 using CrushLocation = Cairn.Crush.CrushLocation;
 using CrushTree = Cairn.Crush.CrushTree;
@@ -181,7 +182,8 @@ internal static class CrushHandler
     public static ChangeResult RenameBucket(Draft draft, CrushRenameBucket command)
     {
         CrushTree tree = draft.Map.Crush.Tree;
-        if (tree.FindBucket(command.Bucket) is null)
+        CrushBucket? bucket = tree.FindBucket(command.Bucket);
+        if (bucket is null)
         {
             // If the new name exists, the command was resent after a lost reply or repeated by a script, and nothing is
             // left to do.
@@ -193,8 +195,7 @@ internal static class CrushHandler
             return ChangeResult.NotFound(ErrorCode.CrushItemNotFound, $"bucket '{command.Bucket}' does not exist");
         }
 
-        int bucketId = tree.FindItem(command.Bucket)!.Value;
-        if (tree.IsShadow(bucketId))
+        if (tree.IsShadow(bucket.Id))
         {
             return ChangeResult.Refused(
                 ErrorCode.InvalidArgument,

@@ -127,22 +127,11 @@ internal static class CrushSetMapHandler
             return $"CRUSH rule '{tooLong.Name}' has {tooLong.Steps.Length} steps, but the limit is {MaxSteps}";
         }
 
-        // Each rule is tried in its worst case. Without reweights, all devices are out, so CRUSH exhausts its tries and
-        // finds nothing. The work limit applies to all rules together.
-        int[] results = new int[TrialReplicas];
+        // The work limit applies to all rules together.
         long totalWork = 0;
         foreach (CrushRule rule in crush.Rules.Values)
         {
-            crush.Mapper.Map(
-                rule.Id,
-                x: 0,
-                results,
-                reweights: default,
-                ChooseArgs.DefaultSet,
-                tries: default,
-                out int work
-            );
-            totalWork += work;
+            totalWork += MeasureWorstCaseWork(crush, rule);
             if (totalWork > CrushMapper.MaxWork)
             {
                 return $"CRUSH rule '{rule.Name}' takes too long to evaluate when no OSD is available; "
@@ -151,6 +140,25 @@ internal static class CrushSetMapHandler
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// Returns the work that a rule takes in its worst case. Without reweights, all devices are out, so CRUSH exhausts
+    /// its tries and finds nothing.
+    /// </summary>
+    private static int MeasureWorstCaseWork(CrushMap crush, CrushRule rule)
+    {
+        int[] results = new int[TrialReplicas];
+        crush.Mapper.Map(
+            rule.Id,
+            x: 0,
+            results,
+            reweights: default,
+            ChooseArgs.DefaultSet,
+            tries: default,
+            out int work
+        );
+        return work;
     }
 
     /// <summary>Returns the highest number of tries that a tunable or a step of a rule specifies.</summary>

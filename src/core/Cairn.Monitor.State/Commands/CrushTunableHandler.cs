@@ -31,6 +31,12 @@ internal static class CrushTunableHandler
             tunables = profile;
         }
 
+        return SetIndividualTunables(draft, command, tunables);
+    }
+
+    /// <summary>Applies the command's individual values on top of the given tunables, and stores the result.</summary>
+    private static ChangeResult SetIndividualTunables(Draft draft, CrushSetTunables command, CrushTunables tunables)
+    {
         foreach (CrushSetTunables.Types.Tunable tunable in command.Tunables)
         {
             if (tunable.Value is < 0 or > MaxValue)

@@ -24,11 +24,17 @@ internal static class CrushWeightSetHandler
             return CreatePoolNotFoundError(command.Pool);
         }
 
-        if (command.Positional && set.Pool is null)
+        int positions = 1;
+        if (command.Positional)
         {
-            return ChangeResult.Invalid(
-                "the compat weight set cannot be positional, because it is shared by pools of different sizes"
-            );
+            if (set.Pool is null)
+            {
+                return ChangeResult.Invalid(
+                    "the compat weight set cannot be positional, because it is shared by pools of different sizes"
+                );
+            }
+
+            positions = set.Pool.Size;
         }
 
         if (set.Exists)
@@ -36,7 +42,6 @@ internal static class CrushWeightSetHandler
             return ChangeResult.Ok($"{set.Name} already exists");
         }
 
-        int positions = command.Positional ? set.Pool!.Size : 1;
         CrushEditor editor = new(draft.Map.Crush);
         editor.WeightSets.Create(set.Id, positions);
         return CrushEditApplier.Apply(draft, editor, force: false, $"created {set.Name}");

@@ -35,6 +35,7 @@ internal static class ErasurePools
     /// </summary>
     public static ChangeResult? CheckProfile(PoolCreate command)
     {
+        // The size of an erasure-coded pool counts both its data shards and its parity shards.
         long parityShards = command.Size - command.DataShards;
         bool hasValidDataShards = command.DataShards is >= MinDataShards and <= MaxDataShards;
         bool hasValidParityShards = parityShards is >= 1 and <= MaxParityShards;

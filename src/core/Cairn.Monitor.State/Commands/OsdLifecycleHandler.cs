@@ -30,15 +30,7 @@ internal static class OsdLifecycleHandler
         int? idOfUuid = FindOsdByUuid(map, uuid);
         if (idOfUuid is not null)
         {
-            if (command.HasId && command.Id != idOfUuid)
-            {
-                return ChangeResult.Exists($"UUID {uuid} is already in use by osd.{idOfUuid}");
-            }
-
-            return ChangeResult.Ok($"osd.{idOfUuid} already exists") with
-            {
-                Osd = idOfUuid.Value,
-            };
+            return AnswerRepeatedCreate(command, uuid, idOfUuid.Value);
         }
 
         int id = command.HasId ? command.Id : FindLowestFreeId(map);
@@ -56,6 +48,20 @@ internal static class OsdLifecycleHandler
 
         draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { CreatedBy = command.CreatedBy });
         return StoreNewOsd(draft, osd, uuid, destroyed: existing);
+    }
+
+    /// <summary>Returns the ID that a UUID already has, unless the command asks for a different one.</summary>
+    private static ChangeResult AnswerRepeatedCreate(OsdCreate command, Guid uuid, int existingId)
+    {
+        if (command.HasId && command.Id != existingId)
+        {
+            return ChangeResult.Exists($"UUID {uuid} is already in use by osd.{existingId}");
+        }
+
+        return ChangeResult.Ok($"osd.{existingId} already exists") with
+        {
+            Osd = existingId,
+        };
     }
 
     public static ChangeResult Destroy(Draft draft, OsdDestroy command)
@@ -115,6 +121,13 @@ internal static class OsdLifecycleHandler
             );
         }
 
+        RemoveFromCluster(draft, osd);
+        return ChangeResult.Ok($"removed {osd}");
+    }
+
+    /// <summary>Removes an OSD's CRUSH item, state, record and configuration, and revokes its keys.</summary>
+    private static void RemoveFromCluster(Draft draft, OsdId osd)
+    {
         string name = osd.ToString();
         if (draft.Map.Crush.Tree.FindItem(name) is not null)
         {
@@ -130,7 +143,6 @@ internal static class OsdLifecycleHandler
         draft.Config = draft.Config.RemoveRange(draft.Config.Keys.Where(key => key.Section == name));
 
         KeyRevocationHandler.RevokeOnRemoval(draft, name);
-        return ChangeResult.Ok($"removed {osd}");
     }
 
     /// <summary>Adds a new OSD to the map.</summary>

@@ -21,7 +21,7 @@ internal static class OsdStateHandler
         foreach (int id in command.Osds)
         {
             OsdId osd = new(id);
-            OsdState state = draft.Map.GetOsd(osd)!;
+            OsdState state = GetExistingOsd(draft, osd);
             if (!state.In)
             {
                 RestoreWeight(draft, osd, state);
@@ -43,7 +43,7 @@ internal static class OsdStateHandler
         foreach (int id in command.Osds)
         {
             OsdId osd = new(id);
-            OsdState state = draft.Map.GetOsd(osd)!;
+            OsdState state = GetExistingOsd(draft, osd);
             if (state.In)
             {
                 draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { WeightBeforeOut = state.Weight });
@@ -67,7 +67,7 @@ internal static class OsdStateHandler
         foreach (int id in command.Osds)
         {
             OsdId osd = new(id);
-            OsdState state = draft.Map.GetOsd(osd)!;
+            OsdState state = GetExistingOsd(draft, osd);
             if (state.Up)
             {
                 OsdDownHandler.MarkDown(draft, osd, state, DownCause.Stopped, "by an administrator");
@@ -92,7 +92,7 @@ internal static class OsdStateHandler
         }
 
         OsdId osd = new(command.Osd);
-        OsdState state = draft.Map.GetOsd(osd)!;
+        OsdState state = GetExistingOsd(draft, osd);
         draft.SetOsd(osd, state with { Weight = FixedPoint.From(command.Weight), AutoOut = false });
         return ChangeResult.Ok($"set {osd} reweight to {CrushHandler.FormatWeight(command.Weight)}");
     }
@@ -111,7 +111,7 @@ internal static class OsdStateHandler
         }
 
         OsdId osd = new(command.Osd);
-        OsdState state = draft.Map.GetOsd(osd)!;
+        OsdState state = GetExistingOsd(draft, osd);
         draft.SetOsd(osd, state with { PrimaryAffinity = FixedPoint.From(command.Affinity) });
         return ChangeResult.Ok($"set {osd} primary affinity to {CrushHandler.FormatWeight(command.Affinity)}");
     }
@@ -136,6 +136,9 @@ internal static class OsdStateHandler
     }
 
     public static string FormatOsds(IEnumerable<int> ids) => string.Join(", ", ids.Select(static id => $"osd.{id}"));
+
+    /// <summary>Returns the state of an OSD whose existence the caller has checked.</summary>
+    private static OsdState GetExistingOsd(Draft draft, OsdId osd) => draft.Map.GetOsd(osd)!;
 
     /// <summary>Refuses a list of OSDs that is empty, or that has an unknown or destroyed OSD.</summary>
     private static ChangeResult? CheckCanMarkIn(Draft draft, IReadOnlyList<int> ids)

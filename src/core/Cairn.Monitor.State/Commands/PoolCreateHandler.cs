@@ -81,7 +81,8 @@ internal static class PoolCreateHandler
             map = map with { Crush = ErasurePools.EnsureRule(draft, command) };
         }
 
-        // The size is k + m. The default min_size is k + 1, or k if there is only one parity shard.
+        // The size counts data and parity shards. By default, writes need one shard more than the data shards, unless
+        // the pool has only one parity shard.
         int dataShards = (int)command.DataShards;
         int defaultMinSize = Math.Min(dataShards + 1, command.Size - 1);
         Pool pool = BuildPool(draft, command, defaultMinSize) with
@@ -129,13 +130,7 @@ internal static class PoolCreateHandler
             return CreateRuleNotFoundError(command.CrushRule);
         }
 
-        // Forcing skips the check that the OSDs can accommodate the pool, but not the check of the rule's type.
-        ChangeResult? refusal = pool.Type == PoolType.Erasure ? ErasurePools.CheckRule(rule) : null;
-        if (!command.Force)
-        {
-            refusal ??= PoolLimits.CheckNewPool(draft, map, pool, rule);
-        }
-
+        ChangeResult? refusal = CheckRuleSuitsPool(draft, map, pool, rule, command);
         if (refusal is not null)
         {
             return refusal;
@@ -151,6 +146,26 @@ internal static class PoolCreateHandler
         PoolIdentityHandler.Assign(draft, pool.Id, commandId);
         Volumes.CatalogLoader.OnPoolCreated(draft, pool.Id);
         return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = pool.Id };
+    }
+
+    /// <summary>
+    /// Refuses a rule of the wrong type and, unless the command is forced, a pool that the OSDs cannot accommodate.
+    /// </summary>
+    private static ChangeResult? CheckRuleSuitsPool(
+        Draft draft,
+        OsdMap map,
+        Pool pool,
+        CrushRule rule,
+        PoolCreate command
+    )
+    {
+        ChangeResult? wrongRuleType = pool.Type == PoolType.Erasure ? ErasurePools.CheckRule(rule) : null;
+        if (wrongRuleType is not null)
+        {
+            return wrongRuleType;
+        }
+
+        return command.Force ? null : PoolLimits.CheckNewPool(draft, map, pool, rule);
     }
 
     private static ChangeResult CreateRuleNotFoundError(string name)

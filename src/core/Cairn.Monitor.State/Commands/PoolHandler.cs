@@ -81,18 +81,10 @@ internal static class PoolHandler
         }
 
         Pool renamed = pool with { Name = command.NewName, LastChange = draft.NextEpoch };
-        if (!command.Confirm)
+        ChangeResult? refusal = command.Confirm ? null : CheckAccessAfterRename(draft, renamed);
+        if (refusal is not null)
         {
-            OsdMap next = draft.Map with { Pools = draft.Map.Pools.SetItem(pool.Id, renamed) };
-            ChangeResult? refusal = OpenVolumeGuard.CheckAccess(
-                draft,
-                next,
-                cause: "capabilities still refer to the old name"
-            );
-            if (refusal is not null)
-            {
-                return refusal;
-            }
+            return refusal;
         }
 
         draft.SetPool(renamed);
@@ -103,6 +95,13 @@ internal static class PoolHandler
         {
             Pool = pool.Id,
         };
+    }
+
+    /// <summary>Refuses a new name with which a client would lose access to a volume that it has open.</summary>
+    private static ChangeResult? CheckAccessAfterRename(Draft draft, Pool renamed)
+    {
+        OsdMap next = draft.Map with { Pools = draft.Map.Pools.SetItem(renamed.Id, renamed) };
+        return OpenVolumeGuard.CheckAccess(draft, next, cause: "capabilities still refer to the old name");
     }
 
     /// <summary>Returns the result message, which lists the clients whose capabilities mention either name.</summary>

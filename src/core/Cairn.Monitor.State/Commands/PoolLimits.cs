@@ -109,7 +109,7 @@ internal static class PoolLimits
                 break;
             }
 
-            int positions = map.Crush.Mapper.Map(
+            int resultCount = map.Crush.Mapper.Map(
                 rule.Id,
                 input,
                 results,
@@ -120,8 +120,10 @@ internal static class PoolLimits
             );
             spent += work;
 
-            int holes = results.AsSpan(0, positions).Count(CrushMap.NoItem);
-            mostPlaced = Math.Max(mostPlaced, positions - holes);
+            // A position for which CRUSH found no OSD holds NoItem.
+            int unfilled = results.AsSpan(0, resultCount).Count(CrushMap.NoItem);
+            int placed = resultCount - unfilled;
+            mostPlaced = Math.Max(mostPlaced, placed);
         }
 
         return mostPlaced;

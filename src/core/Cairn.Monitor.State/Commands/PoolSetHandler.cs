@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Cairn.Crush;
 using Cairn.Maps;
@@ -31,12 +32,12 @@ internal static class PoolSetHandler
         }
 
         PoolUpdate update = GetUpdate(draft, pool, command);
-        if (update.Refusal is not null)
+        if (update.IsRefused)
         {
             return update.Refusal;
         }
 
-        Pool changed = update.Pool!;
+        Pool changed = update.Pool;
         if (!changed.Equals(pool))
         {
             draft.SetPool(changed with { LastChange = draft.NextEpoch });
@@ -178,6 +179,12 @@ internal static class PoolSetHandler
             );
         }
 
+        return ApplyPgNum(draft, pool, (uint)pgNum, command);
+    }
+
+    /// <summary>Returns the pool with a pg_num from an administrator or the autoscaler, or the refusal.</summary>
+    private static PoolUpdate ApplyPgNum(Draft draft, Pool pool, uint pgNum, PoolSet command)
+    {
         // A manual change turns the autoscaler off. A change by the autoscaler is obsolete if that has happened since.
         bool isManual = command.AutoscalerReason.Length == 0;
         if (isManual)
@@ -192,7 +199,7 @@ internal static class PoolSetHandler
             );
         }
 
-        return AcceptIfPlaceable(draft, pool with { PgNum = (uint)pgNum }, command);
+        return AcceptIfPlaceable(draft, pool with { PgNum = pgNum }, command);
     }
 
     /// <summary>
@@ -329,6 +336,10 @@ internal static class PoolSetHandler
     /// <summary>Either the pool with the new setting, or the refusal of the command.</summary>
     private readonly record struct PoolUpdate(Pool? Pool, ChangeResult? Refusal)
     {
+        [MemberNotNullWhen(true, nameof(Refusal))]
+        [MemberNotNullWhen(false, nameof(Pool))]
+        public bool IsRefused => Refusal is not null;
+
         public static PoolUpdate Accept(Pool pool) => new(pool, Refusal: null);
 
         public static PoolUpdate Refuse(ChangeResult refusal) => new(Pool: null, refusal);

@@ -25,10 +25,7 @@ internal static class UpmapPlanHandler
 
         foreach (UpmapItemsSet change in command.Changes)
         {
-            ChangeResult result =
-                change.Items.Count == 0
-                    ? PgOverrideHandler.RemoveUpmapItems(draft, new UpmapItemsRemove { Pg = change.Pg })
-                    : PgOverrideHandler.SetUpmapItems(draft, change);
+            ChangeResult result = ApplyChange(draft, change);
             if (result.Status != CommandStatus.Ok)
             {
                 // The plan is applied entirely or not at all, so its earlier changes are undone.
@@ -38,5 +35,16 @@ internal static class UpmapPlanHandler
         }
 
         return ChangeResult.Ok($"updated the upmap items of {command.Changes.Count} PG(s)");
+    }
+
+    /// <summary>Sets the upmap items of one PG, or removes them if the change has none.</summary>
+    private static ChangeResult ApplyChange(Draft draft, UpmapItemsSet change)
+    {
+        if (change.Items.Count == 0)
+        {
+            return PgOverrideHandler.RemoveUpmapItems(draft, new UpmapItemsRemove { Pg = change.Pg });
+        }
+
+        return PgOverrideHandler.SetUpmapItems(draft, change);
     }
 }

@@ -49,15 +49,7 @@ internal static class OsdBootHandler
         bool wasUpInPreviousEpoch = draft.PreviousMap.GetOsd(osd) is { Up: true };
         if (wasUpInPreviousEpoch)
         {
-            // An earlier change in the same log entry may have marked it down already.
-            if (state.Up)
-            {
-                OsdDownHandler.MarkDown(draft, osd, state, DownCause.ProcessGone, "the daemon restarted");
-            }
-
-            return ChangeResult.RetryLater(
-                $"{osd} is still marked up; waiting for its previous instance to be marked down"
-            );
+            return MarkPreviousProcessDown(draft, osd, state);
         }
 
         ChangeResult? refusal = CheckBootAllowed(draft, osd, record, boot);
@@ -69,6 +61,20 @@ internal static class OsdBootHandler
         MarkUp(draft, osd, state, record, boot);
         UpdateLocation(draft, osd, boot);
         return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.NextEpoch.Value };
+    }
+
+    /// <summary>Marks the previous process of a restarted OSD down, and asks the new one to retry its boot.</summary>
+    private static ChangeResult MarkPreviousProcessDown(Draft draft, OsdId osd, OsdState state)
+    {
+        // An earlier change in the same log entry may have marked it down already.
+        if (state.Up)
+        {
+            OsdDownHandler.MarkDown(draft, osd, state, DownCause.ProcessGone, "the daemon restarted");
+        }
+
+        return ChangeResult.RetryLater(
+            $"{osd} is still marked up; waiting for its previous instance to be marked down"
+        );
     }
 
     /// <summary>Refuses an OSD that has been destroyed, or whose disk is not the one that the map lists.</summary>
@@ -137,9 +143,6 @@ internal static class OsdBootHandler
         bool canMarkIn = !draft.Map.Flags.HasFlag(OsdMapFlags.NoIn);
         uint weight = canMarkIn ? GetWeightAfterBoot(state, record) : state.Weight;
 
-        // An OSD that crashed reports no clean interval, so the previous one is kept.
-        bool hasCleanInterval = boot.CleanEnd >= boot.CleanBegin && boot.CleanBegin > 0;
-
         OsdState newState = state with
         {
             Up = true,
@@ -150,10 +153,8 @@ internal static class OsdBootHandler
             DataAddress = boot.DataAddress,
             HeartbeatAddress = boot.HeartbeatAddress,
             AdminAddress = boot.AdminAddress,
-            LastCleanBegin = hasCleanInterval ? new Epoch(boot.CleanBegin) : state.LastCleanBegin,
-            LastCleanEnd = hasCleanInterval ? new Epoch(boot.CleanEnd) : state.LastCleanEnd,
         };
-        draft.SetOsd(osd, newState);
+        draft.SetOsd(osd, WithCleanInterval(newState, boot));
 
         // Once the OSD is in, the weight that was saved when it was marked out is no longer needed.
         bool isMarkedIn = canMarkIn && weight > 0;
@@ -161,6 +162,25 @@ internal static class OsdBootHandler
         RecordBoot(draft, osd, record with { WeightBeforeOut = weightBeforeOut }, boot);
 
         draft.SetChangeReason(osd, DescribeBoot(state, record, boot));
+    }
+
+    /// <summary>
+    /// Records the epochs during which the OSD last ran before it stopped cleanly. An OSD that crashed reports no such
+    /// interval, so the previous one is kept.
+    /// </summary>
+    private static OsdState WithCleanInterval(OsdState state, OsdBooted boot)
+    {
+        bool hasCleanInterval = boot.CleanEnd >= boot.CleanBegin && boot.CleanBegin > 0;
+        if (!hasCleanInterval)
+        {
+            return state;
+        }
+
+        return state with
+        {
+            LastCleanBegin = new Epoch(boot.CleanBegin),
+            LastCleanEnd = new Epoch(boot.CleanEnd),
+        };
     }
 
     /// <summary>

@@ -51,25 +51,26 @@ internal static class OsdDownHandler
     /// </remarks>
     private static OsdRecord ApplyFlapDamping(Draft draft, OsdRecord record)
     {
-        const int MaxDoublings = 5;
-        Limits limits = draft.Limits;
-        long periodStartMs = draft.ClockMs - (long)limits.FlapPeriodMs;
+        long periodStartMs = draft.ClockMs - (long)draft.Limits.FlapPeriodMs;
         ImmutableArray<long> earlierDowns = record.FlapDownsUnixMs.RemoveAll(atMs => atMs < periodStartMs);
         ImmutableArray<long> downs = earlierDowns.Add(draft.ClockMs);
+        return record with { FlapDownsUnixMs = downs, BootDelayedUntilUnixMs = GetBootDelayEndMs(draft, downs.Length) };
+    }
 
-        long delayedUntilMs = 0;
-        int excessDowns = downs.Length - (int)limits.FlapDownsMax;
+    /// <summary>Returns when an OSD that was marked down this often may boot again, or 0 if it need not wait.</summary>
+    private static long GetBootDelayEndMs(Draft draft, int downCount)
+    {
+        const int MaxDoublings = 5;
+        Limits limits = draft.Limits;
+        int excessDowns = downCount - (int)limits.FlapDownsMax;
         bool isDampingEnabled = limits.FlapDownsMax > 0;
-        if (isDampingEnabled && excessDowns > 0)
+        if (!isDampingEnabled || excessDowns <= 0)
         {
-            int doublings = Math.Min(excessDowns - 1, MaxDoublings);
-            delayedUntilMs = draft.ClockMs + ((long)limits.FlapDelayMs << doublings);
+            return 0;
         }
 
-        return record with
-        {
-            FlapDownsUnixMs = downs,
-            BootDelayedUntilUnixMs = delayedUntilMs,
-        };
+        int doublings = Math.Min(excessDowns - 1, MaxDoublings);
+        long delayMs = (long)limits.FlapDelayMs << doublings;
+        return draft.ClockMs + delayMs;
     }
 }

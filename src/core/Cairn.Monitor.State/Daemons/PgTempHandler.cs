@@ -32,8 +32,8 @@ internal static class PgTempHandler
     }
 
     /// <summary>
-    /// Sets or clears the <c>pg_temp</c> entry of one PG, as <paramref name="osd"/> has requested. A request that does
-    /// not fit the current map is dropped silently.
+    /// Sets or clears a PG's <c>pg_temp</c> entry, which lists the OSDs that serve it in place of its regular ones (the
+    /// up set), as <paramref name="osd"/> has requested. A request that does not fit the map is dropped silently.
     /// </summary>
     private static void SetPgTemp(Draft draft, OsdId osd, PgId pg, ImmutableArray<OsdId> acting)
     {

@@ -95,9 +95,7 @@ internal static class CertificateHealth
     /// </summary>
     public static void CheckCaKeys(HealthInput input, HealthCheckCollector checks)
     {
-        bool LacksCaKey(string monitor) => input.MonitorStats.GetValueOrDefault(monitor) is { LacksCaKey: true };
-
-        if (!input.MonitorsInQuorum.All(LacksCaKey))
+        if (!input.MonitorsInQuorum.All(monitor => LacksCaKey(input, monitor)))
         {
             return;
         }
@@ -111,10 +109,13 @@ internal static class CertificateHealth
             );
         }
 
-        checks.AddIfAny("MON_CA_KEY_MISSING", HealthSeverity.HealthWarn, detail, static _ =>
+        checks.AddIfAny("MON_CA_KEY_MISSING", HealthSeverity.HealthWarn, detail, summary: static _ =>
             "no monitor in the quorum has the CA key; hosts cannot join and certificates cannot be renewed"
         );
     }
+
+    private static bool LacksCaKey(HealthInput input, string monitor) =>
+        input.MonitorStats.GetValueOrDefault(monitor) is { LacksCaKey: true };
 
     /// <summary>Checks the certificate of the client that requested the health report.</summary>
     public static void CheckClientCertificate(HealthInput input, HealthCheckCollector checks)

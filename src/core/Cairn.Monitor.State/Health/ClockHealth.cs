@@ -43,9 +43,8 @@ internal static class ClockHealth
     private static List<ClockSkew> GetClockSkews(HealthInput input)
     {
         List<ClockSkew> clocks = [];
-        foreach (
-            (string name, long aheadMs) in input.MonitorClockSkewMs.OrderBy(static m => m.Key, StringComparer.Ordinal)
-        )
+        var monitorsByName = input.MonitorClockSkewMs.OrderBy(static monitor => monitor.Key, StringComparer.Ordinal);
+        foreach ((string name, long aheadMs) in monitorsByName)
         {
             clocks.Add(new ClockSkew($"mon.{name}", Members: "", aheadMs));
         }
@@ -55,7 +54,7 @@ internal static class ClockHealth
         var hosts = input.GetUpOsdStats().GroupBy(stat => GetHostLabel(input.Map, stat.Osd));
         foreach (IGrouping<string, OsdStat> host in hosts)
         {
-            OsdStat bestReport = host.MaxBy(static stat => Math.Abs(stat.ClockAheadMs))!;
+            OsdStat bestReport = host.OrderByDescending(static stat => Math.Abs(stat.ClockAheadMs)).First();
             string osds = string.Join(", ", host.Select(static stat => $"osd.{stat.Osd}"));
             clocks.Add(new ClockSkew(host.Key, Members: $" ({osds})", bestReport.ClockAheadMs));
         }

@@ -42,19 +42,24 @@ internal static class DiskHealth
                     continue;
                 }
 
-                string location = OsdLocationFormatter.Format(input.Map, stat.Osd);
-                string peers = deviceClass.Key.Length > 0 ? $"other OSDs of class {deviceClass.Key}" : "other OSDs";
                 slowOsds.Add($"osd.{stat.Osd}");
-                string detail =
-                    $"osd.{stat.Osd} ({location}): {comparison} for {peers}; "
-                    + $"check the disk with 'smartctl -a', or migrate its data with 'cairn osd out {stat.Osd}'";
-                findings.Add(Finding.ForOsd(stat.Osd, detail));
+                findings.Add(CreateFinding(input.Map, stat.Osd, deviceClass.Key, comparison));
             }
         }
 
         checks.AddIfAny("OSD_SLOW_DISK", HealthSeverity.HealthWarn, findings, count =>
             $"{count} OSD(s) have much higher disk latency than their peers: {string.Join(", ", slowOsds)}"
         );
+    }
+
+    private static Finding CreateFinding(OsdMap map, int osd, string deviceClass, string comparison)
+    {
+        string location = OsdLocationFormatter.Format(map, osd);
+        string peers = deviceClass.Length > 0 ? $"other OSDs of class {deviceClass}" : "other OSDs";
+        string detail =
+            $"osd.{osd} ({location}): {comparison} for {peers}; "
+            + $"check the disk with 'smartctl -a', or migrate its data with 'cairn osd out {osd}'";
+        return Finding.ForOsd(osd, detail);
     }
 
     /// <summary>

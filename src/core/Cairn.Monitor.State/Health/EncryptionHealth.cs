@@ -124,29 +124,23 @@ internal static class EncryptionHealth
     /// </summary>
     private static bool SpansHosts(OsdMap map)
     {
-        var osdAddresses = map
-            .Osds.Where(static osd => osd is { Destroyed: false })
-            .Select(static osd => osd!.DataAddress);
-        var monitorAddresses = map.Monitors.Members.Select(static monitor => monitor.Address);
+        var osds = map.Osds.OfType<Maps.OsdState>().Where(static osd => !osd.Destroyed);
+        var osdHosts = osds.Select(static osd => GetHost(osd.DataAddress));
+        var monitorHosts = map.Monitors.Members.Select(static monitor => GetHost(monitor.Address));
+        HashSet<string> networkHosts = [.. osdHosts.Concat(monitorHosts).Where(IsNetworkHost)];
+        return networkHosts.Count > 1;
+    }
 
-        HashSet<string> hosts = [];
-        foreach (string address in osdAddresses.Concat(monitorAddresses))
-        {
-            // An address is HOST:PORT. It is empty if the OSD has never booted.
-            string host = address[..Math.Max(0, address.LastIndexOf(':'))];
-            bool isLoopback = host == "[::1]" || host.StartsWith("127.", StringComparison.Ordinal);
-            if (host.Length == 0 || isLoopback)
-            {
-                continue;
-            }
+    /// <summary>Returns the host in HOST:PORT. The address of an OSD that has never booted is empty.</summary>
+    private static string GetHost(string address)
+    {
+        int colon = address.LastIndexOf(':');
+        return colon < 0 ? "" : address[..colon];
+    }
 
-            hosts.Add(host);
-            if (hosts.Count > 1)
-            {
-                return true;
-            }
-        }
-
-        return false;
+    private static bool IsNetworkHost(string host)
+    {
+        bool isLoopback = host == "[::1]" || host.StartsWith("127.", StringComparison.Ordinal);
+        return host.Length > 0 && !isLoopback;
     }
 }

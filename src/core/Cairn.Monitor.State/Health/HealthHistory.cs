@@ -58,30 +58,39 @@ public sealed class HealthHistory
     public ImmutableArray<HealthChange> Record(HealthReport report)
     {
         UpdateStartTimes(report);
-        var raised = report.Checks.ToImmutableSortedDictionary(
+        ImmutableSortedDictionary<string, HealthCheck> raisedNow = GetRaisedChecks(report);
+
+        var changes = ImmutableArray.CreateBuilder<HealthChange>();
+        IEnumerable<string> codes = _raised.Keys.Union(raisedNow.Keys, StringComparer.Ordinal);
+        foreach (string code in codes.Order(StringComparer.Ordinal))
+        {
+            HealthCheck? before = _raised.GetValueOrDefault(code);
+            HealthCheck? after = raisedNow.GetValueOrDefault(code);
+            changes.AddRange(GetChanges(before, after));
+        }
+
+        _raised = raisedNow;
+        return changes.ToImmutable();
+    }
+
+    /// <summary>
+    /// Returns the checks of a report by code. The provisional report of a new leader may be incomplete, so the checks
+    /// that were raised before are added to it.
+    /// </summary>
+    private ImmutableSortedDictionary<string, HealthCheck> GetRaisedChecks(HealthReport report)
+    {
+        var reported = report.Checks.ToImmutableSortedDictionary(
             keySelector: static check => check.Code,
             elementSelector: static check => check,
             StringComparer.Ordinal
         );
-
-        var changes = ImmutableArray.CreateBuilder<HealthChange>();
-        IEnumerable<string> codes = _raised.Keys.Union(raised.Keys, StringComparer.Ordinal);
-        foreach (string code in codes.Order(StringComparer.Ordinal))
+        if (!report.IsProvisional)
         {
-            HealthCheck? before = _raised.GetValueOrDefault(code);
-            HealthCheck? after = raised.GetValueOrDefault(code);
-            if (after is null && report.IsProvisional)
-            {
-                // A provisional report may be incomplete, so the missing check is carried over as still raised.
-                raised = raised.Add(code, before!);
-                continue;
-            }
-
-            changes.AddRange(GetChanges(before, after));
+            return reported;
         }
 
-        _raised = raised;
-        return changes.ToImmutable();
+        var missing = _raised.Where(entry => !reported.ContainsKey(entry.Key));
+        return reported.AddRange(missing);
     }
 
     public bool IsHealthy => _raised.IsEmpty;

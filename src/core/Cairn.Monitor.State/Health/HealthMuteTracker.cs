@@ -25,12 +25,7 @@ public sealed class HealthMuteTracker
     /// <returns>The codes of the checks whose mutes should be cleared.</returns>
     public ImmutableArray<string> FindMutesToClear(MonitorState state, HealthReport report)
     {
-        // The counts of checks that are no longer muted are forgotten, so that a later mute starts afresh.
-        string[] unmutedCodes = [.. _lastCounts.Keys.Where(code => !state.Mutes.ContainsKey(code))];
-        foreach (string code in unmutedCodes)
-        {
-            _lastCounts.Remove(code);
-        }
+        ForgetUnmutedChecks(state);
 
         var cleared = ImmutableArray.CreateBuilder<string>();
         foreach ((string code, HealthMute mute) in state.Mutes)
@@ -54,5 +49,15 @@ public sealed class HealthMuteTracker
         }
 
         return cleared.ToImmutable();
+    }
+
+    /// <summary>Forgets the counts of checks that are no longer muted, so that a later mute starts afresh.</summary>
+    private void ForgetUnmutedChecks(MonitorState state)
+    {
+        string[] unmutedCodes = [.. _lastCounts.Keys.Where(code => !state.Mutes.ContainsKey(code))];
+        foreach (string code in unmutedCodes)
+        {
+            _lastCounts.Remove(code);
+        }
     }
 }

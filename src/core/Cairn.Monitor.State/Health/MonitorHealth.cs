@@ -67,12 +67,14 @@ internal static class MonitorHealth
 
             ulong available = stat.DataAvailableBytes;
             ulong shutdownLimit = stat.DataAvailableMinBytes;
+            bool isNearLimit = available < LowSpaceFactor * shutdownLimit;
+            bool isVeryNearLimit = available < CriticalSpaceFactor * shutdownLimit;
             bool hasHighFreeRatio = available >= LowRatio * stat.DataTotalBytes;
-            if (available < CriticalSpaceFactor * shutdownLimit)
+            if (isVeryNearLimit)
             {
                 critical.Add(FormatDiskDetail(name, stat));
             }
-            else if (available < LowSpaceFactor * shutdownLimit && !hasHighFreeRatio)
+            else if (isNearLimit && !hasHighFreeRatio)
             {
                 low.Add(FormatDiskDetail(name, stat));
             }

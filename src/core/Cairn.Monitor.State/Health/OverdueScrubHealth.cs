@@ -33,9 +33,12 @@ internal static class OverdueScrubHealth
             // A deep scrub also counts as a regular one.
             long deepAgeMs = input.NowUnixMs - stat.LastDeepScrubUnixMs;
             long ageMs = Math.Min(deepAgeMs, input.NowUnixMs - stat.LastScrubUnixMs);
+            if (deepAgeMs <= GraceMs)
+            {
+                continue; // Within the grace period, neither kind of scrub is overdue.
+            }
 
-            // Within the grace period, no scrub is overdue, so the primary's intervals need not be looked up.
-            OsdStat? primary = deepAgeMs > GraceMs ? input.Stats.GetOsdStat(view.Mapping.ActingPrimary) : null;
+            OsdStat? primary = input.Stats.GetOsdStat(view.Mapping.ActingPrimary);
 
             if (IsOverdue(ageMs, GetScrubIntervalMs(pool, primary)))
             {

@@ -201,18 +201,24 @@ internal static class PgHealth
     /// </summary>
     private static List<string> DescribeMissingShards(PgView view)
     {
-        List<string> shards = [];
-        if (view.Stat is not null && view.Stat.MissingShards.Count > 0)
+        if (view.Stat is null || view.Stat.MissingShards.Count == 0)
         {
-            foreach ((int shard, int lastOsdId) in view.Stat.MissingShards.OrderBy(static entry => entry.Key))
-            {
-                OsdId lastOsd = new(lastOsdId);
-                shards.Add(lastOsd.IsValid ? $"{shard} (last on {lastOsd})" : $"{shard}");
-            }
-
-            return shards;
+            return ListShardsWithoutOsd(view);
         }
 
+        List<string> shards = [];
+        foreach ((int shard, int lastOsdId) in view.Stat.MissingShards.OrderBy(static entry => entry.Key))
+        {
+            OsdId lastOsd = new(lastOsdId);
+            shards.Add(lastOsd.IsValid ? $"{shard} (last on {lastOsd})" : $"{shard}");
+        }
+
+        return shards;
+    }
+
+    private static List<string> ListShardsWithoutOsd(PgView view)
+    {
+        List<string> shards = [];
         for (int shard = 0; shard < view.Mapping.Acting.Length; shard++)
         {
             if (!view.Mapping.Acting[shard].IsValid)

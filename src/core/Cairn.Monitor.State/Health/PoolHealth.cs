@@ -53,11 +53,7 @@ internal static class PoolHealth
             (HealthSubjectKind quota, double usedRatio) = GetMostUsedQuota(pool, usage);
             if (usedRatio >= input.Map.NearfullRatio && usedRatio < 1)
             {
-                string setting = quota == HealthSubjectKind.ByteQuota ? "quota_max_bytes" : "quota_max_objects";
-                string detail =
-                    $"pool '{pool.Name}' has used {(int)(100 * usedRatio)}% of its quota; "
-                    + $"raise the quota with 'cairn pool set {pool.Name} {setting} VALUE'";
-                nearFull.Add(new Finding(quota, pool.Name, detail));
+                nearFull.Add(CreateNearFullFinding(pool, quota, usedRatio));
             }
         }
 
@@ -65,6 +61,15 @@ internal static class PoolHealth
         checks.AddIfAny("POOL_NEAR_FULL", HealthSeverity.HealthWarn, nearFull, count =>
             $"{count} pool(s) nearing quota"
         );
+    }
+
+    private static Finding CreateNearFullFinding(Pool pool, HealthSubjectKind quota, double usedRatio)
+    {
+        string setting = quota == HealthSubjectKind.ByteQuota ? "quota_max_bytes" : "quota_max_objects";
+        string detail =
+            $"pool '{pool.Name}' has used {(int)(100 * usedRatio)}% of its quota; "
+            + $"raise the quota with 'cairn pool set {pool.Name} {setting} VALUE'";
+        return new Finding(quota, pool.Name, detail);
     }
 
     /// <summary>Returns the quota that the pool is closest to, and the fraction of it that is used.</summary>

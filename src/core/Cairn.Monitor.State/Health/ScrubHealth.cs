@@ -15,7 +15,7 @@ internal static class ScrubHealth
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         PgView[] inconsistent = [.. input.Pgs.Where(view => view.Stat is { ScrubErrors: > 0 })];
-        ulong errors = inconsistent.Aggregate(0UL, (total, view) => total + view.Stat!.ScrubErrors);
+        ulong errors = CountErrors(inconsistent);
         if (errors == 0)
         {
             return;
@@ -27,7 +27,7 @@ internal static class ScrubHealth
         string summary = $"{errors} scrub errors";
 
         // The summary names the OSDs only if every error has been traced to one.
-        ulong attributed = byOsd.Aggregate(0UL, (total, osd) => total + osd.Errors);
+        ulong attributed = CountAttributedErrors(byOsd);
         if (attributed < errors)
         {
             detail.Add(FormatUnattributed(inconsistent, errors - attributed));
@@ -39,6 +39,12 @@ internal static class ScrubHealth
 
         checks.Add("OSD_SCRUB_ERRORS", HealthSeverity.HealthErr, summary, errors, detail, findings: findings);
     }
+
+    private static ulong CountErrors(PgView[] pgs) =>
+        pgs.Aggregate(0UL, static (total, view) => total + (view.Stat?.ScrubErrors ?? 0));
+
+    private static ulong CountAttributedErrors(OsdErrors[] byOsd) =>
+        byOsd.Aggregate(0UL, static (total, osd) => total + osd.Errors);
 
     /// <summary>Returns the errors that have been traced to each OSD. The OSD with the most errors is first.</summary>
     private static OsdErrors[] GroupErrorsByOsd(PgView[] inconsistent)

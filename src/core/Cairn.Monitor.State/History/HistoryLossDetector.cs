@@ -112,14 +112,7 @@ public sealed class HistoryLossDetector
     /// <param name="subtreeType">The type of the failure domain: <c>mon_osd_reporter_subtree_level</c>.</param>
     public LostHistory? Evaluate(OsdMap map, string subtreeType, long nowMs)
     {
-        // The reports of destroyed OSDs are dropped permanently. Their IDs may be removed from the map next, and an ID
-        // that is not in the map counts as a witness, because it may have been created in the lost epochs.
-        OsdId[] destroyed = _divergent.Keys.Where(osd => map.GetOsd(osd) is { Destroyed: true }).ToArray();
-        foreach (OsdId osd in destroyed)
-        {
-            _divergent.Remove(osd);
-        }
-
+        DropReportsOfDestroyedOsds(map);
         if (_divergent.Count == 0)
         {
             return null;
@@ -131,6 +124,19 @@ public sealed class HistoryLossDetector
         ];
         bool isConfirmed = !AreReportersOverruled(map, subtreeType, nowMs);
         return new LostHistory(map.Version, reporters, isConfirmed);
+    }
+
+    /// <summary>
+    /// Drops the reports of destroyed OSDs permanently. Their IDs may be removed from the map next, and an ID that is
+    /// not in the map counts as a witness, because it may have been created in the lost epochs.
+    /// </summary>
+    private void DropReportsOfDestroyedOsds(OsdMap map)
+    {
+        OsdId[] destroyed = _divergent.Keys.Where(osd => map.GetOsd(osd) is { Destroyed: true }).ToArray();
+        foreach (OsdId osd in destroyed)
+        {
+            _divergent.Remove(osd);
+        }
     }
 
     /// <summary>
@@ -146,22 +152,29 @@ public sealed class HistoryLossDetector
             divergentDomains.Add(FailureDomainResolver.GetDomain(map, osd, subtreeType));
         }
 
-        HashSet<int> consistentDomains = [];
-        foreach ((OsdId osd, Report report) in _consistent)
-        {
-            bool isRecent = nowMs - report.SinceMs < ConfirmationTimeoutMs;
-            if (isRecent)
-            {
-                consistentDomains.Add(FailureDomainResolver.GetDomain(map, osd, subtreeType));
-            }
-        }
-
+        HashSet<int> consistentDomains = GetRecentlyConsistentDomains(map, subtreeType, nowMs);
         consistentDomains.ExceptWith(divergentDomains);
 
         long firstReportMs = _divergent.Values.Min(static report => report.SinceMs);
         return divergentDomains.Count == 1
             && consistentDomains.Count >= MinConfirmingDomains
             && nowMs - firstReportMs >= ConfirmationTimeoutMs;
+    }
+
+    /// <summary>Returns the failure domains in which an OSD has recently agreed with the monitors' history.</summary>
+    private HashSet<int> GetRecentlyConsistentDomains(OsdMap map, string subtreeType, long nowMs)
+    {
+        HashSet<int> domains = [];
+        foreach ((OsdId osd, Report report) in _consistent)
+        {
+            bool isRecent = nowMs - report.SinceMs < ConfirmationTimeoutMs;
+            if (isRecent)
+            {
+                domains.Add(FailureDomainResolver.GetDomain(map, osd, subtreeType));
+            }
+        }
+
+        return domains;
     }
 
     private readonly record struct Report(MapVersion Newest, long SinceMs);

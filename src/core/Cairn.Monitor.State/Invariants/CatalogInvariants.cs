@@ -85,16 +85,22 @@ internal static class CatalogInvariants
     /// <summary>Checks that no clone has lost its parent snapshot.</summary>
     public static void CheckParents(MonitorState before, MonitorState after)
     {
+        if (before.Map is null || after.Map is null)
+        {
+            return; // The cluster has not been initialized yet.
+        }
+
         // Loading a pool may add clones whose parents were lost.
-        if (before.Volumes.GetPendingPools(before.Map!).Any())
+        if (before.Volumes.GetPendingPools(before.Map).Any())
         {
             return;
         }
 
-        CatalogView earlier = new(before.Map!, before.Volumes);
-        foreach ((VolumeSnapshotKey parent, ImmutableSortedSet<VolumeKey> clones) in after.Volumes.Children)
+        CatalogView earlier = new(before.Map, before.Volumes);
+        foreach ((VolumeSnapshotKey parent, ImmutableSortedSet<VolumeKey> remainingClones) in after.Volumes.Children)
         {
-            if (!Exists(before.Map!, parent) || Exists(after.Map!, parent))
+            bool wasParentRemoved = Exists(before.Map, parent) && !Exists(after.Map, parent);
+            if (!wasParentRemoved)
             {
                 continue;
             }
@@ -102,7 +108,7 @@ internal static class CatalogInvariants
             foreach (CatalogVolume clone in earlier.GetClones(parent.Volume, parent.Snapshot))
             {
                 Invariant.Require(
-                    !clones.Contains(clone.Key),
+                    !remainingClones.Contains(clone.Key),
                     $"snapshot {parent.Snapshot} must be kept for its clone {clone.Key}"
                 );
             }
@@ -155,13 +161,13 @@ internal static class CatalogInvariants
             $"the object size of volume {key} must not change"
         );
 
-        NamespaceState? state = map.Namespaces.GetValueOrDefault(key.Namespace);
-        bool isLocked = state is not null && !state.Writers.IsEmpty;
         bool hasEnteredTrash = earlier.Record.Trash is null && volume.Record.Trash is not null;
-        Invariant.Require(
-            !hasEnteredTrash || !isLocked,
-            $"the writers of volume {key} must be fenced when it is removed"
-        );
+        if (hasEnteredTrash)
+        {
+            NamespaceState? state = map.Namespaces.GetValueOrDefault(key.Namespace);
+            bool hasNoWriters = state is null || state.Writers.IsEmpty;
+            Invariant.Require(hasNoWriters, $"the writers of volume {key} must be fenced when it is removed");
+        }
     }
 
     /// <summary>Checks a volume that has left the catalog.</summary>

@@ -51,21 +51,34 @@ internal static class CaRotationHandler
             );
         }
 
-        // Dropping a CA locks out the clients whose certificates it has issued. That can be checked only if the command
-        // has the key ID of the remaining CA.
-        bool trustsOnlyOneCa = requested.Next.IsEmpty && requested.Previous.IsEmpty;
-        if (trustsOnlyOneCa && !command.Confirm && command.CurrentKeyId != 0)
+        ChangeResult? refusal = CheckNoClientIsLockedOut(draft, command, requested);
+        if (refusal is not null)
         {
-            ChangeResult? refusal = CheckOpenVolumes(draft, command.CurrentKeyId);
-            if (refusal is not null)
-            {
-                return refusal;
-            }
+            return refusal;
         }
 
         RevocationList revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() };
         draft.Map = draft.Map with { Revocations = revocations };
         return ChangeResult.Ok(message);
+    }
+
+    /// <summary>
+    /// Refuses an unconfirmed step that drops a CA and would lock out clients with open volumes. That can be checked
+    /// only if the command has the key ID of the remaining CA.
+    /// </summary>
+    private static ChangeResult? CheckNoClientIsLockedOut(
+        Draft draft,
+        AuthSetTrustedCas command,
+        TrustedCaList requested
+    )
+    {
+        bool trustsOnlyOneCa = requested.Next.IsEmpty && requested.Previous.IsEmpty;
+        if (trustsOnlyOneCa && !command.Confirm && command.CurrentKeyId != 0)
+        {
+            return CheckOpenVolumes(draft, command.CurrentKeyId);
+        }
+
+        return null;
     }
 
     private static bool HasValidSizes(TrustedCaList list) =>
@@ -123,16 +136,8 @@ internal static class CaRotationHandler
     /// <param name="trustedKeyId">The key ID of the CA that remains trusted.</param>
     private static ChangeResult? CheckOpenVolumes(Draft draft, ulong trustedKeyId)
     {
-        bool NeedsRenewal(CertificateRecord certificate)
-        {
-            bool isFromOtherCa = certificate.IssuerKeyId != 0 && certificate.IssuerKeyId != trustedKeyId;
-            return isFromOtherCa
-                && certificate.ExpiresUnixMs > draft.ClockMs
-                && !CertificateRegistry.IsRevoked(certificate, draft.Map.Revocations);
-        }
-
-        string? openVolumes = OpenVolumeGuard.List(draft, (client, _) =>
-            draft.Certificates.Of(client).Any(NeedsRenewal)
+        string? openVolumes = OpenVolumeGuard.List(draft, isAffected: (client, _) =>
+            draft.Certificates.Of(client).Any(certificate => NeedsRenewal(draft, certificate, trustedKeyId))
         );
         if (openVolumes is null)
         {
@@ -145,5 +150,14 @@ internal static class CaRotationHandler
                 + "because their clients have certificates that still need renewal; "
                 + "renew or revoke those (see 'cairn auth ls'), or pass --yes-i-really-mean-it"
         );
+    }
+
+    /// <summary>Whether a certificate is still valid, but was issued by a CA other than the trusted one.</summary>
+    private static bool NeedsRenewal(Draft draft, CertificateRecord certificate, ulong trustedKeyId)
+    {
+        bool isFromOtherCa = certificate.IssuerKeyId != 0 && certificate.IssuerKeyId != trustedKeyId;
+        return isFromOtherCa
+            && certificate.ExpiresUnixMs > draft.ClockMs
+            && !CertificateRegistry.IsRevoked(certificate, draft.Map.Revocations);
     }
 }

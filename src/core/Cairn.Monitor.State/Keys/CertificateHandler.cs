@@ -65,13 +65,11 @@ internal static class CertificateHandler
         }
 
         // A certificate with a known key replaces its earlier record, so it needs no room.
-        if (draft.Certificates.Find(record.Entity, record.KeyId) is null)
+        bool isNewKey = draft.Certificates.Find(record.Entity, record.KeyId) is null;
+        refusal = isNewKey ? CheckRoom(draft, record.Entity, keepsExisting: true) : null;
+        if (refusal is not null)
         {
-            refusal = CheckRoom(draft, record.Entity, keepsExisting: true);
-            if (refusal is not null)
-            {
-                return refusal;
-            }
+            return refusal;
         }
 
         draft.Certificates = draft.Certificates.With(record, draft.Map.Revocations);
@@ -154,16 +152,8 @@ internal static class CertificateHandler
             );
         }
 
-        if (revocations.Keys.Count >= MaxRevokedKeys)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.LimitExceeded,
-                $"the limit of {MaxRevokedKeys} individually revoked certificates has been reached; "
-                    + "revoking all certificates of an entity frees its entries"
-            );
-        }
-
-        ChangeResult? refusal = KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
+        ChangeResult? refusal = CheckRevokedKeyLimit(revocations);
+        refusal ??= KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
         if (refusal is not null)
         {
             return refusal;
@@ -171,6 +161,21 @@ internal static class CertificateHandler
 
         StoreRevokedKey(draft, entity, command.KeyId);
         return ChangeResult.Ok($"revoked certificate {id} for {entity}");
+    }
+
+    /// <summary>Returns the refusal if another certificate cannot be revoked individually, or null.</summary>
+    private static ChangeResult? CheckRevokedKeyLimit(RevocationList revocations)
+    {
+        if (revocations.Keys.Count < MaxRevokedKeys)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.LimitExceeded,
+            $"the limit of {MaxRevokedKeys} individually revoked certificates has been reached; "
+                + "revoking all certificates of an entity frees its entries"
+        );
     }
 
     private static void StoreRevokedKey(Draft draft, string entity, ulong keyId)

@@ -38,14 +38,7 @@ internal static class JoinTokenHandler
             return ChangeResult.Invalid($"the join token hash must be {HashBytes} bytes long");
         }
 
-        ChangeResult? refusal = ValidateLifetimeAndHosts(command.DurationMs, requested);
-        refusal ??= KeyRevocationHandler.ValidateEntityName(requested.Entity);
-        if (!requested.KeepExisting)
-        {
-            refusal ??= KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm);
-        }
-
-        refusal ??= CheckRoom(draft, requested.CreatedBy);
+        ChangeResult? refusal = CheckCanCreate(draft, command, requested);
         if (refusal is not null)
         {
             return refusal;
@@ -60,6 +53,20 @@ internal static class JoinTokenHandler
         JoinTokenEntry token = CreateEntry(draft, command, requested);
         StoreTokens(draft, tokens.Add(token));
         return ChangeResult.Ok($"created a join token for {requested.Entity}");
+    }
+
+    /// <summary>Returns the refusal from the first check that a requested token fails, or null.</summary>
+    private static ChangeResult? CheckCanCreate(Draft draft, AuthCreateToken command, JoinTokenEntry requested)
+    {
+        ChangeResult? refusal = ValidateLifetimeAndHosts(command.DurationMs, requested);
+        refusal ??= KeyRevocationHandler.ValidateEntityName(requested.Entity);
+        if (!requested.KeepExisting)
+        {
+            refusal ??= KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm);
+        }
+
+        refusal ??= CheckRoom(draft, requested.CreatedBy);
+        return refusal;
     }
 
     /// <summary>
@@ -195,7 +202,8 @@ internal static class JoinTokenHandler
 
         // A token that was created through a gateway also needs that gateway to still be allowed to act for the
         // creator.
-        if (token.Via.Length > 0 && MonCaps.GetActAsDenial(map, token.Via, token.CreatedBy) is not null)
+        bool hasGateway = token.Via.Length > 0;
+        if (hasGateway && MonCaps.GetActAsDenial(map, token.Via, token.CreatedBy) is not null)
         {
             return false;
         }
@@ -206,12 +214,11 @@ internal static class JoinTokenHandler
             return true;
         }
 
-        // Otherwise the creator must be an OSD host, and the token must be for a new OSD.
-        if (!caps.Has(Role.OsdHost))
-        {
-            return false;
-        }
+        return caps.Has(Role.OsdHost) && IsForNewOsd(map, token);
+    }
 
+    private static bool IsForNewOsd(OsdMap map, JoinTokenEntry token)
+    {
         OsdId? osd = KeyRevocationHandler.ParseOsdEntity(token.Entity);
         return osd is not null && KeyRevocationHandler.HasNeverBeenUp(map, osd.Value);
     }

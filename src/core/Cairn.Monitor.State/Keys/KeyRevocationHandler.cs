@@ -68,6 +68,12 @@ internal static partial class KeyRevocationHandler
         // may also have the keys of OSDs that have not booted, and so have no location.
         List<string> osdsWithoutLocation = FindOsdsByParent(draft.Map, parent: null);
         string[] entities = [.. namedAfterHost, .. osds, .. osdsWithoutLocation];
+        return RevokeIfConfirmed(draft, entities, command);
+    }
+
+    /// <summary>Revokes a host's entities, or only lists them if the command lacks the confirmation.</summary>
+    private static ChangeResult RevokeIfConfirmed(Draft draft, string[] entities, HostRevoke command)
+    {
         if (!command.Confirm)
         {
             return ChangeResult.Refused(
@@ -106,10 +112,6 @@ internal static partial class KeyRevocationHandler
     /// <returns>The oldest generation of the entity's certificates that is still valid.</returns>
     public static uint RevokeCertificates(Draft draft, string entity)
     {
-        // A token can be exchanged for a key, so the tokens are revoked too.
-        bool InvolvesEntity(JoinTokenEntry token) =>
-            token.Entity == entity || token.CreatedBy == entity || token.Via == entity;
-
         // Raising the oldest valid generation revokes every certificate so far. The entries for the entity's
         // individually revoked keys are then redundant.
         uint oldestValid = draft.Map.GetNextCertGeneration(entity) + 1;
@@ -118,7 +120,7 @@ internal static partial class KeyRevocationHandler
         {
             Generations = revocations.Generations.SetItem(entity, oldestValid),
             Keys = revocations.Keys.Except(revocations.Keys.Where(key => key.Entity == entity)),
-            JoinTokens = revocations.JoinTokens.RemoveAll(InvolvesEntity),
+            JoinTokens = revocations.JoinTokens.RemoveAll(token => InvolvesEntity(token, entity)),
         };
         draft.Map = draft.Map with { Revocations = revocations };
 
@@ -129,6 +131,15 @@ internal static partial class KeyRevocationHandler
         }
 
         return oldestValid;
+    }
+
+    /// <summary>
+    /// Whether a token is for the entity, or was created by it or through it. A token can be exchanged for a key, so it
+    /// is revoked with the certificates.
+    /// </summary>
+    private static bool InvolvesEntity(JoinTokenEntry token, string entity)
+    {
+        return token.Entity == entity || token.CreatedBy == entity || token.Via == entity;
     }
 
     public static ChangeResult? ValidateEntityName(string entity)

@@ -32,21 +32,7 @@ internal static class OpenVolumeGuard
     {
         CatalogView view = new(draft.Map, draft.Volumes);
 
-        bool Loses(string client, VolumeKey volume, Access needed) =>
-            Allows(draft.Map, client, volume, needed) && !Allows(next, client, volume, needed);
-
-        bool IsAffected(string client, VolumeKey volume)
-        {
-            if (Loses(client, volume, Access.Read) || Loses(client, volume, Access.Read | Access.Write))
-            {
-                return true;
-            }
-
-            IEnumerable<CatalogVolume> ancestors = GetNeededAncestors(draft, view, client, volume);
-            return ancestors.Any(ancestor => Loses(client, ancestor.Key, Access.Read));
-        }
-
-        string? openVolumes = List(draft, IsAffected);
+        string? openVolumes = List(draft, (client, volume) => LosesNeededAccess(draft, view, next, client, volume));
         if (openVolumes is null)
         {
             return null;
@@ -57,6 +43,21 @@ internal static class OpenVolumeGuard
             $"I/O to open volumes would block ({openVolumes}), because {cause}; "
                 + "close the volumes, or pass --yes-i-really-mean-it"
         );
+    }
+
+    /// <summary>Whether the next map gives a client less access to a volume or to an ancestor that it needs.</summary>
+    private static bool LosesNeededAccess(Draft draft, CatalogView view, OsdMap next, string client, VolumeKey volume)
+    {
+        bool Loses(VolumeKey key, Access needed) =>
+            Allows(draft.Map, client, key, needed) && !Allows(next, client, key, needed);
+
+        if (Loses(volume, Access.Read) || Loses(volume, Access.Read | Access.Write))
+        {
+            return true;
+        }
+
+        IEnumerable<CatalogVolume> ancestors = GetNeededAncestors(draft, view, client, volume);
+        return ancestors.Any(ancestor => Loses(ancestor.Key, Access.Read));
     }
 
     private static List<string> ListHandles(Draft draft, CatalogView view, Func<string, VolumeKey, bool> isAffected)
@@ -128,7 +129,8 @@ internal static class OpenVolumeGuard
         foreach (ulong snapshot in snapshots)
         {
             var ancestors = view.GetAncestors(volume, snapshot);
-            foreach (CatalogVolume ancestor in ancestors.All.Take(ancestors.Needed))
+            IEnumerable<CatalogVolume> needed = ancestors.All.Take(count: ancestors.Needed);
+            foreach (CatalogVolume ancestor in needed)
             {
                 yield return ancestor;
             }
@@ -143,9 +145,7 @@ internal static class OpenVolumeGuard
         OsdCaps osdCaps = OsdCaps.Parse(caps.Osd);
 
         // A publication counts only while the client has the volume-host role on both the monitors and the OSDs.
-        NamespaceState? state = map.Namespaces.GetValueOrDefault(volume.Namespace);
-        bool isPublished = state is not null && state.Publications.Any(p => p.Entity == client);
-        if (isPublished && monCaps.Has(Role.VolumeHost) && osdCaps.IsVolumeHost)
+        if (IsPublishedTo(map, client, volume) && monCaps.Has(Role.VolumeHost) && osdCaps.IsVolumeHost)
         {
             return true;
         }
@@ -159,5 +159,11 @@ internal static class OpenVolumeGuard
         VolumeAccess neededVolumeAccess = needed == Access.Read ? VolumeAccess.Read : VolumeAccess.Use;
         return monCaps.GetVolumeAccess(pool.Name, volume.Id) >= neededVolumeAccess
             && osdCaps.Allows(needed, pool.Name, volume.Namespace.Name, "");
+    }
+
+    private static bool IsPublishedTo(OsdMap map, string client, VolumeKey volume)
+    {
+        NamespaceState? state = map.Namespaces.GetValueOrDefault(volume.Namespace);
+        return state is not null && state.Publications.Any(publication => publication.Entity == client);
     }
 }

@@ -26,19 +26,27 @@ public static class AutoOutPolicy
             return [];
         }
 
+        // If an entire subtree, such as a rack, is down, the outage is probably temporary.
+        Dictionary<int, bool> cacheByHost = [];
+        IEnumerable<OsdMarkOut> candidates = FindOverdueOsds(state, map, options, nowMs)
+            .Where(candidate => !IsInDownSubtree(map, new OsdId(candidate.Osd), options, cacheByHost));
+        return LimitToMinInRatio(map, options, candidates);
+    }
+
+    /// <summary>
+    /// Accepts candidates for as long as enough OSDs stay in. If too few did, the recovered data would overwhelm them.
+    /// </summary>
+    private static ImmutableArray<OsdMarkOut> LimitToMinInRatio(
+        OsdMap map,
+        LivenessOptions options,
+        IEnumerable<OsdMarkOut> candidates
+    )
+    {
         int totalOsds = map.Osds.Count(osd => osd is { Destroyed: false });
         int remainingIn = map.Osds.Count(osd => osd is { In: true });
-        Dictionary<int, bool> isSubtreeDownByHost = [];
         var changes = ImmutableArray.CreateBuilder<OsdMarkOut>();
-        foreach (OsdMarkOut candidate in FindOverdueOsds(state, map, options, nowMs))
+        foreach (OsdMarkOut candidate in candidates)
         {
-            // If an entire subtree, such as a rack, is down, the outage is probably temporary.
-            if (IsInDownSubtree(map, new OsdId(candidate.Osd), options, isSubtreeDownByHost))
-            {
-                continue;
-            }
-
-            // If too few OSDs stayed in, the recovered data would overwhelm them.
             bool wouldLeaveTooFewIn = remainingIn - 1 < options.MinInRatio * totalOsds;
             if (!wouldLeaveTooFewIn)
             {

@@ -40,20 +40,20 @@ public sealed class OsdFailureDetector
             return;
         }
 
-        // The reporter withdraws its earlier report.
+        // A report that the OSD is still alive withdraws the reporter's earlier one.
         if (report.Kind == FailureKind.StillAlive)
         {
             _reports.GetValueOrDefault(report.Osd)?.Remove(report.Reporter);
             return;
         }
 
-        if (!_reports.TryGetValue(report.Osd, out SortedDictionary<OsdId, ReceivedReport>? received))
+        if (!_reports.TryGetValue(report.Osd, out SortedDictionary<OsdId, ReceivedReport>? reportsByReporter))
         {
-            received = [];
-            _reports[report.Osd] = received;
+            reportsByReporter = [];
+            _reports[report.Osd] = reportsByReporter;
         }
 
-        received[report.Reporter] = new ReceivedReport(
+        reportsByReporter[report.Reporter] = new ReceivedReport(
             report.UpFrom,
             report.ReporterUpFrom,
             report.Kind,
@@ -69,12 +69,12 @@ public sealed class OsdFailureDetector
     /// <summary>Finds one of the given OSDs that has reported this OSD as failed.</summary>
     internal OsdId? FindReporter(OsdId osd, IReadOnlySet<OsdId> candidates)
     {
-        if (!_reports.TryGetValue(osd, out SortedDictionary<OsdId, ReceivedReport>? received))
+        if (!_reports.TryGetValue(osd, out SortedDictionary<OsdId, ReceivedReport>? reportsByReporter))
         {
             return null;
         }
 
-        foreach (OsdId reporter in received.Keys)
+        foreach (OsdId reporter in reportsByReporter.Keys)
         {
             if (candidates.Contains(reporter))
             {
@@ -96,6 +96,12 @@ public sealed class OsdFailureDetector
             return [];
         }
 
+        return ChooseOsdsToMarkDown(map, options);
+    }
+
+    /// <summary>Chooses among the reported OSDs, for as long as enough OSDs stay up.</summary>
+    private ImmutableArray<OsdMarkDown> ChooseOsdsToMarkDown(OsdMap map, LivenessOptions options)
+    {
         var changes = ImmutableArray.CreateBuilder<OsdMarkDown>();
         HashSet<OsdId> markedDown = [];
         int totalOsds = map.Osds.Count(osd => osd is { Destroyed: false, New: false });
@@ -103,7 +109,7 @@ public sealed class OsdFailureDetector
 
         // The order matters, because the reports of an OSD no longer count once it has been chosen to be marked down.
         var mostReportedFirst = _reports.OrderByDescending(static entry => entry.Value.Count);
-        foreach ((OsdId osd, SortedDictionary<OsdId, ReceivedReport> received) in mostReportedFirst)
+        foreach ((OsdId osd, SortedDictionary<OsdId, ReceivedReport> reportsByReporter) in mostReportedFirst)
         {
             // If most OSDs seem to be down, it is more likely that the reporters are wrong.
             if (remainingUp < options.MinUpRatio * totalOsds)
@@ -111,7 +117,7 @@ public sealed class OsdFailureDetector
                 break;
             }
 
-            OsdMarkDown? change = DecideMarkDown(map, options, osd, received, markedDown);
+            OsdMarkDown? change = DecideMarkDown(map, options, osd, reportsByReporter, markedDown);
             if (change is not null)
             {
                 changes.Add(change);
@@ -132,11 +138,11 @@ public sealed class OsdFailureDetector
         OsdMap map,
         LivenessOptions options,
         OsdId osd,
-        SortedDictionary<OsdId, ReceivedReport> received,
+        SortedDictionary<OsdId, ReceivedReport> reportsByReporter,
         HashSet<OsdId> markedDown
     )
     {
-        foreach ((OsdId reporter, ReceivedReport report) in received)
+        foreach ((OsdId reporter, ReceivedReport report) in reportsByReporter)
         {
             // A single report suffices only if the leader has confirmed it. Otherwise, anyone with the key of one OSD
             // could mark all other OSDs down.
@@ -146,13 +152,13 @@ public sealed class OsdFailureDetector
             }
         }
 
-        int reporterDomains = CountReporterDomains(map, options, received.Keys.Except(markedDown));
+        int reporterDomains = CountReporterDomains(map, options, reportsByReporter.Keys.Except(markedDown));
         if (!HasEnoughReporters(map, options, osd, reporterDomains))
         {
             return null;
         }
 
-        return CreateMarkDownFromReports(map, options, osd, received, reporterDomains);
+        return CreateMarkDownFromReports(map, options, osd, reportsByReporter, reporterDomains);
     }
 
     /// <summary>Counts the reporters. Those in the same failure domain, such as a host, count as one.</summary>
@@ -171,23 +177,23 @@ public sealed class OsdFailureDetector
         OsdMap map,
         LivenessOptions options,
         OsdId osd,
-        SortedDictionary<OsdId, ReceivedReport> received,
+        SortedDictionary<OsdId, ReceivedReport> reportsByReporter,
         int reporterDomains
     )
     {
         // A refused connection shows that the host is reachable but the process has exited.
-        if (received.Values.Any(static report => report.Kind == FailureKind.ConnectionRefused))
+        if (reportsByReporter.Values.Any(static report => report.Kind == FailureKind.ConnectionRefused))
         {
-            string reporters = string.Join(", ", received.Keys.Take(MaxListedReporters));
+            string reporters = string.Join(", ", reportsByReporter.Keys.Take(MaxListedReporters));
             return CreateMarkDown(map, osd, DownCause.ProcessGone, $"connection refused (reported by {reporters})");
         }
 
         // The reason includes the length of the silence. An exit is detected at once and a hang only after the grace
         // period, so the order of the log alone does not show which failure was first.
-        double silentSeconds = received.Values.Min(GetSilenceMs) / 1000;
+        double silentSeconds = reportsByReporter.Values.Min(GetSilenceMs) / 1000;
         string reason =
-            $"no heartbeat reply for {silentSeconds:0} s{DescribeFailedNetwork(received.Values)} "
-            + $"({received.Count} reporter(s) from {reporterDomains} {options.ReporterSubtreeType}(s))";
+            $"no heartbeat reply for {silentSeconds:0} s{DescribeFailedNetwork(reportsByReporter.Values)} "
+            + $"({reportsByReporter.Count} reporter(s) from {reporterDomains} {options.ReporterSubtreeType}(s))";
         return CreateMarkDown(map, osd, DownCause.Unresponsive, reason);
     }
 
@@ -269,24 +275,27 @@ public sealed class OsdFailureDetector
     {
         foreach (OsdId osd in _reports.Keys.ToArray())
         {
-            SortedDictionary<OsdId, ReceivedReport> received = _reports[osd];
-            foreach ((OsdId reporter, ReceivedReport report) in received.ToArray())
+            SortedDictionary<OsdId, ReceivedReport> reportsByReporter = _reports[osd];
+            foreach ((OsdId reporter, ReceivedReport report) in reportsByReporter.ToArray())
             {
-                bool isCurrent =
-                    IsUpInIncarnation(map, osd, report.UpFrom)
-                    && IsUpInIncarnation(map, reporter, report.ReporterUpFrom)
-                    && nowMs - report.AtMs < options.ReportLifetimeMs;
-                if (!isCurrent)
+                bool hasExpired = nowMs - report.AtMs >= options.ReportLifetimeMs;
+                if (hasExpired || !AreBothStillUp(map, osd, reporter, report))
                 {
-                    received.Remove(reporter);
+                    reportsByReporter.Remove(reporter);
                 }
             }
 
-            if (received.Count == 0)
+            if (reportsByReporter.Count == 0)
             {
                 _reports.Remove(osd);
             }
         }
+    }
+
+    /// <summary>Whether the target and the reporter are still up in the incarnations that the report names.</summary>
+    private static bool AreBothStillUp(OsdMap map, OsdId target, OsdId reporter, ReceivedReport report)
+    {
+        return IsUpInIncarnation(map, target, report.UpFrom) && IsUpInIncarnation(map, reporter, report.ReporterUpFrom);
     }
 
     private static bool IsUpInIncarnation(OsdMap map, OsdId osd, Epoch upFrom)

@@ -50,12 +50,7 @@ public sealed class ReportTimeoutDetector
         foreach ((OsdId osd, long silentForMs) in silent)
         {
             OsdId? confirmingPeer = failures.FindReporter(osd, reporting);
-
-            // The OSD was watched if one of its heartbeat peers would have noticed a failure when it went silent.
-            long silentSinceMs = nowMs - silentForMs;
-            bool wasWatched =
-                watchedSinceMs.TryGetValue(osd.Value, out long watchStartMs) && watchStartMs <= silentSinceMs;
-
+            bool wasWatched = WasWatchedAt(watchedSinceMs, osd, timeMs: nowMs - silentForMs);
             string? reason = GetMarkDownReason(silentForMs, confirmingPeer, wasWatched, options);
             if (reason is not null)
             {
@@ -64,6 +59,12 @@ public sealed class ReportTimeoutDetector
         }
 
         return changes.ToImmutable();
+    }
+
+    /// <summary>Whether a heartbeat peer would have noticed a failure of the OSD at this time.</summary>
+    private static bool WasWatchedAt(Dictionary<int, long> watchedSinceMs, OsdId osd, long timeMs)
+    {
+        return watchedSinceMs.TryGetValue(osd.Value, out long watchStartMs) && watchStartMs <= timeMs;
     }
 
     /// <summary>Returns why an OSD that has stopped reporting is marked down now, or null if it stays up.</summary>
@@ -108,12 +109,8 @@ public sealed class ReportTimeoutDetector
         Dictionary<int, long> startTimesMs = [];
         foreach (OsdId peer in reporting)
         {
-            long upSinceMs = _incarnations[peer].FirstSeenMs;
-            bool knowsEarlierFailures = stats.GetLastReportMs(peer) - upSinceMs >= options.ReportTimeoutMs;
-
-            // A peer that knows earlier failures counts as having watched forever. For each OSD, the peer that has
-            // watched longest decides.
-            long peerStartMs = knowsEarlierFailures ? long.MinValue : upSinceMs;
+            // For each OSD, the peer that has watched longest decides.
+            long peerStartMs = GetPeerWatchStartMs(peer, stats, options);
             foreach (int osd in stats.GetOsdStat(peer)?.HeartbeatPeers ?? [])
             {
                 long earliestSoFarMs = startTimesMs.GetValueOrDefault(osd, long.MaxValue);
@@ -122,6 +119,17 @@ public sealed class ReportTimeoutDetector
         }
 
         return startTimesMs;
+    }
+
+    /// <summary>
+    /// Returns the time from which a peer would have noticed failures. A peer that has been reporting for the timeout
+    /// counts as having watched forever.
+    /// </summary>
+    private long GetPeerWatchStartMs(OsdId peer, ClusterStats stats, LivenessOptions options)
+    {
+        long upSinceMs = _incarnations[peer].FirstSeenMs;
+        bool knowsEarlierFailures = stats.GetLastReportMs(peer) - upSinceMs >= options.ReportTimeoutMs;
+        return knowsEarlierFailures ? long.MinValue : upSinceMs;
     }
 
     /// <summary>

@@ -26,27 +26,39 @@ internal static class MonitorMembershipHandler
     /// </summary>
     public static ChangeResult Initialize(Draft draft, MonitorMapInit change)
     {
-        MonitorMap current = draft.Map.Monitors;
-        bool isFirstMap = current.Version == 0;
+        bool isFirstMap = draft.Map.Monitors.Version == 0;
         if (isFirstMap)
         {
-            if (change.Monitors is { Version: 1 } && change.Monitors.Members.Count > 0)
-            {
-                draft.Map = draft.Map with { Monitors = MonitorMap.FromWire(change.Monitors) };
-            }
-
-            return ChangeResult.Ok();
+            StoreFirstMapIfValid(draft, change);
         }
-
-        MonitorMap moved = MonitorMap.FromWire(change.Monitors);
-        if (moved.Version == current.Version + 1 && HaveSameMemberNames(moved, current))
+        else
         {
-            // Only the addresses change, so the quorum stays the same. Pending joins refer to the old network, and are
-            // canceled.
-            draft.Map = draft.Map with { Monitors = moved };
+            StoreNewAddressesIfValid(draft, change);
         }
 
         return ChangeResult.Ok();
+    }
+
+    private static void StoreFirstMapIfValid(Draft draft, MonitorMapInit change)
+    {
+        if (change.Monitors is { Version: 1 } && change.Monitors.Members.Count > 0)
+        {
+            draft.Map = draft.Map with { Monitors = MonitorMap.FromWire(change.Monitors) };
+        }
+    }
+
+    /// <summary>
+    /// Stores the next version of the map if it has the same members, so that the quorum stays the same. Pending joins
+    /// refer to the old network, and are canceled.
+    /// </summary>
+    private static void StoreNewAddressesIfValid(Draft draft, MonitorMapInit change)
+    {
+        MonitorMap current = draft.Map.Monitors;
+        MonitorMap moved = MonitorMap.FromWire(change.Monitors);
+        if (moved.Version == current.Version + 1 && HaveSameMemberNames(moved, current))
+        {
+            draft.Map = draft.Map with { Monitors = moved };
+        }
     }
 
     /// <summary>
@@ -82,17 +94,18 @@ internal static class MonitorMembershipHandler
         }
 
         draft.Map = draft.Map with { Monitors = monitors.WithJoining(entry) };
+        return ChangeResult.Ok(DescribePendingJoin(add));
+    }
+
+    private static string DescribePendingJoin(MonAdd add)
+    {
         if (add.IsMove)
         {
-            return ChangeResult.Ok(
-                $"the address of mon.{add.Name} will change to "
-                    + $"{add.Address} once the monitor is running at that address"
-            );
+            return $"the address of mon.{add.Name} will change to "
+                + $"{add.Address} once the monitor is running at that address";
         }
 
-        return ChangeResult.Ok(
-            $"adding mon.{add.Name}; start it at {add.Address}, and it will join the quorum once it has caught up"
-        );
+        return $"adding mon.{add.Name}; start it at {add.Address}, and it will join the quorum once it has caught up";
     }
 
     /// <summary>Removes a member, or cancels the addition of a monitor that is still joining.</summary>
@@ -108,15 +121,7 @@ internal static class MonitorMembershipHandler
         // A monitor that is not a member has no vote, so it can be dropped without any check of the quorum.
         if (monitors.FindMember(remove.Name) is null)
         {
-            draft.Map = draft.Map with { Monitors = monitors.WithoutJoining(remove.Name) };
-            bool wasJoining = monitors.FindJoining(remove.Name) is not null;
-            if (!wasJoining)
-            {
-                return ChangeResult.Ok($"mon.{remove.Name} does not exist");
-            }
-
-            KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}");
-            return ChangeResult.Ok($"canceled the addition of mon.{remove.Name}");
+            return CancelJoin(draft, remove.Name);
         }
 
         // The leader has checked the quorum against this version, so that only one member is removed at a time.
@@ -136,6 +141,21 @@ internal static class MonitorMembershipHandler
         draft.Map = draft.Map with { Monitors = monitors.WithoutMember(remove.Name).WithoutJoining(remove.Name) };
         KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{remove.Name}");
         return ChangeResult.Ok($"removed mon.{remove.Name}; the daemon will exit automatically");
+    }
+
+    /// <summary>Drops a monitor that is still joining, and revokes its key. An unknown name is not an error.</summary>
+    private static ChangeResult CancelJoin(Draft draft, string name)
+    {
+        MonitorMap monitors = draft.Map.Monitors;
+        bool wasJoining = monitors.FindJoining(name) is not null;
+        draft.Map = draft.Map with { Monitors = monitors.WithoutJoining(name) };
+        if (!wasJoining)
+        {
+            return ChangeResult.Ok($"mon.{name} does not exist");
+        }
+
+        KeyRevocationHandler.RevokeOnRemoval(draft, $"mon.{name}");
+        return ChangeResult.Ok($"canceled the addition of mon.{name}");
     }
 
     /// <summary>

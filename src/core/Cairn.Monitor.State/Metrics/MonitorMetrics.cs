@@ -31,16 +31,7 @@ internal static class MonitorMetrics
             bool isInQuorum = input.MonitorsInQuorum.Contains(name);
             quorum.Add(isInQuorum ? 1 : 0, daemon);
 
-            // A metadata series always has the value 1, and carries its information in labels.
-            string address = input.Map.Monitors.FindMember(name)?.Address ?? "";
-            string addressHost = OsdMapMetrics.GetHostFromAddress(address);
-            metadata.Add(
-                1,
-                daemon,
-                ("hostname", stat?.Host ?? addressHost),
-                ("public_addr", addressHost),
-                ("ceph_version", stat?.Version ?? "")
-            );
+            AddMetadata(metadata, input, name, stat);
 
             if (isInQuorum)
             {
@@ -52,5 +43,21 @@ internal static class MonitorMetrics
                 expiry.Add(stat.CertificateExpiryUnixMs / 1000, daemon);
             }
         }
+    }
+
+    /// <summary>
+    /// Adds a monitor's metadata series, which has the value 1 and carries its information in labels.
+    /// </summary>
+    private static void AddMetadata(MetricFamily metadata, HealthInput input, string name, MonitorStat? stat)
+    {
+        string address = input.Map.Monitors.FindMember(name)?.Address ?? "";
+        string addressHost = OsdMapMetrics.GetHostFromAddress(address);
+        metadata.Add(
+            1,
+            ("ceph_daemon", $"mon.{name}"),
+            ("hostname", stat?.Host ?? addressHost),
+            ("public_addr", addressHost),
+            ("ceph_version", stat?.Version ?? "")
+        );
     }
 }

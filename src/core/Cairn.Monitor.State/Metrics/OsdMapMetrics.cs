@@ -75,8 +75,7 @@ internal static class OsdMapMetrics
             weight.Add(FixedPoint.ToDouble(osd.Weight), daemon);
 
             // A metadata series always has the value 1, and carries its information in labels.
-            int? hostBucket = hostType is null ? null : map.Crush.Tree.FindAncestorOfType(id, hostType.Value);
-            string hostname = hostBucket is null ? "" : map.Crush.Tree.GetName(hostBucket.Value);
+            string hostname = GetCrushHostName(map, id, hostType);
             metadata.Add(
                 1,
                 daemon,
@@ -87,6 +86,18 @@ internal static class OsdMapMetrics
                 ("ceph_version", input.Stats.GetOsdStat(new OsdId(id))?.Version ?? "")
             );
         }
+    }
+
+    /// <summary>Returns the name of the CRUSH host that contains the OSD, or an empty string.</summary>
+    private static string GetCrushHostName(OsdMap map, int osd, int? hostType)
+    {
+        if (hostType is null)
+        {
+            return "";
+        }
+
+        int? hostBucket = map.Crush.Tree.FindAncestorOfType(osd, hostType.Value);
+        return hostBucket is null ? "" : map.Crush.Tree.GetName(hostBucket.Value);
     }
 
     /// <summary>Adds the values that up OSDs have reported. The last report of a down OSD is stale.</summary>

@@ -30,13 +30,23 @@ internal static class NamespaceLockHandler
             return refusal;
         }
 
-        // Printable names, handles and the map budget apply only in pools that have a volume catalog.
+        // Names must be printable only in pools that have a volume catalog.
         bool hasCatalog = draft.Volumes.Pools.ContainsKey(id.Pool);
         if (hasCatalog && (command.Host + command.Endpoint).Any(char.IsControl))
         {
             return ChangeResult.Invalid("the lock owner's host and endpoint names must be printable");
         }
 
+        return GrantLock(draft, state, command, hasCatalog);
+    }
+
+    /// <summary>
+    /// Adds the caller to the writers, unless that exceeds their limit or the space for locks in the map.
+    /// </summary>
+    private static ChangeResult GrantLock(Draft draft, NamespaceState state, NamespaceAcquire command, bool hasCatalog)
+    {
+        // Handles, preserved content and the map budget apply only in pools that have a volume catalog.
+        NamespaceId id = state.Id;
         NamespaceWriter writer = CreateWriter(draft, command, hasHandle: hasCatalog && command.HasOpenedVersion);
         ImmutableArray<NamespaceWriter> keptWriters = command.KeepWriters ? GetOtherWriters(state, writer) : [];
         if (keptWriters.Length >= MaxWriters)
@@ -98,15 +108,7 @@ internal static class NamespaceLockHandler
         NamespaceRelease command
     )
     {
-        NamespaceState updated = state;
-        if (writer is not null)
-        {
-            updated = state with
-            {
-                Writers = state.Writers.Remove(writer),
-                PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, command.IsForced),
-            };
-        }
+        NamespaceState updated = writer is null ? state : WithoutWriter(state, writer, command);
 
         // No client will reconnect at the endpoint that the process has left. If another process is writing from that
         // endpoint by now, it is listed among the writers, and is not affected.
@@ -119,6 +121,15 @@ internal static class NamespaceLockHandler
         {
             draft.SetNamespace(updated);
         }
+    }
+
+    private static NamespaceState WithoutWriter(NamespaceState state, NamespaceWriter writer, NamespaceRelease command)
+    {
+        return state with
+        {
+            Writers = state.Writers.Remove(writer),
+            PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, command.IsForced),
+        };
     }
 
     /// <summary>

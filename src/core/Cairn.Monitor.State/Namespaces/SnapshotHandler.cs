@@ -57,11 +57,10 @@ internal static class SnapshotHandler
             return null;
         }
 
-        Dictionary<long, long> used = MapBudget.GetSnapshotBytes(map);
-        bool isFull =
-            pools.Any(p => used.GetValueOrDefault(p) >= MapBudget.MaxSnapshotBytes)
-            || used.Values.Sum() >= MapBudget.MaxTotalSnapshotBytes;
-        if (!isFull)
+        Dictionary<long, long> bytesByPool = MapBudget.GetSnapshotBytes(map);
+        bool isAnyPoolFull = pools.Any(pool => bytesByPool.GetValueOrDefault(pool) >= MapBudget.MaxSnapshotBytes);
+        bool isMapFull = bytesByPool.Values.Sum() >= MapBudget.MaxTotalSnapshotBytes;
+        if (!isAnyPoolFull && !isMapFull)
         {
             return null;
         }

@@ -117,16 +117,22 @@ internal static class SnapshotScheduleHandler
 
             foreach (SnapshotSchedule schedule in batch)
             {
-                SnapshotSchedule updated = schedule with
-                {
-                    SnapshotIds = schedule.SnapshotIds.Add(result.Snapshot),
-                    LastUnixMs = draft.StampUnixMs,
-                };
-                RemoveExpiredAndSave(draft, updated);
+                RecordScheduledSnapshot(draft, schedule, result.Snapshot);
             }
         }
 
         return ChangeResult.Ok();
+    }
+
+    /// <summary>Adds a new snapshot to its schedule, and removes the snapshots that have expired.</summary>
+    private static void RecordScheduledSnapshot(Draft draft, SnapshotSchedule schedule, ulong snapshot)
+    {
+        SnapshotSchedule updated = schedule with
+        {
+            SnapshotIds = schedule.SnapshotIds.Add(snapshot),
+            LastUnixMs = draft.StampUnixMs,
+        };
+        RemoveExpiredAndSave(draft, updated);
     }
 
     /// <summary>Returns the schedules that are due, and whose snapshot can be created.</summary>

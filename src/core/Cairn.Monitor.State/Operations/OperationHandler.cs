@@ -43,16 +43,21 @@ internal static class OperationHandler
         OperationRecord? conflict = overlapping.FirstOrDefault(other => !CanTakeOver(map, other, start, osds));
         if (conflict is not null)
         {
-            string conflictOsds = string.Join(", ", OperationTable.GetOsds(map, conflict));
-            return ChangeResult.Refused(
-                ErrorCode.InUse,
-                $"operation {conflict.Id} of {conflict.Owner} is already working on {conflictOsds}; "
-                    + $"run 'cairn operation wait {conflict.Id}' or 'cairn operation cancel {conflict.Id}'"
-            );
+            return RefuseConflict(map, conflict);
         }
 
         ulong operationId = Begin(draft, start, owner, osds, superseded: overlapping);
         return ChangeResult.Ok($"started operation {operationId}") with { Operation = operationId };
+    }
+
+    private static ChangeResult RefuseConflict(OsdMap map, OperationRecord conflict)
+    {
+        string conflictOsds = string.Join(", ", OperationTable.GetOsds(map, conflict));
+        return ChangeResult.Refused(
+            ErrorCode.InUse,
+            $"operation {conflict.Id} of {conflict.Owner} is already working on {conflictOsds}; "
+                + $"run 'cairn operation wait {conflict.Id}' or 'cairn operation cancel {conflict.Id}'"
+        );
     }
 
     /// <summary>
@@ -79,8 +84,14 @@ internal static class OperationHandler
             return ChangeResult.Ok();
         }
 
-        // The step completes the operation. Except for a drain, that destroys or removes its OSDs, so they must be
-        // down.
+        return CompleteUnlessRestarted(draft, operation);
+    }
+
+    /// <summary>
+    /// Completes an operation. Except for a drain, that destroys or removes its OSDs, so they must be down.
+    /// </summary>
+    private static ChangeResult CompleteUnlessRestarted(Draft draft, OperationRecord operation)
+    {
         OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);
         if (operation.Kind != OperationKind.Drain && osds.Any(draft.Map.IsUp))
         {
@@ -117,14 +128,20 @@ internal static class OperationHandler
         DrainEditor.Undo(draft, targets);
         End(draft, operation, OperationPhase.Canceled, $"canceled by {entity}");
 
+        return ChangeResult.Ok(DescribeCancellation(draft.Map, cancel, osds));
+    }
+
+    /// <summary>Returns the reply to a cancellation, which names the OSDs that must be started again.</summary>
+    private static string DescribeCancellation(OsdMap map, OperationCancel cancel, OsdId[] osds)
+    {
         string message = $"canceled operation {cancel.Id}";
-        OsdId[] down = [.. osds.Where(osd => !draft.Map.IsUp(osd))];
+        OsdId[] down = [.. osds.Where(osd => !map.IsUp(osd))];
         if (down.Length > 0)
         {
             message += $"; to use {string.Join(", ", down)} again, start the daemon(s)";
         }
 
-        return ChangeResult.Ok(message);
+        return message;
     }
 
     /// <summary>
@@ -234,14 +251,7 @@ internal static class OperationHandler
     /// <returns>The refusal, or null if the request is valid.</returns>
     private static ChangeResult? Validate(Draft draft, OperationStart start, OsdId[] osds)
     {
-        bool isWellFormed = start.Kind switch
-        {
-            OperationKind.Replace => osds.Length == 1 && start.Host == "",
-            OperationKind.Drain or OperationKind.Retire => osds.Length > 0 && start.Host == "" && !start.SkipDrain,
-            OperationKind.RemoveHost => !start.SkipDrain,
-            _ => false,
-        };
-        if (!isWellFormed)
+        if (!HasArgumentsForKind(start, osds))
         {
             return ChangeResult.Invalid("the operation's type does not match its OSDs or its host");
         }
@@ -263,6 +273,18 @@ internal static class OperationHandler
         }
 
         return null;
+    }
+
+    private static bool HasArgumentsForKind(OperationStart start, OsdId[] osds)
+    {
+        bool hasHost = start.Host != "";
+        return start.Kind switch
+        {
+            OperationKind.Replace => osds.Length == 1 && !hasHost,
+            OperationKind.Drain or OperationKind.Retire => osds.Length > 0 && !hasHost && !start.SkipDrain,
+            OperationKind.RemoveHost => !start.SkipDrain,
+            _ => false,
+        };
     }
 
     /// <summary>

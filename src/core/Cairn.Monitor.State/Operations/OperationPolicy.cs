@@ -25,7 +25,7 @@ public static class OperationPolicy
         Func<OsdId, bool> isShuttingDown
     )
     {
-        OsdMap map = state.Map!;
+        OsdMap map = state.RequireMap();
         if (operation.Kind == OperationKind.RotateCa)
         {
             return PlanCaRotation(map);
@@ -63,13 +63,11 @@ public static class OperationPolicy
         double progress = GetProgress(operation, pgsLeft);
 
         // A disk that fails while it is drained for replacement has nothing more to contribute, so the wait ends.
-        if (!HasReplacedOsdFailed(state, operation, osds))
+        bool skipsWait = HasReplacedOsdFailed(state, operation, osds);
+        string? drainBlocker = skipsWait ? null : CheckDrained(state.RequireMap(), osds, pgsLeft, seen);
+        if (drainBlocker is not null)
         {
-            string? drainBlocker = CheckDrained(state.Map!, osds, pgsLeft, seen);
-            if (drainBlocker is not null)
-            {
-                return new OperationPlan(progress, drainBlocker);
-            }
+            return new OperationPlan(progress, drainBlocker);
         }
 
         bool isOnlyDrain = operation.Kind == OperationKind.Drain;
@@ -87,7 +85,7 @@ public static class OperationPolicy
         Func<OsdId, bool> isShuttingDown
     )
     {
-        OsdMap map = state.Map!;
+        OsdMap map = state.RequireMap();
         double progress = GetProgress(operation, pgsLeft);
 
         OsdId[] running = [.. osds.Where(map.IsUp)];
@@ -123,43 +121,44 @@ public static class OperationPolicy
     /// <returns>The refusal, or null if the command can be proposed.</returns>
     internal static ChangeResult? CheckStart(MonitorState state, Command command, ClusterObservation seen)
     {
-        OsdMap map = state.Map!;
+        OsdMap map = state.RequireMap();
         OperationStart start = command.OperationStart;
         OsdId[] osds = OperationHandler.SelectOsds(map, start);
         start.Pgs = (uint)CountPgs(osds, seen);
         start.ZeroWeight = false;
 
         // A trial run shows what the command would do. If the state machine will refuse it, no check is needed.
-        Draft? draft = SafetyPolicy.TryApply(state, command);
-        if (draft is null)
+        Draft? trial = SafetyPolicy.TryApply(state, command);
+        if (trial is null)
         {
             return null;
         }
 
-        bool isAlreadyInProgress = ReferenceEquals(draft.Operations, state.Operations);
+        // Repeating the request for an operation that is in progress leaves the table of operations untouched.
+        bool isAlreadyInProgress = ReferenceEquals(trial.Operations, state.Operations);
         if (isAlreadyInProgress)
         {
             return null;
         }
 
-        return CheckNewOperation(state, command, osds, draft, seen);
+        return CheckNewOperation(state, command, osds, trial, seen);
     }
 
     /// <summary>
     /// Checks that an operation removes no host that runs a monitor, and that the data of its OSDs can be drained or
     /// discarded. It may set <c>ZeroWeight</c> in the command.
     /// </summary>
-    /// <param name="draft">The result of a trial run of the command.</param>
+    /// <param name="trial">The result of a trial run of the command.</param>
     /// <returns>The refusal, or null if the operation can start.</returns>
     private static ChangeResult? CheckNewOperation(
         MonitorState state,
         Command command,
         OsdId[] osds,
-        Draft draft,
+        Draft trial,
         ClusterObservation seen
     )
     {
-        OsdMap map = state.Map!;
+        OsdMap map = state.RequireMap();
         OperationStart start = command.OperationStart;
         string? monitorBlocker = CheckNoMonitorOnHost(map, start.Host, osds, seen);
         if (monitorBlocker is not null)
@@ -185,20 +184,20 @@ public static class OperationPolicy
             return CheckReplaceWithoutDrain(state, osds[0], seen);
         }
 
-        return CheckDrainAndChooseWeight(state, command, osds, draft, seen);
+        return CheckDrainAndChooseWeight(state, command, osds, trial, seen);
     }
 
     /// <summary>
     /// Checks that the remaining OSDs can take over the PGs of those that are drained. If a replacement needs a CRUSH
     /// weight of zero for that, it sets <c>ZeroWeight</c> in the command.
     /// </summary>
-    /// <param name="draft">The result of a trial run of the command.</param>
+    /// <param name="trial">The result of a trial run of the command.</param>
     /// <returns>The refusal, or null if the drain can start.</returns>
     private static ChangeResult? CheckDrainAndChooseWeight(
         MonitorState state,
         Command command,
         OsdId[] osds,
-        Draft draft,
+        Draft trial,
         ClusterObservation seen
     )
     {
@@ -208,11 +207,11 @@ public static class OperationPolicy
         // the weight. A replacement then has to set the OSD's CRUSH weight to zero as well.
         bool needsZeroWeight =
             start.Kind == OperationKind.Replace
-            && DrainChecker.CheckPlacement(state.Map!, draft.Map, mustBecomeClean: true) is not null;
+            && DrainChecker.CheckPlacement(state.RequireMap(), trial.Map, mustBecomeClean: true) is not null;
         if (needsZeroWeight)
         {
             start.ZeroWeight = true;
-            draft = SafetyPolicy.TryApply(state, command) ?? draft;
+            trial = SafetyPolicy.TryApply(state, command) ?? trial;
         }
 
         bool isForcedDrain = start.Kind == OperationKind.Drain && start.Force;
@@ -221,7 +220,7 @@ public static class OperationPolicy
             return null;
         }
 
-        return CheckRemainingOsds(state, draft.Map, start.Kind, seen);
+        return CheckRemainingOsds(state, trial.Map, start.Kind, seen);
     }
 
     private static OperationPlan PlanCaRotation(OsdMap map)
@@ -286,7 +285,7 @@ public static class OperationPolicy
     private static bool HasReplacedOsdFailed(MonitorState state, OperationRecord operation, OsdId[] osds)
     {
         bool MayBeHealthy(OsdId osd) =>
-            state.Map!.IsUp(osd) || state.InMaintenance.Contains(osd) || state.GetOsdRecord(osd).DownByCommand;
+            state.RequireMap().IsUp(osd) || state.InMaintenance.Contains(osd) || state.GetOsdRecord(osd).DownByCommand;
 
         return operation.Kind == OperationKind.Replace && !osds.Any(MayBeHealthy);
     }
@@ -331,7 +330,7 @@ public static class OperationPolicy
             );
         }
 
-        if (!state.Map!.IsUp(osd) && state.InMaintenance.Contains(osd))
+        if (!state.RequireMap().IsUp(osd) && state.InMaintenance.Contains(osd))
         {
             return ChangeResult.Refused(
                 ErrorCode.OsdDown,
@@ -346,7 +345,7 @@ public static class OperationPolicy
     /// <summary>Refuses to stop and replace a running OSD without a drain if a PG still needs it.</summary>
     private static ChangeResult? CheckReplaceWithoutDrain(MonitorState state, OsdId osd, ClusterObservation seen)
     {
-        OsdMap map = state.Map!;
+        OsdMap map = state.RequireMap();
         if (!map.IsUp(osd))
         {
             return null;
@@ -371,7 +370,11 @@ public static class OperationPolicy
         ClusterObservation seen
     )
     {
-        string? reason = DrainChecker.CheckPlacement(state.Map!, after, mustBecomeClean: kind != OperationKind.Drain);
+        string? reason = DrainChecker.CheckPlacement(
+            state.RequireMap(),
+            after,
+            mustBecomeClean: kind != OperationKind.Drain
+        );
         reason ??= DrainChecker.CheckCapacity(after, seen);
         reason ??= SafetyPolicy.CheckTargets(state, after);
         if (reason is null)

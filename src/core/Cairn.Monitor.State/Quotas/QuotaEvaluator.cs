@@ -31,14 +31,11 @@ public static class QuotaEvaluator
             }
 
             pgs ??= getPgs();
-            PgView[] poolPgs = [.. pgs.Where(v => v.Pg.Pool == pool.Id)];
+            PgView[] poolPgs = [.. pgs.Where(view => view.Pg.Pool == pool.Id)];
             bool isFull = PoolQuota.GetFullReason(pool, PgSummary.Compute(poolPgs)) is not null;
-            if (isFull == isFlagged)
-            {
-                continue;
-            }
-
-            if (isFull || CanClearFlag(pool, poolPgs))
+            bool setsFlag = isFull && !isFlagged;
+            bool clearsFlag = !isFull && isFlagged && CanClearFlag(pool, poolPgs);
+            if (setsFlag || clearsFlag)
             {
                 changes.Add(new PoolFull { Pool = pool.Id, Full = isFull });
             }

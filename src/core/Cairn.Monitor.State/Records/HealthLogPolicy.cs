@@ -33,7 +33,7 @@ public sealed class HealthLogPolicy
     /// The check that is never treated as flapping. Each of its episodes already has two OSD records, and an
     /// administrator needs all of them after an outage.
     /// </summary>
-    private const string UnlimitedCode = "OSD_DOWN";
+    private const string NeverFlappingCode = "OSD_DOWN";
 
     private readonly SortedDictionary<string, UnloggedEpisodes> _unlogged = new(StringComparer.Ordinal);
 
@@ -72,17 +72,17 @@ public sealed class HealthLogPolicy
         ClusterRecord? last = recent.Count > 0 ? recent[^1] : null;
 
         // A flapping check is rate limited for a while after each of its records.
-        bool isFlapping = code != UnlimitedCode && IsFlapping(recent, nowMs);
-        bool isRateLimited = isFlapping && nowMs - last!.ClockMs < FlapLogIntervalMs;
+        bool isFlapping = code != NeverFlappingCode && IsFlapping(recent, nowMs);
+        bool wasLoggedRecently = last is not null && nowMs - last.ClockMs < FlapLogIntervalMs;
+        bool isRateLimited = isFlapping && wasLoggedRecently;
 
         UnloggedEpisodes? unlogged = TrackEpisodes(code, last, check, nowMs);
 
         HealthRecord? logged = last?.Health;
         HealthRecord? change = null;
-        bool isRaisedInLog = logged is not null && logged.Severity != HealthSeverity.HealthOk;
-        if (isRaisedInLog)
+        if (logged is not null && logged.Severity != HealthSeverity.HealthOk)
         {
-            change = GetChangeIfLoggedAsRaised(logged!, check, isProvisional, isRateLimited);
+            change = GetChangeIfLoggedAsRaised(logged, check, isProvisional, isRateLimited);
         }
         else if (unlogged is not null)
         {
@@ -169,7 +169,7 @@ public sealed class HealthLogPolicy
             return isRateLimited || isProvisional ? null : CreateRecordOfEndedEpisodes(unlogged);
         }
 
-        bool isShortEpisode = nowMs - unlogged.LastSeenFromMs < LongEpisodeMs;
+        bool isShortEpisode = nowMs - unlogged.LatestEpisodeSeenAtMs < LongEpisodeMs;
         if (isRateLimited && isShortEpisode)
         {
             return null;
@@ -279,12 +279,12 @@ public sealed class HealthLogPolicy
     }
 
     /// <summary>The episodes of a check that began after the record with the number <c>AfterRecord</c>.</summary>
-    /// <param name="LastSeenFromMs">The cluster time at which the latest episode was first seen.</param>
+    /// <param name="LatestEpisodeSeenAtMs">The cluster time at which the latest episode was first seen.</param>
     private sealed record UnloggedEpisodes(
         ulong AfterRecord,
         uint Count,
         long FirstSinceUnixMs,
         HealthCheck Last,
-        long LastSeenFromMs
+        long LatestEpisodeSeenAtMs
     );
 }

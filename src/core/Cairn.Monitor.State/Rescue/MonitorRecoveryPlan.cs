@@ -94,7 +94,8 @@ public sealed class MonitorRecoveryPlan
         }
 
         // The saved state is preferred only if it is a later state of the same history as the OSDs' newest map.
-        bool isSavedNewer = saved.Epoch > newest.Newest.Epoch && IsConsistentWith(saved, newest.Newest.Version);
+        var newestMapOnOsds = newest.Newest;
+        bool isSavedNewer = saved.Epoch > newestMapOnOsds.Epoch && IsConsistentWith(saved, newestMapOnOsds.Version);
         if (isSavedNewer)
         {
             RequireOneHistory(newest, others, isInHistory: map => IsConsistentWith(saved, map));
@@ -346,7 +347,7 @@ public sealed class MonitorRecoveryPlan
             var canceled = new OperationRecord(operation)
             {
                 Phase = OperationPhase.Canceled,
-                EndedUnixMs = Math.Max(1, map.ModifiedUnixMs),
+                EndedUnixMs = Math.Max(1, map.ModifiedUnixMs), // An end time of 0 means "not ended".
                 Outcome = "the monitors were recovered",
             };
             table = table.With(canceled);

@@ -13,8 +13,8 @@ internal sealed class CommandEffectChecker
     private readonly MonitorState _state;
     private readonly OsdMap _before;
     private readonly OsdMap _after;
-    private readonly Func<PgId, OsdId[]> _placeBefore;
-    private readonly Func<PgId, OsdId[]> _placeAfter;
+    private readonly Func<PgId, OsdId[]> _getEventualOsdsBefore;
+    private readonly Func<PgId, OsdId[]> _getEventualOsdsAfter;
     private readonly StoppingOsds _stoppingBefore;
 
     // These OSDs may stop at any moment once the command has been applied.
@@ -29,8 +29,8 @@ internal sealed class CommandEffectChecker
         _state = state;
         _before = state.Map!;
         _after = after;
-        _placeBefore = SafetyPolicy.GetEventualPlacement(_before);
-        _placeAfter = SafetyPolicy.GetEventualPlacement(after);
+        _getEventualOsdsBefore = SafetyPolicy.GetEventualPlacement(_before);
+        _getEventualOsdsAfter = SafetyPolicy.GetEventualPlacement(after);
         _stoppingBefore = new StoppingOsds(
             InMaintenance: [.. state.InMaintenance],
             Leaving: [.. state.Operations.GetStopping(_before)]
@@ -104,11 +104,7 @@ internal sealed class CommandEffectChecker
             return null;
         }
 
-        // While a PG is peering, its acting set may include empty OSDs, so only complete replicas count. The acting set
-        // is trusted only for a PG that has not been reported, so that a new pool can be configured at once.
-        bool trustsActingSet = view.Stat is null && !_stopsOsd;
-        IEnumerable<OsdId> replicas = trustsActingSet ? view.Mapping.Acting : view.CompleteReplicas;
-        int serving = replicas.Count(osd => _after.IsUp(osd) && !_stoppingAfter.Contains(osd));
+        int serving = CountServingReplicasAfter(view);
         if (serving >= newMinSize)
         {
             return null;
@@ -121,6 +117,16 @@ internal sealed class CommandEffectChecker
         );
     }
 
+    /// <summary>Counts the replicas of a PG that are on OSDs which keep running after the command.</summary>
+    private int CountServingReplicasAfter(PgView view)
+    {
+        // While a PG is peering, its acting set may include empty OSDs, so only complete replicas count. The acting set
+        // is trusted only for a PG that has not been reported, so that a new pool can be configured at once.
+        bool trustsActingSet = view.Stat is null && !_stopsOsd;
+        IEnumerable<OsdId> replicas = trustsActingSet ? view.Mapping.Acting : view.CompleteReplicas;
+        return replicas.Count(osd => _after.IsUp(osd) && !_stoppingAfter.Contains(osd));
+    }
+
     /// <summary>
     /// Checks that CRUSH still finds min_size OSDs for a PG. A PG that is already short of them must not get worse.
     /// </summary>
@@ -128,13 +134,13 @@ internal sealed class CommandEffectChecker
     private ChangeResult? CheckEventualPlacement(PgId pg)
     {
         int newMinSize = _after.Pools[pg.Pool].MinSize;
-        int placed = _placeAfter(pg).Length;
+        int placed = _getEventualOsdsAfter(pg).Length;
         if (placed >= newMinSize)
         {
             return null;
         }
 
-        int oldShortfall = _before.Pools[pg.Pool].MinSize - _placeBefore(pg).Length;
+        int oldShortfall = _before.Pools[pg.Pool].MinSize - _getEventualOsdsBefore(pg).Length;
         int newShortfall = newMinSize - placed;
         if (newShortfall <= oldShortfall)
         {

@@ -79,28 +79,37 @@ public static class CommandPreviewer
         IReadOnlyList<PgView> pgs
     )
     {
-        Func<PgId, OsdId[]> placeBefore = SafetyPolicy.GetEventualPlacement(before);
-        Func<PgId, OsdId[]> placeAfter = SafetyPolicy.GetEventualPlacement(after);
+        Func<PgId, OsdId[]> getEventualOsdsBefore = SafetyPolicy.GetEventualPlacement(before);
+        Func<PgId, OsdId[]> getEventualOsdsAfter = SafetyPolicy.GetEventualPlacement(after);
         int movedPgs = 0;
         long movedBytes = 0;
         foreach (PgView view in pgs)
         {
             Pool pool = before.Pools[view.Pg.Pool];
-            int copies = CountNewCopies(pool, placeBefore(view.Pg), placeAfter(view.Pg), replaced);
+            int copies = CountNewCopies(pool, getEventualOsdsBefore(view.Pg), getEventualOsdsAfter(view.Pg), replaced);
             if (copies == 0)
             {
                 continue;
             }
 
-            // In an erasure-coded pool, each shard is a fraction of the PG. A replicated pool has no data shards.
-            long pgBytes = view.Stat is null ? 0 : (long)(view.Stat.Bytes + view.Stat.SnapshotBytes);
-            long bytesPerCopy = pgBytes / Math.Max(1, pool.DataShards);
-            long bytes = copies * bytesPerCopy;
+            long bytes = copies * GetBytesPerCopy(pool, view);
             movedPgs++;
             movedBytes = checked(movedBytes + bytes);
         }
 
         return new CommandPreview(Refusal: null, after, movedPgs, movedBytes);
+    }
+
+    /// <summary>
+    /// Returns the size of a replica of a PG, or of one shard in an erasure-coded pool. It is 0 if the PG has not been
+    /// reported.
+    /// </summary>
+    private static long GetBytesPerCopy(Pool pool, PgView view)
+    {
+        long pgBytes = view.Stat is null ? 0 : (long)(view.Stat.Bytes + view.Stat.SnapshotBytes);
+
+        // A replicated pool has no data shards.
+        return pgBytes / Math.Max(1, pool.DataShards);
     }
 
     /// <summary>Counts the replicas or shards of a PG that have to be copied to their OSDs.</summary>

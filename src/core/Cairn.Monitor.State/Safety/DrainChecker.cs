@@ -16,18 +16,18 @@ internal static class DrainChecker
     /// <returns>The reason why CRUSH cannot place the PGs, or null if it can.</returns>
     public static string? CheckPlacement(OsdMap before, OsdMap after, bool mustBecomeClean)
     {
-        Func<PgId, OsdId[]> placeBefore = SafetyPolicy.GetEventualPlacement(before);
-        Func<PgId, OsdId[]> placeAfter = SafetyPolicy.GetEventualPlacement(after);
+        Func<PgId, OsdId[]> getEventualOsdsBefore = SafetyPolicy.GetEventualPlacement(before);
+        Func<PgId, OsdId[]> getEventualOsdsAfter = SafetyPolicy.GetEventualPlacement(after);
         List<PgId> undersized = [];
         foreach (PgId pg in after.EnumeratePgs())
         {
-            int placed = placeAfter(pg).Length;
+            int placed = getEventualOsdsAfter(pg).Length;
             if (placed >= after.Pools[pg.Pool].Size)
             {
                 continue;
             }
 
-            if (mustBecomeClean || placed < placeBefore(pg).Length)
+            if (mustBecomeClean || placed < getEventualOsdsBefore(pg).Length)
             {
                 undersized.Add(pg);
             }
@@ -94,10 +94,7 @@ internal static class DrainChecker
         }
 
         // An OSD that is down is not in any acting set, but may still have the only good replica.
-        long errorsOnOsd = stat
-            .ScrubErrorsByOsd.Where(count => count.Osd == osd.Value)
-            .Sum(static count => count.Errors);
-        if (stat.ScrubErrors > (ulong)errorsOnOsd)
+        if (HasScrubErrorsOnOtherOsds(stat, osd))
         {
             return $"{view.Pg}, which has inconsistent replicas on other OSDs (run 'cairn scrub --repair {view.Pg}')";
         }
@@ -110,6 +107,14 @@ internal static class DrainChecker
         }
 
         return null;
+    }
+
+    private static bool HasScrubErrorsOnOtherOsds(PgStat stat, OsdId osd)
+    {
+        long errorsOnOsd = stat
+            .ScrubErrorsByOsd.Where(count => count.Osd == osd.Value)
+            .Sum(static count => count.Errors);
+        return stat.ScrubErrors > (ulong)errorsOnOsd;
     }
 
     /// <summary>
@@ -143,6 +148,18 @@ internal static class DrainChecker
             }
         }
 
+        return FindFullest(receivers, eventualBytes, stats);
+    }
+
+    /// <summary>
+    /// Returns the receiver with the highest eventual utilization, or a utilization of 0 if there is none.
+    /// </summary>
+    private static (double Utilization, OsdId Osd) FindFullest(
+        HashSet<OsdId> receivers,
+        Dictionary<OsdId, double> eventualBytes,
+        Dictionary<OsdId, OsdStat> stats
+    )
+    {
         if (receivers.Count == 0)
         {
             return (Utilization: 0, Osd: default);
@@ -169,7 +186,8 @@ internal static class DrainChecker
         {
             if (stats.TryGetValue(holder, out OsdStat? stat))
             {
-                estimates.Add(stat.UsedBytes * logicalBytes / logicalBytesByOsd[holder]);
+                double shareOfUsedBytes = stat.UsedBytes * logicalBytes / logicalBytesByOsd[holder];
+                estimates.Add(shareOfUsedBytes);
             }
         }
 

@@ -34,9 +34,10 @@ public static class OkToStopChecker
                 continue;
             }
 
-            // The permission to stop outlasts a backfill, so the up set is checked as well as the acting set.
+            // The permission to stop outlasts a backfill, so both the OSDs that serve the PG now (its acting set) and
+            // those that it is moving to (its up set) are checked.
             string? problem = CheckActingSet(map, view, stopping);
-            problem ??= CheckPlacement(map, view.Pg, view.Mapping.Up, requested: stopping, stopping);
+            problem ??= CheckPlacement(map, view.Pg, view.Mapping.Up, requested: stopping, stopping: stopping);
             if (problem is not null)
             {
                 endangered.Add(problem);

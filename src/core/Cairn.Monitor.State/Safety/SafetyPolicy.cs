@@ -76,11 +76,8 @@ public static class SafetyPolicy
     {
         Command command = change.Command;
 
-        // A command needs no check and no stamp if it is forced, or if it is not destructive, for which IsForced is
-        // null.
         change.ClearCheckedRevision();
-        bool needsCheck = IsForced(command) == false;
-        if (!needsCheck)
+        if (!IsDestructiveAndNotForced(command))
         {
             return null;
         }
@@ -99,14 +96,20 @@ public static class SafetyPolicy
 
         return command.ActionCase switch
         {
-            Action.OsdDestroy => CheckNotNeeded(state.Map!, new OsdId(command.OsdDestroy.Osd), seen),
-            Action.OsdRemove => CheckNotNeeded(state.Map!, new OsdId(command.OsdRemove.Osd), seen),
+            Action.OsdDestroy => CheckNotNeeded(state.RequireMap(), new OsdId(command.OsdDestroy.Osd), seen),
+            Action.OsdRemove => CheckNotNeeded(state.RequireMap(), new OsdId(command.OsdRemove.Osd), seen),
             Action.OsdMaintenance => MaintenanceChecker.Check(state, command.OsdMaintenance, seen),
             Action.OperationStart => OperationPolicy.CheckStart(state, command, seen),
             Action.MonRemove => CheckMonitorRemoval(state, command.MonRemove.Name, seen),
             Action.PoolRemove => CheckPoolRemoval(state, command.PoolRemove, seen),
             _ => CheckEffect(state, command, seen),
         };
+    }
+
+    private static bool IsDestructiveAndNotForced(Command command)
+    {
+        // The result of IsForced is null for a command that is not destructive.
+        return IsForced(command) == false;
     }
 
     /// <summary>
@@ -150,7 +153,7 @@ public static class SafetyPolicy
         ClusterObservation seen
     )
     {
-        OsdMap map = state.Map!;
+        OsdMap map = state.RequireMap();
         StoppingOsds others = new(
             InMaintenance: [.. state.InMaintenance.Except(osds)],
             Leaving: [.. state.Operations.GetStopping(map).Except(osds)]
@@ -164,7 +167,8 @@ public static class SafetyPolicy
         }
 
         // The monitors must keep their quorum, even without those on hosts that are in maintenance.
-        if (verdict.Reason is null && monitors.Count > 0)
+        bool arePgsSafe = verdict.Reason is null;
+        if (arePgsSafe && monitors.Count > 0)
         {
             string[] stopping = [.. monitors.Union(seen.GetColocatedMonitors(map, others.InMaintenance))];
             verdict = CheckQuorumWithout(stopping, seen);
@@ -218,7 +222,7 @@ public static class SafetyPolicy
     /// <returns>The problem, or null.</returns>
     internal static string? CheckTargets(MonitorState state, OsdMap after)
     {
-        OsdMap before = state.Map!;
+        OsdMap before = state.RequireMap();
         MonitorState stateAfter = state with { Map = after };
         StoppingOsds stoppingOsds = new(
             InMaintenance: [.. stateAfter.InMaintenance],
@@ -227,27 +231,43 @@ public static class SafetyPolicy
         HashSet<OsdId> stopping = [.. stoppingOsds.All];
         foreach (PgId pg in after.EnumeratePgs())
         {
-            OsdId[] targets = GetUpOsds(after, pg);
-            int staying = targets.Count(osd => !stopping.Contains(osd));
-            int minSize = after.Pools[pg.Pool].MinSize;
-
-            // Below min_size, a PG is still accepted if none of its OSDs is about to stop, or if it gets no worse.
-            bool areAllStaying = staying > 0 && staying == targets.Length;
-            if (staying >= minSize || areAllStaying || staying >= CountStayingBefore(before, pg, stopping))
+            string? problem = CheckPgTargets(before, after, pg, stoppingOsds, stopping);
+            if (problem is not null)
             {
-                continue;
+                return problem;
             }
-
-            if (targets.Length == 0)
-            {
-                return $"pg {pg} would be mapped only to OSDs that are down";
-            }
-
-            return $"pg {pg} would be mapped to only {staying} OSD(s) that keep running, "
-                + $"which is below its pool's min_size of {minSize}{stoppingOsds.Describe(before)}";
         }
 
         return null;
+    }
+
+    /// <summary>Returns the problem with the OSDs that one PG would move to, or null.</summary>
+    private static string? CheckPgTargets(
+        OsdMap before,
+        OsdMap after,
+        PgId pg,
+        StoppingOsds stoppingOsds,
+        HashSet<OsdId> stopping
+    )
+    {
+        OsdId[] targets = GetUpOsds(after, pg);
+        int staying = targets.Count(osd => !stopping.Contains(osd));
+        int minSize = after.Pools[pg.Pool].MinSize;
+
+        // Below min_size, a PG is still accepted if none of its OSDs is about to stop, or if it gets no worse.
+        bool areAllStaying = staying > 0 && staying == targets.Length;
+        if (staying >= minSize || areAllStaying || staying >= CountStayingBefore(before, pg, stopping))
+        {
+            return null;
+        }
+
+        if (targets.Length == 0)
+        {
+            return $"pg {pg} would be mapped only to OSDs that are down";
+        }
+
+        return $"pg {pg} would be mapped to only {staying} OSD(s) that keep running, "
+            + $"which is below its pool's min_size of {minSize}{stoppingOsds.Describe(before)}";
     }
 
     /// <summary>
@@ -343,7 +363,7 @@ public static class SafetyPolicy
     private static ChangeResult? CheckPoolRemoval(MonitorState state, PoolRemove command, ClusterObservation seen)
     {
         // The state machine has more specific refusals for the cases in these two guards.
-        Pool? pool = state.Map!.FindPool(command.Name);
+        Pool? pool = state.RequireMap().FindPool(command.Name);
         if (pool is null || command.ConfirmName != command.Name)
         {
             return null;
@@ -355,13 +375,7 @@ public static class SafetyPolicy
             return null;
         }
 
-        IEnumerable<PgView> poolPgs = seen.Pgs.Where(view => view.Pg.Pool == pool.Id);
-        long objects = poolPgs.Sum(static view => (long)(view.Stat?.Objects ?? 0));
-        if (pool.Flags.HasFlag(PoolFlags.VolumeCatalog))
-        {
-            // The empty volume directory is an object too, but it does not count.
-            objects--;
-        }
+        long objects = CountReportedObjects(pool, seen);
 
         // Statistics may be late or missing, so the sender must also have listed the pool and found it empty.
         if (objects <= 0 && command.ListedEmpty)
@@ -374,5 +388,18 @@ public static class SafetyPolicy
             ErrorCode.ConfirmationRequired,
             $"pool '{pool.Name}' {contents}; use --yes-i-really-mean-it to delete them permanently"
         );
+    }
+
+    private static long CountReportedObjects(Pool pool, ClusterObservation seen)
+    {
+        IEnumerable<PgView> poolPgs = seen.Pgs.Where(view => view.Pg.Pool == pool.Id);
+        long objects = poolPgs.Sum(static view => (long)(view.Stat?.Objects ?? 0));
+        if (pool.Flags.HasFlag(PoolFlags.VolumeCatalog))
+        {
+            // The empty volume directory is an object too, but it does not count.
+            objects--;
+        }
+
+        return objects;
     }
 }

@@ -56,18 +56,10 @@ public static partial class SecretHandler
             return refusal;
         }
 
-        bool isOsd = owningOsd is not null;
-        if (isOsd && existing is not null && existing.Value != secret.Value)
+        refusal = CheckOverwriteAndLimit(draft, secret, existing, isOsd: owningOsd is not null);
+        if (refusal is not null)
         {
-            return ChangeResult.Exists($"{secret.Owner} already has another key named '{secret.Name}'");
-        }
-
-        if (existing is null && IsFull(draft.Secrets, secret.Owner, isOsd))
-        {
-            return ChangeResult.Refused(
-                ErrorCode.LimitExceeded,
-                $"cannot store a secret for {secret.Owner}: too many exist"
-            );
+            return refusal;
         }
 
         draft.Secrets = draft.Secrets.With(secret);
@@ -83,6 +75,25 @@ public static partial class SecretHandler
         }
 
         return ChangeResult.Ok($"stored the secret '{secret.Name}'");
+    }
+
+    /// <summary>Returns the refusal if the secret would overwrite an OSD's key or exceed the limit, or null.</summary>
+    private static ChangeResult? CheckOverwriteAndLimit(Draft draft, Secret secret, Secret? existing, bool isOsd)
+    {
+        if (isOsd && existing is not null && existing.Value != secret.Value)
+        {
+            return ChangeResult.Exists($"{secret.Owner} already has another key named '{secret.Name}'");
+        }
+
+        if (existing is null && IsFull(draft.Secrets, secret.Owner, isOsd))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded,
+                $"cannot store a secret for {secret.Owner}: too many exist"
+            );
+        }
+
+        return null;
     }
 
     internal static ChangeResult Remove(Draft draft, Secret secret)

@@ -97,7 +97,8 @@ public sealed class ClusterStats
     {
         OsdId id = new(osd.Osd);
         OsdState? state = map.GetOsd(id);
-        if (state is null || state.UpFrom.Value > osd.UpFrom)
+        bool isFromEarlierIncarnation = state is not null && state.UpFrom.Value > osd.UpFrom;
+        if (state is null || isFromEarlierIncarnation)
         {
             return;
         }
@@ -207,8 +208,7 @@ public sealed class ClusterStats
     {
         PgStat? stat = reports.Stats[pg.Seed];
         PgView? cached = reports.Views[pg.Seed];
-        bool hasSameMapping = cached is not null && mappings.IsUnchanged(pg.Seed, cached.Mapping);
-        PgMapping mapping = hasSameMapping ? cached!.Mapping : mappings[pg.Seed];
+        PgMapping mapping = GetMappingReusingCached(mappings, pg, cached);
         PgView? reusable = IsBuiltFrom(cached, stat, mapping) ? cached : null;
 
         string state = "unknown";
@@ -228,6 +228,17 @@ public sealed class ClusterStats
         PgView view = new(pg, stat, state, _stateParser.Parse(state), mapping);
         reports.Views[pg.Seed] = view;
         return view;
+    }
+
+    /// <summary>Returns a PG's mapping. If it has not changed, the cached view's instance is returned.</summary>
+    private static PgMapping GetMappingReusingCached(PoolMapping mappings, PgId pg, PgView? cached)
+    {
+        if (cached is not null && mappings.IsUnchanged(pg.Seed, cached.Mapping))
+        {
+            return cached.Mapping;
+        }
+
+        return mappings[pg.Seed];
     }
 
     /// <summary>Whether a view exists, and was built from this very report and mapping.</summary>
@@ -267,7 +278,7 @@ public sealed class ClusterStats
             return _stateParser.AddStalePrefix(stat.State);
         }
 
-        // If the interval has changed and the primary has not reported since, the PG must be peering.
+        // If the PG's OSDs have changed since the report, they must be peering (agreeing on its state).
         OsdId reporter = new(stat.ActingPrimary);
         if (mapping.ActingPrimary != reporter)
         {
@@ -302,14 +313,14 @@ public sealed class ClusterStats
 
         PoolPgStats reports = GetReports(pool);
         PgStat? previous = reports.Stats[pg.Seed];
-        bool isSamePrimary = previous?.ActingPrimary == pg.ActingPrimary;
-        if (isSamePrimary && !IsNewer(pg, previous!))
+        PgStat? previousFromSameOsd = previous?.ActingPrimary == pg.ActingPrimary ? previous : null;
+        if (previousFromSameOsd is not null && !IsNewer(pg, previousFromSameOsd))
         {
             return;
         }
 
         // Mapping the PG for every report is too slow, so only the first report from an OSD is verified.
-        if (!isSamePrimary)
+        if (previousFromSameOsd is null)
         {
             if (!IsFromCurrentPrimary(map, clusterMapping, pg, reports))
             {
@@ -324,7 +335,7 @@ public sealed class ClusterStats
         Recovery.Record(id, pg, pool.Size, isActive, nowMs);
 
         // Each primary counts from zero, so the counters of different primaries cannot be compared.
-        AddToRates(isSamePrimary ? previous : null, pg, nowMs);
+        AddToRates(previousFromSameOsd, pg, nowMs);
         reports.Store(pg);
     }
 

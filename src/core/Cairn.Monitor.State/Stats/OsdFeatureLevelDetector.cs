@@ -57,24 +57,23 @@ public static class OsdFeatureLevelDetector
             return false;
         }
 
-        bool hasBootedOsd = false;
+        List<OsdId> booted = FindBootedOsds(map);
+        return booted.Count > 0 && booted.TrueForAll(osd => getRecord(osd).FeatureLevel >= level);
+    }
+
+    /// <summary>Returns the OSDs that have been up since they were created, and have not been destroyed.</summary>
+    private static List<OsdId> FindBootedOsds(OsdMap map)
+    {
+        List<OsdId> booted = [];
         for (int id = 0; id < map.Osds.Length; id++)
         {
             OsdState? osd = map.Osds[id];
-            bool hasBooted = osd is { Destroyed: false } && osd.UpFrom >= osd.CreatedIn;
-            if (!hasBooted)
+            if (osd is { Destroyed: false } && osd.UpFrom >= osd.CreatedIn)
             {
-                continue;
+                booted.Add(new OsdId(id));
             }
-
-            if (getRecord(new OsdId(id)).FeatureLevel < level)
-            {
-                return false;
-            }
-
-            hasBootedOsd = true;
         }
 
-        return hasBootedOsd;
+        return booted;
     }
 }

@@ -28,11 +28,9 @@ public static class PoolCapacityEstimator
                 return null;
             }
 
-            // The space above the full ratio cannot be used. New data spreads evenly over the PGs, so the OSD receives
-            // a part of it that is proportional to its number of PGs.
-            double reserved = stat.CapacityBytes * (1 - map.FullRatio);
-            double available = stat.Full ? 0 : Math.Max(stat.AvailableBytes - reserved, 0);
-            double bytesUntilFull = available * pgs.Count / pgsOnOsd;
+            // New data spreads evenly over the PGs, so the OSD receives a part of it that is proportional to its
+            // number of PGs.
+            double bytesUntilFull = GetBytesBelowFullRatio(map, stat) * pgs.Count / pgsOnOsd;
             bytesUntilFirstOsdIsFull = Math.Min(bytesUntilFirstOsdIsFull, bytesUntilFull);
         }
 
@@ -45,6 +43,13 @@ public static class PoolCapacityEstimator
         // In an erasure-coded pool, an OSD stores only one shard of each of its PGs.
         Pool pool = map.Pools[pgs.First().Pg.Pool];
         return (ulong)(bytesUntilFirstOsdIsFull * Math.Max(1, pool.DataShards));
+    }
+
+    /// <summary>Returns an OSD's free space, without the space above the full ratio, which cannot be used.</summary>
+    private static double GetBytesBelowFullRatio(OsdMap map, OsdStat stat)
+    {
+        double reserved = stat.CapacityBytes * (1 - map.FullRatio);
+        return stat.Full ? 0 : Math.Max(stat.AvailableBytes - reserved, 0);
     }
 
     private static Dictionary<OsdId, uint> CountPgsByOsd(IReadOnlyCollection<PgView> pgs)

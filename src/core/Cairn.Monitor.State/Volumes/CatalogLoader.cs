@@ -61,19 +61,25 @@ public static class CatalogLoader
 
         foreach (VolumeRecord clone in volumes.Select(static v => v.Record))
         {
-            if (clone.Parent is null || clone.Parent.Pool == pool || !map.Pools.ContainsKey(clone.Parent.Pool))
-            {
-                continue;
-            }
-
-            // A clone that has not been flattened cannot be read without its parent.
-            if (clone.Parent.Size > 0)
-            {
-                clone.Damage = "the link to its parent in another pool cannot be verified";
-            }
-
-            clone.Parent = null;
+            DropParentInOtherPool(map, pool, clone);
         }
+    }
+
+    /// <summary>Drops a record's link to its parent if that is in another existing pool.</summary>
+    private static void DropParentInOtherPool(OsdMap map, long pool, VolumeRecord clone)
+    {
+        if (clone.Parent is null || clone.Parent.Pool == pool || !map.Pools.ContainsKey(clone.Parent.Pool))
+        {
+            return;
+        }
+
+        // A clone that has not been flattened cannot be read without its parent.
+        if (clone.Parent.Size > 0)
+        {
+            clone.Damage = "the link to its parent in another pool cannot be verified";
+        }
+
+        clone.Parent = null;
     }
 
     /// <summary>
@@ -94,18 +100,23 @@ public static class CatalogLoader
         bool keepsOwnCopy = own is not null && own.Version > directoryVersion;
         if (keepsOwnCopy || volumes.Count == 0)
         {
-            // There is nothing to load, but a last part is still needed to mark the pool as loaded.
-            CatalogLoad empty = new()
-            {
-                Pool = pool,
-                Last = true,
-                Version = directoryVersion,
-                Keep = keepsOwnCopy,
-            };
-            return [new Change { CatalogLoad = empty }];
+            return [CreateEmptyLastPart(pool, directoryVersion, keepsOwnCopy)];
         }
 
         return SplitIntoParts(pool, volumes, directoryVersion);
+    }
+
+    /// <summary>Creates the part that marks a pool as loaded although there is nothing to load.</summary>
+    private static Change CreateEmptyLastPart(long pool, ulong directoryVersion, bool keepsOwnCopy)
+    {
+        CatalogLoad empty = new()
+        {
+            Pool = pool,
+            Last = true,
+            Version = directoryVersion,
+            Keep = keepsOwnCopy,
+        };
+        return new Change { CatalogLoad = empty };
     }
 
     internal static ChangeResult Enable(Draft draft)

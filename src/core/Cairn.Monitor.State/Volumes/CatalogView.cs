@@ -157,18 +157,19 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             throw new VolumeRefusedException(ErrorCode.VolumeMoved, $"volume '{name}' has been moved to another pool");
         }
 
-        if (volume is null)
-        {
-            throw CreateNotFoundError(target, name);
-        }
-
-        bool isWantedFromTrash = orIfKept && volume.Record.IsKeptForSnapshots;
-        if (volume.Record.Trash is not null && !isWantedFromTrash)
+        if (volume is null || IsHiddenInTrash(volume, orIfKept))
         {
             throw CreateNotFoundError(target, name);
         }
 
         return volume;
+    }
+
+    /// <summary>Whether a volume counts as missing because it is in the trash.</summary>
+    private static bool IsHiddenInTrash(CatalogVolume volume, bool orIfKept)
+    {
+        bool isWantedFromTrash = orIfKept && volume.Record.IsKeptForSnapshots;
+        return volume.Record.Trash is not null && !isWantedFromTrash;
     }
 
     /// <summary>Returns the volume that had this POOL/NAME before it was moved, or null.</summary>

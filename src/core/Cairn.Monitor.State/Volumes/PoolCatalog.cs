@@ -70,14 +70,14 @@ public sealed record PoolCatalog
         int firstUnsaved = Journal.FindLastIndex(change => change.VersionBefore < saved.Version) + 1;
         ImmutableList<JournalEntry> unsaved = Journal.GetRange(firstUnsaved, Journal.Count - firstUnsaved);
         string[] ids = [.. unsaved.Select(static change => change.VolumeId).Distinct()];
-        return Compare(saved.Encode(ids), Encode(ids));
+        return FindChangedEntries(saved.Encode(ids), Encode(ids));
     }
 
     /// <summary>
     /// Returns the entries to write to a volume directory with the given content. A null value is a removal.
     /// </summary>
     public IReadOnlyDictionary<string, byte[]?> GetDirectoryChanges(IEnumerable<KeyValuePair<string, byte[]>> stored) =>
-        Compare(stored.Where(static e => e.Key != VolumeDirectory.VersionKey), Encode(Volumes.Keys));
+        FindChangedEntries(stored.Where(static e => e.Key != VolumeDirectory.VersionKey), Encode(Volumes.Keys));
 
     /// <summary>
     /// Returns the catalog with a volume added, replaced or removed, and with its version, journal and indexes updated.
@@ -123,7 +123,7 @@ public sealed record PoolCatalog
     }
 
     /// <summary>Returns the entries that are new or changed, and a null value for each that was removed.</summary>
-    private static SortedDictionary<string, byte[]?> Compare(
+    private static SortedDictionary<string, byte[]?> FindChangedEntries(
         IEnumerable<KeyValuePair<string, byte[]>> before,
         IEnumerable<KeyValuePair<string, byte[]>> after
     )

@@ -308,6 +308,22 @@ public sealed record VolumeCatalog
         VolumeHandle[] removed = ExceptByReference(before.Skip(prefixLength), after.Skip(prefixLength));
         VolumeHandle[] added = ExceptByReference(after.Skip(prefixLength), before.Skip(prefixLength));
 
+        VolumeCatalog next = ApplyHandleChanges(volume, removed, added);
+
+        if (removed.Length == 0)
+        {
+            return next;
+        }
+
+        // Removing a handle drops the volume from the entries of its session and its export name, although a remaining
+        // handle may have the same ones.
+        next = next.ReindexSharedSessions(volume, removed, remaining: after);
+        return next.ReindexSharedExportNames(volume, removed, remaining: after);
+    }
+
+    /// <summary>Updates the handle counts and the indexes for each removed and each added handle.</summary>
+    private VolumeCatalog ApplyHandleChanges(VolumeKey volume, VolumeHandle[] removed, VolumeHandle[] added)
+    {
         VolumeCatalog next = this;
         foreach (VolumeHandle handle in removed)
         {
@@ -319,15 +335,7 @@ public sealed record VolumeCatalog
             next = next.CountHandle(handle, isAdded: true).IndexHandle(volume, handle, isAdded: true);
         }
 
-        if (removed.Length == 0)
-        {
-            return next;
-        }
-
-        // Removing a handle drops the volume from the entries of its session and its export name, although a remaining
-        // handle may have the same ones.
-        next = next.ReindexSharedSessions(volume, removed, remaining: after);
-        return next.ReindexSharedExportNames(volume, removed, remaining: after);
+        return next;
     }
 
     /// <summary>

@@ -50,6 +50,30 @@ internal static class VolumeCommandHandler
     /// <returns>The validation error, or null.</returns>
     public static string? Validate(VolumeCommand command)
     {
+        string? targetError = ValidateTargetCount(command);
+        if (targetError is not null)
+        {
+            return targetError;
+        }
+
+        if (command.Client is null || command.Client.Id == 0)
+        {
+            return "the client ID is missing";
+        }
+
+        if (!HasValidNames(command))
+        {
+            return "host, process, endpoint, export and snapshot names must be printable "
+                + $"and at most {MaxTextLength} characters long";
+        }
+
+        return null;
+    }
+
+    /// <summary>Checks that a command names as many volumes as its action needs.</summary>
+    /// <returns>The validation error, or null.</returns>
+    private static string? ValidateTargetCount(VolumeCommand command)
+    {
         // A heartbeat needs no target, and snapshots can be listed for only one volume at a time.
         int targets = command.Volumes.Count;
         int minTargets = command.Heartbeat is null ? 1 : 0;
@@ -69,17 +93,6 @@ internal static class VolumeCommandHandler
         if (isMove && targets != 2)
         {
             return "specify the source and the destination";
-        }
-
-        if (command.Client is null || command.Client.Id == 0)
-        {
-            return "the client ID is missing";
-        }
-
-        if (!HasValidNames(command))
-        {
-            return "host, process, endpoint, export and snapshot names must be printable "
-                + $"and at most {MaxTextLength} characters long";
         }
 
         return null;

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Volumes;
 
@@ -86,6 +87,17 @@ internal static class VolumeCreateHandler
         {
             editor.Update(moved, record => ClearFormerPath(record, path));
         }
+    }
+
+    /// <summary>Claims a name for an existing volume, without renaming it yet.</summary>
+    /// <returns>The stored volume, whose record has changed if the volume had that name before a move.</returns>
+    public static CatalogVolume ClaimNameFor(CatalogEditor editor, CatalogVolume volume, string name)
+    {
+        ClaimName(editor, volume.Pool, name);
+
+        CatalogVolume? stored = editor.Catalog.Find(volume.Key);
+        Invariant.Require(stored is not null, "claiming a name must not remove a volume");
+        return stored;
     }
 
     private static void RequireUnusedId(CatalogEditor editor, PoolCatalog catalog, CatalogVolume volume, string id)

@@ -30,6 +30,13 @@ internal static partial class VolumeGrantResolver
             return null;
         }
 
+        return AppendVolumeIds(draft, ref caps);
+    }
+
+    /// <summary>Looks up the volume that each unresolved grant names, and appends its ID to the grant.</summary>
+    /// <returns>The refusal if a lookup fails, which leaves the capabilities unchanged; otherwise null.</returns>
+    private static ChangeResult? AppendVolumeIds(Draft draft, ref ClientCaps caps)
+    {
         CatalogView view = new(draft.Map, draft.Volumes);
         try
         {

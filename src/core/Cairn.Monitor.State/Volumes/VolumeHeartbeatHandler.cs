@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Volumes;
 
@@ -152,8 +153,11 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     /// <returns>The status that brings a valid handle up to date, or null if it is up to date.</returns>
     private static HandleStatus? CheckForUpdate(in ReportedHandle handle, bool isReplyFull)
     {
-        VolumeRecord record = handle.Volume!.Record;
-        if (record.Version == handle.Report.KnownVersion && handle.Pace is null)
+        Invariant.Require(handle.Volume is not null, "the volume of a valid handle must exist");
+
+        VolumeRecord record = handle.Volume.Record;
+        bool isBeingMoved = handle.Pace is not null;
+        if (record.Version == handle.Report.KnownVersion && !isBeingMoved)
         {
             return null;
         }

@@ -257,8 +257,8 @@ internal static class VolumeJobHandler
         job.UndoSnapshot = hasInterruptedJob ? before.Job.UndoSnapshot : 0;
 
         // A restore that names no snapshot undoes the interrupted job.
-        string label = command.Snapshot.Length > 0 ? command.Snapshot : $"{job.UndoSnapshot}";
-        job.Snapshot = editor.FindSnapshot(volume, label);
+        string snapshotNameOrId = command.Snapshot.Length > 0 ? command.Snapshot : $"{job.UndoSnapshot}";
+        job.Snapshot = editor.FindSnapshot(volume, snapshotNameOrId);
 
         volume = TakeOver(editor, command, volume, "restore");
         if (!hasInterruptedJob)
@@ -322,6 +322,13 @@ internal static class VolumeJobHandler
         RequireSettled(editor, volume);
         editor.RequireReadable(volume, snapshot: 0);
 
+        RequireNoWritersForFlatten(editor, volume);
+        return volume;
+    }
+
+    /// <summary>Refuses a flatten job while another job or the owner of the write lock has the volume open.</summary>
+    private static void RequireNoWritersForFlatten(CatalogEditor editor, CatalogVolume volume)
+    {
         NamespaceState state = editor.GetLock(volume);
         VolumeHandle[] writers =
         [
@@ -337,8 +344,6 @@ internal static class VolumeJobHandler
                     + $"{CatalogView.FormatUsers(writers)}; that client will flatten it in the background"
             );
         }
-
-        return volume;
     }
 
     /// <summary>Creates a named snapshot of the current content, and sets it as the job's undo snapshot.</summary>

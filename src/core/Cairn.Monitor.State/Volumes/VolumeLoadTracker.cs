@@ -51,11 +51,25 @@ internal sealed class VolumeLoadTracker
         };
         tracked.Total.Add(sums);
 
-        // The sums cover the interval since the last report. The rate is valid until the next report is overdue.
+        tracked.Rates.Add(CreateRate(session, handle, load, sums, nowMs));
+    }
+
+    /// <summary>
+    /// Converts the sums of one report's interval to a rate per second, which is valid until the next report is
+    /// overdue.
+    /// </summary>
+    private static HandleRate CreateRate(
+        VolumeSession session,
+        ulong handle,
+        VolumeLoad load,
+        ClientLoad sums,
+        long nowMs
+    )
+    {
         double intervalsPerSecond = MsPerSecond / Math.Max(load.IntervalMs, 1);
         ClientLoad perSecond = new ClientLoad().Add(sums, factor: intervalsPerSecond);
         long untilMs = nowMs + (long)Math.Min(load.IntervalMs, MaxIntervalMs) + GraceMs;
-        tracked.Rates.Add(new HandleRate(session, handle, perSecond, untilMs));
+        return new HandleRate(session, handle, perSecond, untilMs);
     }
 
     /// <summary>Forgets the volumes that no longer have an open handle.</summary>

@@ -49,13 +49,23 @@ internal static class VolumeLockHandler
             return ChangeResult.Invalid("cannot lock a volume without a handle; open the volume first");
         }
 
-        // The checks change nothing. They run in a transaction because it turns their exceptions into a result.
-        ChangeResult result = CatalogEditor.Run(draft, command.Entity, editor =>
+        ChangeResult result = RunAcquireChecks(draft, key, command);
+        bool isAllowed = result.Status == CommandStatus.Ok;
+        return isAllowed ? null : result;
+    }
+
+    /// <summary>
+    /// Runs the checks for acquiring a lock. They change nothing, but run in a transaction because it turns their
+    /// exceptions into a result.
+    /// </summary>
+    private static ChangeResult RunAcquireChecks(Draft draft, VolumeKey key, NamespaceAcquire command)
+    {
+        const string NoResultMessage = "";
+        return CatalogEditor.Run(draft, command.Entity, editor =>
         {
             RequireCanAcquire(editor, key, command);
-            return "";
+            return NoResultMessage;
         });
-        return result.Status == CommandStatus.Ok ? null : result;
     }
 
     /// <summary>Fences all writers of a volume or, if the command names a host, all handles of that host.</summary>
@@ -72,8 +82,9 @@ internal static class VolumeLockHandler
         string path = editor.GetPath(volume);
         NamespaceState state = editor.GetLock(volume);
 
-        // Clients are refused if their server has exported another volume under this path. That record is dropped too.
-        VolumeOpenHandler.ForgetExportName(editor, volume, path, static _ => true);
+        // A client that resumes is refused if its server has exported another volume under this path before. Removing
+        // the path from the handles of all other volumes lifts that refusal too.
+        VolumeOpenHandler.ForgetExportName(editor, volume, path, isSelected: static _ => true);
         if (state.Writers.IsEmpty)
         {
             ForgetFormerServers(editor, volume, state);

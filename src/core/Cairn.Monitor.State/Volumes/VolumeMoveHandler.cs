@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
@@ -53,16 +54,19 @@ internal static class VolumeMoveHandler
             SuspendClients(editor, source);
         }
 
-        // Only the known fields are copied, so that unknown fields in the caller's message do not enter the catalog.
-        VolumeMovePace pace = new()
+        VolumeHandle moverHandle = new() { RunsJob = true, Pace = CopyKnownFields(requested) };
+        VolumeOpenHandler.Register(editor, command, source, moverHandle);
+        return "";
+    }
+
+    /// <summary>Copies a pace, so that unknown fields in the caller's message do not enter the catalog.</summary>
+    private static VolumeMovePace CopyKnownFields(VolumeMovePace requested) =>
+        new()
         {
             Paused = requested.Paused,
             OperationsPerSecond = requested.OperationsPerSecond,
             BytesPerSecond = requested.BytesPerSecond,
         };
-        VolumeOpenHandler.Register(editor, command, source, new VolumeHandle { RunsJob = true, Pace = pace });
-        return "";
-    }
 
     /// <summary>
     /// Begins a move by creating the copy: an import under a temporary name that records which volume it will replace.
@@ -130,7 +134,9 @@ internal static class VolumeMoveHandler
         VolumeCreateHandler.ClaimName(editor, copy.Pool, newName);
 
         // Claiming the name has changed the source's record if the source had that name before an earlier move.
-        source = editor.Catalog.Find(source.Key)!;
+        CatalogVolume? reloaded = editor.Catalog.Find(source.Key);
+        Invariant.Require(reloaded is not null, "claiming a name must not remove a volume");
+        source = reloaded;
 
         // The mover's handle ends here, and handles on snapshots cannot follow the volume.
         source = editor.DropHandles(source, static h => h.Pace is not null || h.Snapshot != 0);
@@ -233,7 +239,9 @@ internal static class VolumeMoveHandler
         };
         VolumeCreateHandler.Create(editor, import, create, id);
 
-        return editor.Catalog.Find(new VolumeKey(pool, id))!;
+        CatalogVolume? copy = editor.Catalog.Find(new VolumeKey(pool, id));
+        Invariant.Require(copy is not null, "a volume that has just been created must be in the catalog");
+        return copy;
     }
 
     /// <summary>Creates a hidden snapshot of the copy that has the creation time of the original.</summary>
@@ -284,7 +292,7 @@ internal static class VolumeMoveHandler
         );
 
         bool isPaused = source.LiveHandles.Any(h => h.Pace is { Paused: true } && BelongsToCaller(editor, command, h));
-        bool hasAllSnapshots = snapshots.All(static s => s.Copy != 0);
+        bool hasAllSnapshots = snapshots.All(static s => s.IsCopied);
         if (!isPaused || !hasAllSnapshots)
         {
             throw new VolumeRefusedException(
@@ -327,11 +335,7 @@ internal static class VolumeMoveHandler
     {
         VolumeRecord record = new(source.Record) { Id = key.Id, Parent = null };
 
-        // The first former location is never dropped, because it identifies the volume permanently.
-        if (record.Former.Count >= MaxFormerLocations)
-        {
-            record.Former.RemoveAt(1);
-        }
+        MakeRoomForFormerLocation(record);
 
         // The snapshots have new IDs in the new pool, so the size history and the snapshot records are rebuilt.
         record.SizeHistory.Clear();
@@ -353,6 +357,18 @@ internal static class VolumeMoveHandler
         }
 
         return CatalogVolume.FromWire(moved);
+    }
+
+    /// <summary>
+    /// Drops the second-oldest former location if the list is full. The oldest is never dropped, because it identifies
+    /// the volume permanently.
+    /// </summary>
+    private static void MakeRoomForFormerLocation(VolumeRecord record)
+    {
+        if (record.Former.Count >= MaxFormerLocations)
+        {
+            record.Former.RemoveAt(1);
+        }
     }
 
     /// <summary>Returns a snapshot's record under the ID of its copy.</summary>
@@ -501,30 +517,45 @@ internal static class VolumeMoveHandler
         MonCaps mon = MonCaps.Parse(caps.Mon);
         OsdCaps osd = OsdCaps.Parse(caps.Osd);
 
-        bool Loses(VolumeAccess onMonitors, Access onOsds)
+        return LosesAccessLevel(mon, osd, source.Key, from, to, VolumeAccess.Read, Access.Read)
+            || LosesAccessLevel(mon, osd, source.Key, from, to, VolumeAccess.Use, Access.Write);
+    }
+
+    /// <summary>
+    /// Whether capabilities that allow one level of access to a volume in its pool do not allow it in another pool. A
+    /// moved volume gets a new ID, so only the capabilities for all volumes of the new pool count there.
+    /// </summary>
+    private static bool LosesAccessLevel(
+        MonCaps mon,
+        OsdCaps osd,
+        VolumeKey volume,
+        string oldPool,
+        string newPool,
+        VolumeAccess neededOnMonitors,
+        Access neededOnOsds
+    )
+    {
+        bool hasOsdAccessNow = osd.Allows(neededOnOsds, oldPool, volume.Namespace.Name, "");
+        if (!hasOsdAccessNow)
         {
-            bool hasOsdAccessNow = osd.Allows(onOsds, from, source.Key.Namespace.Name, "");
-            if (!hasOsdAccessNow)
-            {
-                return false;
-            }
-
-            // The volume gets a new ID, so only the capabilities for all volumes of the destination pool count.
-            bool keepsOsdAccess = osd.Allows(onOsds, to, VolumeNamespace.Prefix, "");
-            if (!keepsOsdAccess)
-            {
-                return true;
-            }
-
-            bool hasMonitorAccessNow = mon.GetVolumeAccess(from, source.Key.Id) >= onMonitors;
-            return hasMonitorAccessNow && mon.GetVolumeAccess(to, id: null) < onMonitors;
+            return false;
         }
 
-        return Loses(VolumeAccess.Read, Access.Read) || Loses(VolumeAccess.Use, Access.Write);
+        bool keepsOsdAccess = osd.Allows(neededOnOsds, newPool, VolumeNamespace.Prefix, "");
+        if (!keepsOsdAccess)
+        {
+            return true;
+        }
+
+        bool hasMonitorAccessNow = mon.GetVolumeAccess(oldPool, volume.Id) >= neededOnMonitors;
+        return hasMonitorAccessNow && mon.GetVolumeAccess(newPool, id: null) < neededOnMonitors;
     }
 
     /// <summary>
     /// The IDs of a snapshot of the source and of its copy. The latter is 0 if it has not been copied.
     /// </summary>
-    private readonly record struct SnapshotCopy(ulong Source, ulong Copy);
+    private readonly record struct SnapshotCopy(ulong Source, ulong Copy)
+    {
+        public bool IsCopied => Copy != 0;
+    }
 }

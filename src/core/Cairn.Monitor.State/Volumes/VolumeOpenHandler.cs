@@ -114,12 +114,10 @@ internal static class VolumeOpenHandler
         CatalogEditor editor,
         CatalogVolume volume,
         string name,
-        Func<VolumeHandle, bool> predicate
+        Func<VolumeHandle, bool> isSelected
     )
     {
-        bool Matches(VolumeHandle handle) => handle.ExportName == name && predicate(handle);
-        VolumeHandle Forget(VolumeHandle handle) =>
-            Matches(handle) ? new VolumeHandle(handle) { ExportName = "" } : handle;
+        bool Matches(VolumeHandle handle) => handle.ExportName == name && isSelected(handle);
 
         bool wasUsed = false;
         foreach (VolumeKey key in editor.Catalog.Exports.GetValueOrDefault(name, []))
@@ -127,12 +125,21 @@ internal static class VolumeOpenHandler
             CatalogVolume other = editor.Catalog.Find(key)!;
             if (key != volume.Key && other.Handles.Any(Matches))
             {
-                editor.Put(other with { Handles = [.. other.Handles.Select(Forget)] });
+                editor.Put(ClearExportNames(other, Matches));
                 wasUsed = true;
             }
         }
 
         return wasUsed;
+    }
+
+    /// <summary>Returns a copy of a volume in which the selected handles have no export name.</summary>
+    private static CatalogVolume ClearExportNames(CatalogVolume volume, Func<VolumeHandle, bool> isSelected)
+    {
+        IEnumerable<VolumeHandle> handles = volume.Handles.Select(handle =>
+            isSelected(handle) ? new VolumeHandle(handle) { ExportName = "" } : handle
+        );
+        return volume with { Handles = [.. handles] };
     }
 
     /// <summary>Whether this is the handle that the command refers to.</summary>
@@ -228,14 +235,7 @@ internal static class VolumeOpenHandler
         bool IsPredecessor(VolumeHandle other) =>
             other.Snapshot == snapshot && IsFromEarlierServerAtEndpoint(editor, command, other);
 
-        // A new handle takes its export name from any other volume that an earlier server here exported under it.
-        bool isNameReused = false;
-        if (!open.HasOpenedVersion)
-        {
-            isNameReused = ForgetExportName(editor, volume, open.ExportName, h =>
-                IsFromEarlierServerAtEndpoint(editor, command, h)
-            );
-        }
+        bool isNameReused = TakeOverExportName(editor, command, volume);
 
         // A resuming client continues with what it has cached, so it must get the same volume with the same content.
         if (open.Resuming)
@@ -250,6 +250,24 @@ internal static class VolumeOpenHandler
         }
 
         return editor.DropHandles(volume, h => IsPredecessor(h) || IsSame(editor, command, h));
+    }
+
+    /// <summary>
+    /// Takes a new handle's export name from any other volume that an earlier server at the same endpoint exported
+    /// under it. A handle that is only being registered again takes nothing.
+    /// </summary>
+    /// <returns>Whether another volume had the name.</returns>
+    private static bool TakeOverExportName(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
+    {
+        bool isRegisteringAgain = command.Open.HasOpenedVersion;
+        if (isRegisteringAgain)
+        {
+            return false;
+        }
+
+        return ForgetExportName(editor, volume, command.Open.ExportName, h =>
+            IsFromEarlierServerAtEndpoint(editor, command, h)
+        );
     }
 
     /// <summary>

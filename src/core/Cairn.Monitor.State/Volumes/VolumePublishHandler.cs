@@ -253,19 +253,20 @@ internal static class VolumePublishHandler
         CatalogVolume child = volume;
         foreach (CatalogVolume parent in ancestry.All.Take(ancestry.Needed))
         {
-            VolumeParent link = child.Record.Parent;
-            PublishedAncestor ancestor = new()
-            {
-                Pool = link.Pool,
-                Name = VolumeNamespace.GetName(link.Id),
-                Snapshot = link.Snapshot,
-            };
-            publication.Ancestors.Add(ancestor);
+            publication.Ancestors.Add(ToPublishedAncestor(child.Record.Parent));
             child = parent;
         }
 
         return publication;
     }
+
+    private static PublishedAncestor ToPublishedAncestor(VolumeParent link) =>
+        new()
+        {
+            Pool = link.Pool,
+            Name = VolumeNamespace.GetName(link.Id),
+            Snapshot = link.Snapshot,
+        };
 
     /// <summary>
     /// Updates a host's access to the snapshots that a published clone depends on. A snapshot has one entry for each

@@ -297,6 +297,21 @@ public sealed class VolumeService
             view.Require(VolumeAccess.Read, poolId, id: null, "list volumes");
         }
 
+        VolumeReply reply = ListCatalogPage(view, poolId, pool, list);
+
+        // The volumes that are being purged are no longer in the catalog, and are all listed on the first page.
+        bool isFirstPage = list.AfterId.Length == 0;
+        if (list.Trash && isFirstPage)
+        {
+            reply.Volumes.AddRange(DescribePurging(view, poolId));
+        }
+
+        return reply;
+    }
+
+    /// <summary>Describes the readable, matching volumes after the listing's cursor, until the page is full.</summary>
+    private VolumeReply ListCatalogPage(CatalogView view, long poolId, PoolCatalog pool, VolumeList list)
+    {
         Func<SnapshotRecord, bool>? includeSnapshot = list.HasSnapshotName ? s => IsListed(s, list) : null;
         VolumeReply reply = new();
         int bytes = 0;
@@ -317,13 +332,6 @@ public sealed class VolumeService
                 reply.NextId = id;
                 break;
             }
-        }
-
-        // The volumes that are being purged are no longer in the catalog, and are all listed on the first page.
-        bool isFirstPage = list.AfterId.Length == 0;
-        if (list.Trash && isFirstPage)
-        {
-            reply.Volumes.AddRange(DescribePurging(view, poolId));
         }
 
         return reply;

@@ -136,13 +136,16 @@ internal sealed class VolumeSessionTracker
         foreach ((VolumeSession session, var volumes) in catalog.Sessions)
         {
             long silentMs = nowMs - _sessions[session].SeenMs;
-            long timeoutMs = _jobHandlesBySession.Contains(session)
-                ? VolumeService.JobTimeoutMs
-                : VolumeService.SessionTimeoutMs;
+            bool runsJob = _jobHandlesBySession.Contains(session);
+            long timeoutMs = runsJob ? VolumeService.JobTimeoutMs : VolumeService.SessionTimeoutMs;
+            if (silentMs <= timeoutMs)
+            {
+                continue;
+            }
 
             // The sessions that exceed their entity's share of this tick expire in a later one.
             int alreadyExpiring = expiringVolumesByEntity.GetValueOrDefault(session.Entity);
-            if (silentMs <= timeoutMs || alreadyExpiring >= MaxExpiringVolumesPerEntity)
+            if (alreadyExpiring >= MaxExpiringVolumesPerEntity)
             {
                 continue;
             }

@@ -210,18 +210,26 @@ internal static class VolumeSnapshotHandler
 
         ulong newBase = editor.FindSnapshot(volume, command.Snapshot);
 
-        // The bases are ordered by snapshot ID, oldest first. Any that exceed the limit with the new one are released.
+        volume = ReleaseExcessBases(volume, marker, newBase);
+        editor.Put(volume.WithSnapshot(newBase, marker.Mark));
+        return "";
+    }
+
+    /// <summary>Releases the caller's oldest diff bases, to make room for a new one within the limit.</summary>
+    private static CatalogVolume ReleaseExcessBases(CatalogVolume volume, DiffBaseMarker marker, ulong newBase)
+    {
+        // The bases are ordered by snapshot ID, oldest first.
         SnapshotRecord[] otherBases =
         [
             .. volume.Snapshots.Values.Where(s => marker.IsMarked(s) && s.Snapshot != newBase),
         ];
-        foreach (SnapshotRecord oldest in otherBases.SkipLast(MaxDiffBases - 1))
+        const int MaxOtherBases = MaxDiffBases - 1;
+        foreach (SnapshotRecord excess in otherBases.SkipLast(MaxOtherBases))
         {
-            volume = volume.WithSnapshot(oldest.Snapshot, marker.Release);
+            volume = volume.WithSnapshot(excess.Snapshot, marker.Release);
         }
 
-        editor.Put(volume.WithSnapshot(newBase, marker.Mark));
-        return "";
+        return volume;
     }
 
     /// <summary>

@@ -126,10 +126,7 @@ internal static class VolumeTrashHandler
             );
         }
 
-        VolumeCreateHandler.ClaimName(editor, volume.Pool, name);
-
-        // Claiming the name has changed this volume's record if the volume had that name before a move.
-        volume = editor.Catalog.Find(volume.Key)!;
+        volume = VolumeCreateHandler.ClaimNameFor(editor, volume, name);
         volume = editor.Update(volume, record =>
         {
             record.Name = name;
@@ -416,10 +413,11 @@ internal static class VolumeTrashHandler
 
         // A target's name may also be an ID. If it is one volume's name and another's ID, both match and the command is
         // refused, because preferring either could purge the wrong one.
-        bool Matches(CatalogVolume volume) =>
-            volume.Record.Id == wanted || (target.Id.Length == 0 && volume.Record.Name == wanted);
-
-        CatalogVolume[] found = [.. pool.Trash.Select(entry => pool.Volumes[entry.Id]).Where(Matches)];
+        bool matchesNames = target.Id.Length == 0;
+        CatalogVolume[] found = pool
+            .Trash.Select(entry => pool.Volumes[entry.Id])
+            .Where(volume => volume.Record.Id == wanted || (matchesNames && volume.Record.Name == wanted))
+            .ToArray();
         if (found.Length == 0)
         {
             throw new VolumeRefusedException(

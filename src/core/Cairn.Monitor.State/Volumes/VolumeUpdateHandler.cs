@@ -26,27 +26,32 @@ internal static class VolumeUpdateHandler
         if (update.HasName)
         {
             editor.Require(VolumeAccess.Use, volume.Pool, id: null, "rename volumes");
-            VolumeCreateHandler.ClaimName(editor, volume.Pool, update.Name);
-
-            // Claiming the name has changed this volume's record if the volume had that name before a move.
-            volume = editor.Catalog.Find(volume.Key)!;
+            volume = VolumeCreateHandler.ClaimNameFor(editor, volume, update.Name);
         }
 
         VolumeCommandHandler.RequireValidLimits(update.OperationsPerSecond, update.BytesPerSecond);
-        if (update.HasSize)
-        {
-            volume = Grow(editor, volume, update.Size);
-        }
-        else if (update.HasSizeIncrement)
-        {
-            // The increment is capped so that the sum cannot overflow. Grow refuses a size that is too large.
-            ulong increment = Math.Min(update.SizeIncrement, VolumeNames.MaxSize);
-            volume = Grow(editor, volume, volume.Record.Size + increment);
-        }
-
+        volume = GrowIfRequested(editor, volume, update);
         volume = editor.Update(volume, record => ApplySettings(record, update));
         editor.Reply.Id = volume.Record.Id;
         return $"updated volume '{editor.GetPath(volume)}'";
+    }
+
+    /// <summary>Applies the update's new size or size increment, if any, and returns the stored volume.</summary>
+    private static CatalogVolume GrowIfRequested(CatalogEditor editor, CatalogVolume volume, VolumeUpdate update)
+    {
+        if (update.HasSize)
+        {
+            return Grow(editor, volume, update.Size);
+        }
+
+        if (update.HasSizeIncrement)
+        {
+            // The increment is capped so that the sum cannot overflow. Grow refuses a size that is too large.
+            ulong increment = Math.Min(update.SizeIncrement, VolumeNames.MaxSize);
+            return Grow(editor, volume, volume.Record.Size + increment);
+        }
+
+        return volume;
     }
 
     /// <summary>Requires that the record has room for another change of size.</summary>
@@ -118,22 +123,7 @@ internal static class VolumeUpdateHandler
     /// </param>
     private static void SetLabels(VolumeRecord record, IReadOnlyCollection<Option> changes)
     {
-        SortedDictionary<string, string> values = new(StringComparer.Ordinal);
-        foreach (Option label in record.Labels)
-        {
-            values.TryAdd(label.Name, label.Value);
-        }
-
-        foreach (Option change in changes)
-        {
-            values[change.Name] = change.Value;
-        }
-
-        // The labels are new messages, so that unknown fields in the caller's messages do not enter the record.
-        Option[] labels = values
-            .Where(static label => label.Value.Length > 0)
-            .Select(static label => new Option { Name = label.Key, Value = label.Value })
-            .ToArray();
+        Option[] labels = MergeLabels(record, changes);
         if (labels.Length > MaxLabels)
         {
             throw new VolumeRefusedException(
@@ -153,6 +143,27 @@ internal static class VolumeUpdateHandler
 
         record.Labels.Clear();
         record.Labels.AddRange(labels);
+    }
+
+    /// <summary>Returns the labels with the changes applied, sorted by name and without empty values.</summary>
+    private static Option[] MergeLabels(VolumeRecord record, IReadOnlyCollection<Option> changes)
+    {
+        SortedDictionary<string, string> values = new(StringComparer.Ordinal);
+        foreach (Option label in record.Labels)
+        {
+            values.TryAdd(label.Name, label.Value);
+        }
+
+        foreach (Option change in changes)
+        {
+            values[change.Name] = change.Value;
+        }
+
+        // The labels are new messages, so that unknown fields in the caller's messages do not enter the record.
+        return values
+            .Where(static label => label.Value.Length > 0)
+            .Select(static label => new Option { Name = label.Key, Value = label.Value })
+            .ToArray();
     }
 
     private static bool IsValidLabel(Option label) =>

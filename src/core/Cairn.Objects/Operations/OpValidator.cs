@@ -175,6 +175,12 @@ public static class OpValidator
             return CreateInvalidArgument($"a {standalone.Kind} step cannot be combined with other steps");
         }
 
+        return ValidateListingCounts(steps);
+    }
+
+    /// <summary>Limits the steps that list omap keys or extents. Returns null if there are few enough.</summary>
+    private static OpError? ValidateListingCounts(IReadOnlyList<ObjectOp> steps)
+    {
         // Each step on a range of omap keys reads one page, and other PGs wait meanwhile.
         if (steps.Count > MaxOmapPages)
         {
@@ -220,6 +226,17 @@ public static class OpValidator
             }
         }
 
+        return ValidateTotals(writeSameBytes, attributeBytes, payloadBytes, limits);
+    }
+
+    /// <summary>Checks the sizes of all steps together. Returns null if they are within the limits.</summary>
+    private static OpError? ValidateTotals(
+        ulong writeSameBytes,
+        long attributeBytes,
+        long payloadBytes,
+        OpLimits limits
+    )
+    {
         if (writeSameBytes > ObjectLimits.MaxWriteSameBytes)
         {
             return CreateTooLarge(

@@ -39,7 +39,27 @@ public static class ObjectCloneQuery
         ulong snapshot
     )
     {
-        // The head and clones are listed newest first. The candidate is the oldest whose ID is not below the snapshot.
+        (ObjectId Id, ObjectStat Stat)? found = FindOldestAtOrAfter(catalog, pg, head, snapshot);
+        if (found is null)
+        {
+            return null;
+        }
+
+        // A whiteout marks a removed object.
+        ObjectStat stat = found.Value.Stat;
+        bool existedAtSnapshot = !stat.IsWhiteout && stat.Since < snapshot;
+        return existedAtSnapshot ? found : null;
+    }
+
+    /// <summary>Finds the oldest of an object's clones and head whose snapshot ID is not below a snapshot.</summary>
+    private static (ObjectId Id, ObjectStat Stat)? FindOldestAtOrAfter(
+        IObjectCatalog catalog,
+        PgId pg,
+        ObjectId head,
+        ulong snapshot
+    )
+    {
+        // The head and clones are listed newest first.
         (ObjectId Id, ObjectStat Stat)? found = null;
         foreach ((ObjectId Id, ObjectStat Stat) state in ListHeadAndClones(catalog, pg, head))
         {
@@ -51,15 +71,7 @@ public static class ObjectCloneQuery
             found = state;
         }
 
-        if (found is null)
-        {
-            return null;
-        }
-
-        // A whiteout marks a removed object.
-        ObjectStat stat = found.Value.Stat;
-        bool existedAtSnapshot = !stat.IsWhiteout && stat.Since < snapshot;
-        return existedAtSnapshot ? found : null;
+        return found;
     }
 
     /// <summary>

@@ -248,17 +248,23 @@ internal sealed class LostObjectHandler(
             return;
         }
 
+        PullFromPeer(item, newestCopy);
+    }
+
+    /// <summary>
+    /// Starts pulling a peer's older copy to the primary, unless the primary's store is full. The next step of the
+    /// revert then finds the copy on the primary, and reverts to it.
+    /// </summary>
+    private void PullFromPeer(MissingItem item, OlderCopy copy)
+    {
         if (pg.Fullness == StoreFullness.Full)
         {
             LeaveUnfound(item.Object, "the primary's store is full");
             return;
         }
 
-        // A peer has the copy. Once it has been pulled, the next step finds it on the primary and reverts to it.
-        var wholeCopy = new MissingItem(newestCopy.Object, Need: newestCopy.Version, Have: Eversion.Zero);
-        recoveryManager.StartPull(wholeCopy, newestCopy.Holder, isUrgent: false, succeeded =>
-            OnPulled(newestCopy, succeeded)
-        );
+        var wholeCopy = new MissingItem(copy.Object, Need: copy.Version, Have: Eversion.Zero);
+        recoveryManager.StartPull(wholeCopy, copy.Holder, isUrgent: false, succeeded => OnPulled(copy, succeeded));
     }
 
     private void LeaveUnfound(ObjectId id, string reason)

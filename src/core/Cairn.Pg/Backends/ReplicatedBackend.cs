@@ -56,7 +56,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         foreach (PeerId osd in pg.Replicas)
         {
             Peer peer = pg.Peers[osd];
-            if (!peer.Missing!.Contains(id))
+            Invariant.Require(peer.Missing is not null, "the missing set of a replica must be known before a write");
+            if (!peer.Missing.Contains(id))
             {
                 continue;
             }
@@ -91,10 +92,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         Action<string?, ReadOnlyMemory<byte>[]> callback
     )
     {
-        // With ClientReply, the OSD may put off filling the buffer, so the buffer must go straight into the reply. That
-        // rules out a write or an operation with several reads, which reply later, and steps that look at the bytes.
-        bool repliesLater = op.IsWrite || extents.Count > 1;
-        ReadPurpose purpose = repliesLater || InspectsData(op.Op.Steps) ? ReadPurpose.Client : ReadPurpose.ClientReply;
+        ReadPurpose purpose = ChoosePurpose(op, extents.Count);
 
         var data = new ReadOnlyMemory<byte>[extents.Count];
         int readsLeft = data.Length;
@@ -121,6 +119,16 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
                 callback(firstError, data);
             }
         }
+    }
+
+    /// <summary>
+    /// Chooses <c>ClientReply</c> if the buffer goes straight into the reply, so that the OSD may put off filling it.
+    /// That rules out a write or an operation with several reads, which reply later, and steps that look at the bytes.
+    /// </summary>
+    private static ReadPurpose ChoosePurpose(WaitingOp op, int extentCount)
+    {
+        bool repliesLater = op.IsWrite || extentCount > 1;
+        return repliesLater || InspectsData(op.Op.Steps) ? ReadPurpose.Client : ReadPurpose.ClientReply;
     }
 
     public override PeerId? FindSource(ObjectId id, Eversion need, bool mayGuess)

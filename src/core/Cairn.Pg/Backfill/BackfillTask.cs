@@ -222,13 +222,20 @@ internal sealed class BackfillTask
             return ScanStep.ReachedEnd;
         }
 
+        ObjectVersion? onPrimary = isOnPrimary ? local : null;
         Eversion? targetVersion = isOnTarget ? remote?.Version : null;
-        ScanStep step = isOnPrimary ? BackfillObject(local!.Value, targetVersion) : RemoveOnTarget(next);
-        if (step != ScanStep.Passed)
+        ScanStep step = onPrimary is null ? RemoveOnTarget(next) : BackfillObject(onPrimary.Value, targetVersion);
+        if (step == ScanStep.Passed)
         {
-            return step;
+            MovePastObject(localBatch, isOnPrimary, isOnTarget);
         }
 
+        return step;
+    }
+
+    /// <summary>Moves past the scanned object in each list that has it: the primary's, the target's, or both.</summary>
+    private void MovePastObject(LocalBatch localBatch, bool isOnPrimary, bool isOnTarget)
+    {
         if (isOnPrimary)
         {
             localBatch.MoveNext();
@@ -238,8 +245,6 @@ internal sealed class BackfillTask
         {
             _digestIndex++;
         }
-
-        return ScanStep.Passed;
     }
 
     /// <summary>Orders two objects. Null stands for the end of a list, which is after all objects.</summary>

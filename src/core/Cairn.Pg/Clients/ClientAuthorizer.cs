@@ -193,6 +193,12 @@ public static class ClientAuthorizer
             return false;
         }
 
+        return IsAllowedByPublications(state, entity, op, needed);
+    }
+
+    /// <summary>Whether an entity's publications of the volume that an operation accesses allow it.</summary>
+    private static bool IsAllowedByPublications(NamespaceState state, string entity, OsdOp op, Access needed)
+    {
         // A snapshot may hold data that has since been erased, so it needs a publication of its own.
         ulong snapshot = op.Object?.Snapshot ?? ObjectId.Head;
         if (snapshot != ObjectId.Head)

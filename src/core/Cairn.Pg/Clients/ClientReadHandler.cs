@@ -44,7 +44,6 @@ internal sealed class ClientReadHandler(
     /// False if the operation must stay in its object's queue until the read lease is valid. True if it has been
     /// answered or is now running.
     /// </returns>
-    [Borrows(Until.RequestEnds)]
     public bool TryRead(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
         if (replies.TryReject(op))
@@ -53,8 +52,8 @@ internal sealed class ClientReadHandler(
         }
 
         // A read that has fetched its data already passed the lease check when it started.
-        bool needsLease = fetched is null;
-        if (needsLease)
+        bool isFirstExecution = fetched is null;
+        if (isFirstExecution)
         {
             lease.RenewIfNeeded();
             if (!lease.IsReadable)
@@ -69,28 +68,34 @@ internal sealed class ClientReadHandler(
             return true;
         }
 
+        ExecuteOrFetch(op, id, lockState, fetched);
+        return true;
+    }
+
+    /// <summary>Executes a read and completes it, or starts to fetch the data that the execution lacks.</summary>
+    [Borrows(Until.RequestEnds)]
+    private void ExecuteOrFetch(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
+    {
         ObjectId target = FindObjectToRead(op.Op.Object!, id);
         OpOutcome outcome = Execute(op, id, target, fetched);
         if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))
         {
             // In an erasure-coded pool, the execution needs more from the backend, such as data of other shards.
-            uint corruptionCountAtStart = BeginRead(op, lockState);
-            pg.Backend.Gather(op, error => OnFetched(op, id, lockState, corruptionCountAtStart, error, fetched));
+            uint copyFailuresAtStart = BeginRead(op, lockState);
+            pg.Backend.Gather(op, error => OnFetched(op, id, lockState, copyFailuresAtStart, error, fetched));
         }
         else if (outcome.NeedsData)
         {
             // The execution has only determined which of the object's data must be read.
-            uint corruptionCountAtStart = BeginRead(op, lockState);
+            uint copyFailuresAtStart = BeginRead(op, lockState);
             fetcher.Fetch(op, target, outcome, (error, data) =>
-                OnFetched(op, id, lockState, corruptionCountAtStart, error, data)
+                OnFetched(op, id, lockState, copyFailuresAtStart, error, data)
             );
         }
         else
         {
             CompleteRead(op, id, lockState, outcome);
         }
-
-        return true;
     }
 
     /// <summary>
@@ -245,7 +250,7 @@ internal sealed class ClientReadHandler(
         WaitingOp op,
         ObjectId id,
         ObjectLockState lockState,
-        uint corruptionCountAtStart,
+        uint copyFailuresAtStart,
         string? error,
         FetchedData? fetched
     )
@@ -253,7 +258,7 @@ internal sealed class ClientReadHandler(
         lockState.EndRead(op.Range);
         _inProgress.Remove(op);
 
-        bool wasCopyFoundCorruptMeanwhile = corruptionCountAtStart != lockState.LocalCopyFailures;
+        bool wasCopyFoundCorruptMeanwhile = copyFailuresAtStart != lockState.LocalCopyFailures;
         if (wasCopyFoundCorruptMeanwhile)
         {
             // The data may come from a partly replaced copy, so the read starts over.

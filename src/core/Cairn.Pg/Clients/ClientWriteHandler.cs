@@ -46,7 +46,6 @@ internal sealed class ClientWriteHandler(
     /// </summary>
     /// <param name="fetched">The data that a previous execution requested, or null.</param>
     /// <returns>Always true: the operation has been answered or is now running, so it leaves the queue.</returns>
-    [Borrows(Until.RequestEnds)]
     public bool TryWrite(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
         // A resent write that is already in the log gets its original result.
@@ -63,6 +62,14 @@ internal sealed class ClientWriteHandler(
             return true;
         }
 
+        ExecuteOrFetch(op, id, lockState, fetched);
+        return true;
+    }
+
+    /// <summary>Executes a write and submits it, or locks the object and fetches the data that it lacks.</summary>
+    [Borrows(Until.RequestEnds)]
+    private void ExecuteOrFetch(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
+    {
         Eversion version = writeReplicator.NextVersion;
         var changes = new StoreTransaction();
         OpOutcome outcome = Execute(op, id, version, changes, fetched);
@@ -82,8 +89,6 @@ internal sealed class ClientWriteHandler(
         {
             Submit(op, id, lockState, outcome, version, changes);
         }
-
-        return true;
     }
 
     /// <summary>Executes the operation's steps. If they succeed, their changes are added to the transaction.</summary>
@@ -184,11 +189,7 @@ internal sealed class ClientWriteHandler(
             leases.EndAll(id);
         }
 
-        // Reads of the written range must wait until the write is committed.
-        bool isModify = entry.Kind == LogEntryKind.Modify;
-        DataRange written = isModify ? OpRange.ExpandForSizeChange(op.Range, outcome.Before) : DataRange.All;
-        Eversion priorUserVersion = outcome.Before?.Version ?? Eversion.Zero;
-        locks.RecordWrite(lockState, written, priorUserVersion);
+        BlockReadsUntilCommit(op, lockState, entry, outcome);
 
         long objectDelta = CountObjects(outcome.After) - CountObjects(outcome.Before);
         long byteDelta = CountBytes(outcome.After) - CountBytes(outcome.Before);
@@ -197,6 +198,15 @@ internal sealed class ClientWriteHandler(
 
         counters.RecordWrite(changes.DataBytes);
         MarkWaitingResends(op, lockState);
+    }
+
+    /// <summary>Makes reads of the range that a write changes wait until the write is committed.</summary>
+    private void BlockReadsUntilCommit(WaitingOp op, ObjectLockState lockState, LogEntry entry, OpOutcome outcome)
+    {
+        bool isModify = entry.Kind == LogEntryKind.Modify;
+        DataRange written = isModify ? OpRange.ExpandForSizeChange(op.Range, outcome.Before) : DataRange.All;
+        Eversion priorUserVersion = outcome.Before?.Version ?? Eversion.Zero;
+        locks.RecordWrite(lockState, written, priorUserVersion);
     }
 
     private LogEntry CreateLogEntry(

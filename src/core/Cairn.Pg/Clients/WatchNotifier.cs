@@ -73,6 +73,13 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         }
 
         Lease[] watches = [.. live.Leases.Where(static lease => lease.Kind == LeaseKind.Watch)];
+        StartNotification(op, id, notify, notificationId, watches);
+    }
+
+    /// <summary>Delivers a new notification to the watches, unless it exceeds the sender's memory budget.</summary>
+    private void StartNotification(WaitingOp op, ObjectId id, NotifyOp notify, string notificationId, Lease[] watches)
+    {
+        string entity = op.Client.Entity;
 
         // Until the notification is complete, its payload and the largest possible replies count against the sender's
         // memory budget.
@@ -276,13 +283,13 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
     /// <summary>Answers the watcher's waiting poll, if it has one, even if there is nothing new.</summary>
     private void AnswerPoll(Watcher watcher)
     {
+        WaitingOp? op = watcher.Poll;
         PollWatchOp? poll = watcher.PollStep;
-        if (poll is null)
+        if (op is null || poll is null)
         {
             return;
         }
 
-        WaitingOp op = watcher.Poll!;
         watcher.Poll = null;
 
         List<KeyValuePair<string, ReadOnlyMemory<byte>>> notifications = [];

@@ -207,7 +207,7 @@ public sealed class PgRegistry<THost>(
             return RoutingResult.Deliverable;
         }
 
-        return RouteToAbsentPg(from, message, item);
+        return RouteToAbsentPg(from, message, item, _map);
     }
 
     /// <summary>Routes a client's operation.</summary>
@@ -278,7 +278,7 @@ public sealed class PgRegistry<THost>(
         // All PGs are up to date, so the registry does its own work, which may queue more PGs or effects.
         if (_map is not null)
         {
-            ProcessDeferredWork();
+            ProcessDeferredWork(_map);
         }
 
         IsIdle = _toCreate.Count == 0 && _effects.Count == 0 && !_needsAbsentCheck;
@@ -298,7 +298,7 @@ public sealed class PgRegistry<THost>(
     public bool TryDequeueEffect([NotNullWhen(true)] out HostingEffect? effect) => _effects.TryDequeue(out effect);
 
     /// <summary>Runs once all local PGs are up to date, because only then is it clear which PGs are absent.</summary>
-    private void ProcessDeferredWork()
+    private void ProcessDeferredWork(OsdMap map)
     {
         if (_isMapNew)
         {
@@ -310,11 +310,11 @@ public sealed class PgRegistry<THost>(
             }
         }
 
-        shards.RecordProgress(shard, _map!.Epoch, _adoptedCount);
+        shards.RecordProgress(shard, map.Epoch, _adoptedCount);
         _adoptedCount = 0;
 
         UpdateAbsentPgs();
-        CreateAbsentPgs();
+        CreateAbsentPgs(map);
         RedeliverWaitingItems();
     }
 
@@ -389,7 +389,7 @@ public sealed class PgRegistry<THost>(
     }
 
     /// <summary>Creates the absent PGs whose map history has arrived.</summary>
-    private void CreateAbsentPgs()
+    private void CreateAbsentPgs(OsdMap newest)
     {
         foreach ((PgId pg, IReadOnlyList<OsdMap> maps) in _absent.ListWithHistory())
         {
@@ -401,7 +401,7 @@ public sealed class PgRegistry<THost>(
             }
 
             _absent.Remove(pg);
-            PgConstructor? constructor = _factory.FromMaps(pg, maps, _map!);
+            PgConstructor? constructor = _factory.FromMaps(pg, maps, newest);
             if (constructor is not null)
             {
                 EnqueueCreate(pg, constructor);
@@ -419,7 +419,7 @@ public sealed class PgRegistry<THost>(
     /// Handles a message for a PG that does not exist here, by creating the PG or by replying on its behalf. The shards
     /// here are the partitions of this OSD's PGs, each with its own registry.
     /// </summary>
-    private RoutingResult RouteToAbsentPg(OsdId from, PgMessage message, IPendingItem item)
+    private RoutingResult RouteToAbsentPg(OsdId from, PgMessage message, IPendingItem item, OsdMap map)
     {
         if (!AreAllShardsCurrent())
         {
@@ -430,14 +430,14 @@ public sealed class PgRegistry<THost>(
         }
 
         // If the message creates the PG, it waits and is delivered once the PG exists.
-        PgConstructor? constructor = _factory.FromMessage(message, _map!);
+        PgConstructor? constructor = _factory.FromMessage(message, map);
         if (constructor is not null)
         {
             EnqueueCreate(message.Pg, constructor);
             return Defer(item);
         }
 
-        PgMessage? reply = PlacementGroup.CreateReplyForAbsentPg(message, _map!);
+        PgMessage? reply = PlacementGroup.CreateReplyForAbsentPg(message, map);
         if (reply is not null)
         {
             Emit(new ReplyForAbsentPg(from, reply));

@@ -68,15 +68,7 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
             {
                 tracker = new IntervalTracker(pg, map, mapper);
                 history = history with { EpochCreated = pool.CreatedIn };
-
-                // If the pool is older than that map, the maps in between have been trimmed, and nothing is known about
-                // their intervals.
-                if (pool.CreatedIn < map.Epoch)
-                {
-                    var lastTrimmed = new Epoch(map.Epoch.Value - 1);
-                    past = past.Add(PastInterval.CreateUnknown(pool.CreatedIn, lastTrimmed));
-                }
-
+                past = CreateForTrimmedMaps(pool.CreatedIn, firstKnown: map.Epoch);
                 continue;
             }
 
@@ -89,5 +81,20 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
 
         Invariant.Require(tracker is not null, $"the pool for pg {pg} does not exist in any OSD map epoch");
         return (past, tracker.UpdateHistory(history));
+    }
+
+    /// <summary>
+    /// Returns the intervals before the first known map. If the pool is older than that map, the maps in between have
+    /// been trimmed, and count as one unknown interval.
+    /// </summary>
+    private static PastIntervals CreateForTrimmedMaps(Epoch poolCreatedIn, Epoch firstKnown)
+    {
+        if (poolCreatedIn < firstKnown)
+        {
+            var lastTrimmed = new Epoch(firstKnown.Value - 1);
+            return None.Add(PastInterval.CreateUnknown(poolCreatedIn, lastTrimmed));
+        }
+
+        return None;
     }
 }

@@ -69,7 +69,7 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
     }
 
     /// <summary>Collects the OSDs of a prior set, one interval at a time.</summary>
-    private sealed class Builder(OsdMap map, IReadOnlySet<PeerId>? withMissing, Pool? sharded)
+    private sealed class Builder(OsdMap map, IReadOnlySet<PeerId>? withMissing, Pool? erasurePool)
     {
         private readonly ImmutableSortedSet<PeerId>.Builder _probe = ImmutableSortedSet.CreateBuilder<PeerId>();
         private readonly ImmutableSortedSet<PeerId>.Builder _blockedBy = ImmutableSortedSet.CreateBuilder<PeerId>();
@@ -115,7 +115,7 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
             List<PeerId> up = [];
             List<PeerId> down = [];
             int markedLostCount = 0;
-            foreach (PeerId member in PeerId.FromSet(old.Acting, isSharded: sharded is not null))
+            foreach (PeerId member in PeerId.FromSet(old.Acting, isSharded: erasurePool is not null))
             {
                 OsdState? state = map.GetOsd(member.Osd);
                 if (state is null || state.Destroyed || state.CreatedIn > old.First)
@@ -151,11 +151,11 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
         /// <param name="markedLostCount">The number of members that an administrator has marked lost.</param>
         private bool AreEnough(PastInterval old, List<PeerId> up, int markedLostCount)
         {
-            // A write that k shards of the interval have can be decoded, and one that any of them lacks was never
-            // acknowledged.
-            if (sharded is not null)
+            // In an erasure-coded pool, DataShards members are enough: a write that they all have can be decoded, and
+            // one that any of them lacks was never acknowledged.
+            if (erasurePool is not null)
             {
-                return up.Count + markedLostCount >= sharded.DataShards;
+                return up.Count + markedLostCount >= erasurePool.DataShards;
             }
 
             // By marking a member lost, an administrator has accepted the loss of writes that only it had.
@@ -181,8 +181,8 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
         /// <summary>Lists the copies of the PG that an OSD could have: its replica, or any of the shards.</summary>
         private ImmutableArray<PeerId> ListPossibleCopies(OsdId osd)
         {
-            int positions = sharded?.Size ?? 1;
-            return PeerId.FromSet([.. Enumerable.Repeat(osd, positions)], isSharded: sharded is not null);
+            int positions = erasurePool?.Size ?? 1;
+            return PeerId.FromSet([.. Enumerable.Repeat(osd, positions)], isSharded: erasurePool is not null);
         }
 
         private static bool MayHaveServed(OsdState state, PastInterval unknown)

@@ -191,6 +191,13 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
             return;
         }
 
+        ExtendLease(leaseStartMs);
+    }
+
+    /// <summary>Extends the lease and resumes reads, or requests it again if it has already expired.</summary>
+    /// <param name="leaseStartMs">When the newest request that all replicas have acknowledged was sent.</param>
+    private void ExtendLease(long leaseStartMs)
+    {
         Invariant.Require(leaseStartMs <= pg.NowMs, $"the read lease of pg {pg.Id} must not start in the future");
         _readableUntilMs = Math.Max(_readableUntilMs, leaseStartMs + DurationMs);
 

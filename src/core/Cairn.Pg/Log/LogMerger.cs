@@ -45,33 +45,24 @@ internal static class LogMerger
 
         LogMergeResult result = AddOlderHistory(log, authoritative);
 
-        // The local entries after the last common version are divergent. Only those that were applied have changed an
-        // object.
+        // The local entries after the last common version are divergent.
         Eversion common = FindCommonVersion(log, authoritative);
         result.CommonVersion = common;
         result.Divergent = log.RewindTo(common);
-        LogEntry[] appliedDivergent =
-        [
-            .. result.Divergent.Where(e => e.ChangesObject && !unapplied.Contains(e.Version)),
-        ];
+        LogEntry[] appliedDivergent = SelectAppliedChanges(result.Divergent, unapplied);
 
         // The authoritative entries after that version take their place.
         foreach (LogEntry entry in authoritative.Entries.Where(e => e.Version > common))
         {
             log.Append(entry);
             result.Added.Add(entry);
-            if (!lastBackfill.Covers(entry.Object))
+            if (lastBackfill.Covers(entry.Object))
+            {
+                RecordEffectOnObject(entry, unapplied, appliedDivergent, missing, result);
+            }
+            else
             {
                 result.Cases |= LogMergeCases.BeyondBackfill;
-            }
-            else if (unapplied.Contains(entry.Version) && IsCopyIntact(entry.Object, missing, appliedDivergent, result))
-            {
-                // This copy has stored the write and can still apply it, so the object needs no recovery.
-                result.Restored.Add(entry.Version);
-            }
-            else if (entry.ChangesObject)
-            {
-                ApplyToMissing(entry, missing, result);
             }
         }
 
@@ -80,6 +71,31 @@ internal static class LogMerger
         RollBackDivergentObjects(appliedDivergent, lastBackfill, missing, result);
         return result;
     }
+
+    /// <summary>Records what an appended authoritative entry means for the local copy of its object.</summary>
+    /// <param name="unapplied">The writes that this OSD has stored but not applied.</param>
+    private static void RecordEffectOnObject(
+        LogEntry entry,
+        HashSet<Eversion> unapplied,
+        LogEntry[] appliedDivergent,
+        MissingSet missing,
+        LogMergeResult result
+    )
+    {
+        if (unapplied.Contains(entry.Version) && IsCopyIntact(entry.Object, missing, appliedDivergent, result))
+        {
+            // This copy has stored the write and can still apply it, so the object needs no recovery.
+            result.Restored.Add(entry.Version);
+        }
+        else if (entry.ChangesObject)
+        {
+            ApplyToMissing(entry, missing, result);
+        }
+    }
+
+    /// <summary>Returns the entries that have changed the local copy of their object.</summary>
+    private static LogEntry[] SelectAppliedChanges(IEnumerable<LogEntry> entries, HashSet<Eversion> unapplied) =>
+        [.. entries.Where(e => e.ChangesObject && !unapplied.Contains(e.Version))];
 
     /// <summary>Rolls back each object that a divergent entry has changed, if backfill has reached it.</summary>
     private static void RollBackDivergentObjects(
@@ -197,7 +213,13 @@ internal static class LogMerger
         result.AffectedObjects.Add(id);
 
         // The version before the first divergent change is the last one on which both logs agree.
-        Eversion agreed = first.PriorVersion;
+        RollBackTo(id, agreed: first.PriorVersion, missing, result);
+    }
+
+    /// <summary>Returns an object to the last version on which both logs agree, by removal or by recovery.</summary>
+    /// <param name="agreed">That version, or zero if the object did not exist.</param>
+    private static void RollBackTo(ObjectId id, Eversion agreed, MissingSet missing, LogMergeResult result)
+    {
         if (agreed == Eversion.Zero)
         {
             // A divergent change created the object, so it must not exist.

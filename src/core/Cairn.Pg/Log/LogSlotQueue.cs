@@ -148,13 +148,7 @@ internal sealed class LogSlotQueue
             return false;
         }
 
-        // The table is built by the first lookup. A bucket holds the position of its newest slot. A position also
-        // counts the slots that were dropped from the front of the queue, whereas an index does not.
-        uint[] buckets = _buckets ?? BuildIndex(GetInitialBucketCount());
-        uint position = buckets[GetBucket(request, buckets)];
-
-        // If the slot at that position has been dropped, the subtraction wraps around and the index is out of range.
-        uint index = position - _droppedCount;
+        uint index = GetBucketHeadIndex(request);
         while (index < (uint)Count)
         {
             ref LogSlot slot = ref GetSlot((int)index);
@@ -176,6 +170,21 @@ internal sealed class LogSlotQueue
         }
 
         return false;
+    }
+
+    /// <summary>
+    /// Returns the index of the newest slot in a request's hash bucket, or an index out of range if that slot has been
+    /// dropped.
+    /// </summary>
+    private uint GetBucketHeadIndex(RequestId request)
+    {
+        // The table is built by the first lookup. A bucket holds the position of its newest slot. A position also
+        // counts the slots that were dropped from the front of the queue, whereas an index does not.
+        uint[] buckets = _buckets ?? BuildIndex(GetInitialBucketCount());
+        uint position = buckets[GetBucket(request, buckets)];
+
+        // If the slot at that position has been dropped, the subtraction wraps around and the index is out of range.
+        return position - _droppedCount;
     }
 
     /// <summary>Frees the hash table, since there may be no more lookups. The next lookup rebuilds it.</summary>

@@ -58,13 +58,7 @@ public static class PgMessageCodec
     public static PgMessage Decode(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
     {
         var reader = new ByteReader(header);
-        byte version = reader.ReadByte();
-        if (version != Version)
-        {
-            throw new MalformedDataException(
-                $"unsupported PG message version {version}; this release supports version {Version}"
-            );
-        }
+        ReadAndCheckVersion(ref reader);
 
         var tag = (PgMessageTag)reader.ReadByte();
         PgId pg = PgCodec.ReadPgId(ref reader);
@@ -94,6 +88,17 @@ public static class PgMessageCodec
         }
 
         return shardHeader?.ApplyTo(message) ?? message;
+    }
+
+    private static void ReadAndCheckVersion(ref ByteReader reader)
+    {
+        byte version = reader.ReadByte();
+        if (version != Version)
+        {
+            throw new MalformedDataException(
+                $"unsupported PG message version {version}; this release supports version {Version}"
+            );
+        }
     }
 
     private static uint ReadProtocolVersion(ref ByteReader reader)

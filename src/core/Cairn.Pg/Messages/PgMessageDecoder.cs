@@ -235,20 +235,7 @@ internal static class PgMessageDecoder
         Eversion since = PgCodec.ReadEversion(ref reader);
         List<PayloadExtent> extents = ReadList(ref reader, ReadPayloadExtent);
 
-        // Only a push with clones may send everything in this format. Any other must name the version that it builds
-        // on.
-        bool lacksBaseVersion = !isClonePush && since == Eversion.Zero;
-
-        // The payload is the data of the extents, concatenated.
-        long declaredBytes = extents.Sum(static extent => (long)extent.Length);
-        if (lacksBaseVersion || declaredBytes != payload.Length)
-        {
-            throw new MalformedDataException(
-                $"invalid delta push from version {since}: the payload of {payload.Length} bytes does not match "
-                    + $"its {extents.Count} extent(s)"
-            );
-        }
-
+        ValidateDelta(isClonePush, since, extents, payload.Length);
         DataPart[] data = SplitPayload(payload, extents);
         var xattrs = ReadOptionalKeyValuePairs(ref reader);
         var omap = ReadOptionalKeyValuePairs(ref reader);
@@ -261,6 +248,24 @@ internal static class PgMessageDecoder
             CloneInfo = cloneInfo,
         };
         return ReadPushTrailer(push, ref reader);
+    }
+
+    /// <summary>Throws if a delta lacks its base version, or if its extents do not add up to its payload.</summary>
+    private static void ValidateDelta(bool isClonePush, Eversion since, List<PayloadExtent> extents, int payloadBytes)
+    {
+        // Only a push with clones may send everything in this format. Any other must name the version that it builds
+        // on.
+        bool lacksBaseVersion = !isClonePush && since == Eversion.Zero;
+
+        // The payload is the data of the extents, concatenated.
+        long declaredBytes = extents.Sum(static extent => (long)extent.Length);
+        if (lacksBaseVersion || declaredBytes != payloadBytes)
+        {
+            throw new MalformedDataException(
+                $"invalid delta push from version {since}: the payload of {payloadBytes} bytes does not match "
+                    + $"its {extents.Count} extent(s)"
+            );
+        }
     }
 
     private static PayloadExtent ReadPayloadExtent(ref ByteReader reader)

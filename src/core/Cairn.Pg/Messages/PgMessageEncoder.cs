@@ -283,23 +283,7 @@ internal static class PgMessageEncoder
         writer.WriteVarInt(push.ModifiedUnixMs);
         writer.WriteVarUInt(push.Size);
 
-        switch (GetPushTag(push))
-        {
-            case PgMessageTag.PushState:
-                WriteChunkPosition(writer, push);
-                WriteDelta(writer, push);
-                WriteCloneInfo(writer, push.CloneInfo!);
-                break;
-            case PgMessageTag.PushChanges:
-                WriteDelta(writer, push);
-                break;
-            default:
-                WriteChunkPosition(writer, push);
-                writer.WriteVarUInt((ulong)push.DataBytes);
-                WriteKeyValuePairs(writer, push.Xattrs ?? []);
-                WriteKeyValuePairs(writer, push.Omap ?? []);
-                break;
-        }
+        WritePushBody(writer, push);
 
         ObjectChangesCodec.Write(writer, push.Extents);
         PgCodec.Write(writer, push.Newest);
@@ -309,6 +293,28 @@ internal static class PgMessageEncoder
         foreach (DataPart part in push.Data)
         {
             payload.Add(part.Bytes);
+        }
+    }
+
+    /// <summary>Writes the fields in which the formats of a push differ. See <see cref="GetPushTag"/>.</summary>
+    private static void WritePushBody(ByteWriter writer, Push push)
+    {
+        if (push.CloneInfo is not null)
+        {
+            WriteChunkPosition(writer, push);
+            WriteDelta(writer, push);
+            WriteCloneInfo(writer, push.CloneInfo);
+        }
+        else if (GetPushTag(push) == PgMessageTag.PushChanges)
+        {
+            WriteDelta(writer, push);
+        }
+        else
+        {
+            WriteChunkPosition(writer, push);
+            writer.WriteVarUInt((ulong)push.DataBytes);
+            WriteKeyValuePairs(writer, push.Xattrs ?? []);
+            WriteKeyValuePairs(writer, push.Omap ?? []);
         }
     }
 

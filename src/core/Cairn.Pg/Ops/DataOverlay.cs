@@ -64,30 +64,35 @@ internal sealed class DataOverlay
         stored.CopyTo(bytes);
 
         // The changes are replayed in order, each where it overlaps the range.
-        ulong end = offset + (ulong)length;
         foreach (Change change in _changes)
         {
-            ulong from = Math.Max(offset, change.Offset);
-            ulong to = Math.Min(end, change.Offset + change.Length);
-            if (from >= to)
-            {
-                continue;
-            }
-
-            Span<byte> target = bytes.AsSpan((int)(from - offset), (int)(to - from));
-            bool isZeroing = change.Data.IsEmpty;
-            if (isZeroing)
-            {
-                target.Clear();
-            }
-            else
-            {
-                int offsetInChange = (int)(from - change.Offset);
-                change.Data.Span.Slice(offsetInChange, target.Length).CopyTo(target);
-            }
+            ApplyChange(change, bytes, offset);
         }
 
         return bytes;
+    }
+
+    /// <summary>Applies the part of a change that overlaps a buffer.</summary>
+    /// <param name="offset">The offset in the object at which the buffer begins.</param>
+    private static void ApplyChange(Change change, byte[] buffer, ulong offset)
+    {
+        ulong overlapStart = Math.Max(offset, change.Offset);
+        ulong overlapEnd = Math.Min(offset + (ulong)buffer.Length, change.Offset + change.Length);
+        if (overlapStart >= overlapEnd)
+        {
+            return;
+        }
+
+        Span<byte> target = buffer.AsSpan((int)(overlapStart - offset), (int)(overlapEnd - overlapStart));
+        bool isZeroing = change.Data.IsEmpty;
+        if (isZeroing)
+        {
+            target.Clear();
+            return;
+        }
+
+        int offsetInChange = (int)(overlapStart - change.Offset);
+        change.Data.Span.Slice(offsetInChange, target.Length).CopyTo(target);
     }
 
     /// <summary>A range that was overwritten with <paramref name="Data"/>, or with zeroes if that is empty.</summary>

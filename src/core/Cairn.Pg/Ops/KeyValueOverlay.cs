@@ -51,7 +51,7 @@ internal sealed class KeyValueOverlay
         Func<int, IReadOnlyList<KeyValuePair<string, byte[]>>> readStored
     )
     {
-        var merged = new SortedDictionary<string, ReadOnlyMemory<byte>?>(Utf8Order.Instance);
+        var merged = new SortedDictionary<string, ReadOnlyMemory<byte>>(Utf8Order.Instance);
 
         // If the operation has cleared all entries, the stored ones no longer count.
         if (!Cleared)
@@ -65,18 +65,31 @@ internal sealed class KeyValueOverlay
             }
         }
 
-        // The changes replace the stored entries. A null value marks a removed entry, which is filtered out below.
-        foreach (var (key, value) in _changes ?? [])
-        {
-            if (range.Contains(key))
-            {
-                merged[key] = value;
-            }
-        }
+        ApplyChanges(range, merged);
 
         var ordered = range.IsReverse ? merged.Reverse() : merged;
-        var existing = ordered.Where(static entry => entry.Value is not null);
-        return existing.Take(max).Select(static entry => KeyValuePair.Create(entry.Key, entry.Value!.Value)).ToList();
+        return ordered.Take(max).ToList();
+    }
+
+    /// <summary>Sets and removes the entries that the operation has changed within a range.</summary>
+    private void ApplyChanges(OmapRange range, SortedDictionary<string, ReadOnlyMemory<byte>> entries)
+    {
+        foreach (var (key, value) in _changes ?? [])
+        {
+            if (!range.Contains(key))
+            {
+                continue;
+            }
+
+            if (value is null)
+            {
+                entries.Remove(key);
+            }
+            else
+            {
+                entries[key] = value.Value;
+            }
+        }
     }
 
     private SortedDictionary<string, ReadOnlyMemory<byte>?> Changes => _changes ??= new(Utf8Order.Instance);

@@ -58,17 +58,13 @@ public static class ObjectLister
             // a hash. The scan can therefore stop only where the hash changes.
             if (scanned >= MaxScanned && id.Hash != lastHash)
             {
-                return new StepResult(OpStatus.Ok)
-                {
-                    Objects = found,
-                    More = true,
-                    ListedTo = ObjectId.CreateCursorBefore(id.Pool, id.Hash),
-                };
+                return CreatePageEndingBefore(id, found);
             }
 
             scanned++;
             lastHash = id.Hash;
-            if (!isMatch || isRemoved?.Invoke(id) == true)
+            bool isListed = isMatch && (isRemoved is null || !isRemoved(id));
+            if (!isListed)
             {
                 continue;
             }
@@ -83,6 +79,15 @@ public static class ObjectLister
 
         return new StepResult(OpStatus.Ok) { Objects = found };
     }
+
+    /// <summary>Creates a page whose scan the client resumes at the hash of the next object.</summary>
+    private static StepResult CreatePageEndingBefore(ObjectId next, List<ObjectId> found) =>
+        new(OpStatus.Ok)
+        {
+            Objects = found,
+            More = true,
+            ListedTo = ObjectId.CreateCursorBefore(next.Pool, next.Hash),
+        };
 
     /// <summary>Lists the next page of the objects that record unfinished changes to striped objects.</summary>
     public static StepResult ListIntents(IObjectCatalog catalog, PgId pg, ListIntentsOp op)

@@ -137,17 +137,26 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
                 return false;
             }
 
-            // The second execution asks for the same extents in the same order, so the next one is the right one.
-            storedBytes = _fetched.Extents[_consumedExtents];
-            _consumedExtents++;
-            Invariant.Require(
-                (ulong)storedBytes.Length == stored.Length,
-                "short read: the store returned fewer bytes than the object size"
-            );
+            storedBytes = TakeNextFetchedExtent(_fetched, stored);
         }
 
         bytes = target.Data.ApplyChanges(offset, (int)length, storedBytes);
         return true;
+    }
+
+    /// <summary>
+    /// Returns the fetched data of an extent. The second execution asks for the same extents in the same order as the
+    /// first, so the next one is the right one.
+    /// </summary>
+    private ReadOnlyMemory<byte> TakeNextFetchedExtent(FetchedData fetched, DataExtent extent)
+    {
+        ReadOnlyMemory<byte> bytes = fetched.Extents[_consumedExtents];
+        _consumedExtents++;
+        Invariant.Require(
+            (ulong)bytes.Length == extent.Length,
+            "short read: the store returned fewer bytes than the object size"
+        );
+        return bytes;
     }
 
     /// <summary>

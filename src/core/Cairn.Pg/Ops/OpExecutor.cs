@@ -132,12 +132,14 @@ public sealed class OpExecutor
             return error;
         }
 
-        // The lease executor returns false for a step that it does not handle. Otherwise it sets the step's result and
-        // error.
         bool usesLeases = (step.Traits & StepTraits.UsesLeases) != 0;
-        if (usesLeases && _leases is not null && _leases.TryRun(step, ref result, out error))
+        if (usesLeases && _leases is not null)
         {
-            return error;
+            bool wasHandled = _leases.TryRun(step, ref result, out OpError? leaseError);
+            if (wasHandled)
+            {
+                return leaseError;
+            }
         }
 
         if (step.IsWrite)

@@ -20,7 +20,7 @@ internal static class RollbackStepExecutor
     public static OpError? Apply(RollbackOp step, OpContext context)
     {
         WorkingObject head = context.Object;
-        var clone = head.FindClone(step.Snapshot);
+        (ObjectId Id, ObjectStat Stat)? clone = head.FindClone(step.Snapshot);
         if (clone is null)
         {
             // The object did not exist in the snapshot.
@@ -32,13 +32,13 @@ internal static class RollbackStepExecutor
             return null;
         }
 
-        ObjectId cloneId = clone.Value.Id;
+        (ObjectId cloneId, ObjectStat cloneStat) = clone.Value;
         if (cloneId.Equals(head.Id))
         {
             return null; // The object has not changed since the snapshot.
         }
 
-        return RestoreFromClone(context, step.Snapshot, cloneId, cloneSize: clone.Value.Stat.Size);
+        return RestoreFromClone(context, step.Snapshot, cloneId, cloneSize: cloneStat.Size);
     }
 
     /// <summary>Replaces the head's data, xattrs and omap with those of the clone that serves the snapshot.</summary>

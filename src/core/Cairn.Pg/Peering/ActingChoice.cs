@@ -82,22 +82,45 @@ internal sealed record ActingChoice(
     {
         var infos = copies.ToDictionary(static c => c.Osd, static c => c.Info);
         PgInfo best = infos[authority];
-        bool HasData(PeerId osd) => infos.TryGetValue(osd, out PgInfo? info) && !info.IsEmpty;
-        bool CanCatchUp(PeerId osd) => infos.TryGetValue(osd, out PgInfo? info) && CanRecoverFromLog(info, best);
+        HashSet<PeerId> withData = [.. copies.Where(static c => !c.Info.IsEmpty).Select(static c => c.Osd)];
+        HashSet<PeerId> recoverable = [.. copies.Where(c => CanRecoverFromLog(c.Info, best)).Select(static c => c.Osd)];
 
         // The up primary is preferred, if it can serve.
         PgInfo? upPrimaryInfo = infos.GetValueOrDefault(interval.UpPrimary);
         PeerId primary = CanBePrimary(upPrimaryInfo, best, maxBehind) ? interval.UpPrimary : authority;
         var acting = new List<PeerId> { primary };
-        var backfill = ImmutableSortedSet.CreateBuilder<PeerId>();
 
-        // Each other member of the up set joins the acting set if the log can bring it up to date, and is otherwise
-        // backfilled. Empty replicas come last. If a stray is the primary, the up set has one member too many, and an
-        // empty replica loses least by being backfilled outside the acting set.
-        IEnumerable<PeerId> upReplicas = interval.Up.Where(o => o.IsValid && o != primary).OrderByDescending(HasData);
-        foreach (PeerId osd in upReplicas)
+        // Empty replicas come last. If an OSD outside the up set is the primary, the up set has one member too many,
+        // and an empty replica loses least by being backfilled outside the acting set.
+        var upReplicas = interval.Up.Where(o => o.IsValid && o != primary).OrderByDescending(withData.Contains);
+        ImmutableSortedSet<PeerId> backfill = AddToActingOrBackfill(acting, size, upReplicas, recoverable);
+
+        // Any remaining places go to OSDs outside the up set that have a usable copy.
+        foreach (PeerId osd in ListCandidatesOutsideUpSet(copies, interval))
         {
-            if (acting.Count < size && CanCatchUp(osd))
+            bool isUsable = recoverable.Contains(osd) && withData.Contains(osd);
+            if (isUsable && acting.Count < size && !acting.Contains(osd))
+            {
+                acting.Add(osd);
+            }
+        }
+
+        return new ActingChoice(authority, [.. acting], backfill, GetMaxLastEpochStarted(copies));
+    }
+
+    /// <summary>Adds the replicas that the log can bring up to date to the acting set, while it has room.</summary>
+    /// <returns>The other replicas, which must be backfilled.</returns>
+    private static ImmutableSortedSet<PeerId> AddToActingOrBackfill(
+        List<PeerId> acting,
+        int size,
+        IEnumerable<PeerId> replicas,
+        HashSet<PeerId> recoverable
+    )
+    {
+        var backfill = ImmutableSortedSet.CreateBuilder<PeerId>();
+        foreach (PeerId osd in replicas)
+        {
+            if (acting.Count < size && recoverable.Contains(osd))
             {
                 acting.Add(osd);
             }
@@ -107,17 +130,7 @@ internal sealed record ActingChoice(
             }
         }
 
-        // Any remaining places go to OSDs outside the up set that have a usable copy.
-        foreach (PeerId osd in ListCandidatesOutsideUpSet(copies, interval))
-        {
-            bool isUsable = CanCatchUp(osd) && HasData(osd);
-            if (isUsable && acting.Count < size && !acting.Contains(osd))
-            {
-                acting.Add(osd);
-            }
-        }
-
-        return new ActingChoice(authority, [.. acting], backfill.ToImmutable(), GetMaxLastEpochStarted(copies));
+        return backfill.ToImmutable();
     }
 
     /// <summary>Whether the chosen acting set is the one that the interval already has.</summary>

@@ -17,6 +17,9 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
     /// <summary>Whether a first reply was too short, so that the log is requested back to the tail of ours.</summary>
     private bool _hasRequestedFullLog;
 
+    /// <summary>The choice that <see cref="Enter"/> has made. Without one, the PG leaves this state at once.</summary>
+    private ActingChoice Choice => _choice!;
+
     /// <summary>
     /// Chooses the authoritative log and the acting set, and requests that log if another OSD has it.
     /// </summary>
@@ -49,7 +52,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
     /// <summary>Adopts the authoritative log when it arrives, and advances to collecting the missing sets.</summary>
     public override void OnLogReply(PeerId from, PgLogReply message)
     {
-        if (from != _choice!.Authority)
+        ActingChoice choice = Choice;
+        if (from != choice.Authority)
         {
             return;
         }
@@ -71,6 +75,12 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
             return;
         }
 
+        AdoptAuthoritativeLog(from, message);
+        Pg.TransitionTo(new GetMissing(Pg, Prior, choice));
+    }
+
+    private void AdoptAuthoritativeLog(PeerId from, PgLogReply message)
+    {
         var transaction = new StoreTransaction();
         Pg.MergeLog(message.Log, transaction);
         Pg.CopyAuthoritativeStats(message.Info);
@@ -78,12 +88,11 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
 
         // The sender's log is the authoritative one, so the missing set that it reports needs no adjustment.
         Pg.Peers[from].SetMissing(message.Info, new MissingSet(message.Missing), common: message.Log.Head);
-        Pg.TransitionTo(new GetMissing(Pg, Prior, _choice));
     }
 
     protected override void OnPriorSetUnchanged()
     {
-        if (!Pg.Peers.Contains(_choice!.Authority))
+        if (!Pg.Peers.Contains(Choice.Authority))
         {
             // The authoritative OSD went down. It must be a stray, or the interval would have ended.
             RestartPeering();
@@ -92,7 +101,7 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
 
     protected override void SendPendingRequests()
     {
-        ActingChoice choice = _choice!;
+        ActingChoice choice = Choice;
         Eversion since = GetOldestNeededVersion(choice);
         Pg.Send(choice.Authority, new PgQuery(QueryKind.Log, since) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
     }

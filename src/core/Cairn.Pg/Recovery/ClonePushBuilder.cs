@@ -109,7 +109,8 @@ internal static class ClonePushBuilder
 
         bool isStarting = from.Snapshot == 0;
         int index = FindCurrentState(states, from, since);
-        bool wasCurrentCloneRemoved = index < 0 && !isStarting;
+        bool isStateFound = index >= 0;
+        bool wasCurrentCloneRemoved = !isStarting && !isStateFound;
         if (wasCurrentCloneRemoved)
         {
             callback(null, $"clone {from.Snapshot:x} of {id} no longer exists");
@@ -291,14 +292,7 @@ internal static class ClonePushBuilder
             omap = OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, afterData, basis: position.PreviousSent?.Id);
         }
 
-        // The next chunk continues the data, or else the omap, or else starts the next clone or the head. After the
-        // head, there is none.
-        TransferCursor? next = afterData;
-        if (isDataDone)
-        {
-            next = omap?.Next ?? position.GetStartOfNextState();
-        }
-
+        TransferCursor? next = GetNextCursor(position, afterData, omap);
         return new Push(
             position.Object,
             position.FinalVersion,
@@ -319,6 +313,20 @@ internal static class ClonePushBuilder
             Extents = PushExtentMapper.FindDataExtents(pg, state.Id, data),
             Newest = GetUnsentHeadVersion(pg, position),
         };
+    }
+
+    /// <summary>
+    /// Returns where the next chunk begins: in the data, or else in the omap, or else at the next clone or the head.
+    /// </summary>
+    /// <returns>Null after the last chunk of the head.</returns>
+    private static TransferCursor? GetNextCursor(TransferPosition position, TransferCursor afterData, OmapBatch? omap)
+    {
+        if (!afterData.DataDone)
+        {
+            return afterData;
+        }
+
+        return omap?.Next ?? position.GetStartOfNextState();
     }
 
     /// <summary>Returns the head's version if only clones are being sent, and otherwise zero.</summary>

@@ -177,7 +177,6 @@ internal static class DeltaPushBuilder
     /// <param name="callback">
     /// Receives the data, which is borrowed until the input ends, or null and the first error.
     /// </param>
-    [Borrows(Until.InputEnds)]
     public static void ReadRanges(
         PgContext pg,
         ObjectId id,
@@ -187,38 +186,18 @@ internal static class DeltaPushBuilder
     {
         // Neighboring ranges are read together, and cut apart again when their read returns.
         List<CoalescedRead> reads = CoalesceReads(ranges, (ulong)pg.Options.RecoveryChunkBytes);
-        var parts = new DataPart[ranges.Length];
         if (reads.Count == 0)
         {
-            callback(parts, "");
+            callback([], "");
             return;
         }
 
-        // The reads run concurrently, and the last one to return calls the callback.
-        string? firstError = null;
-        int pendingReads = reads.Count;
+        var collector = new PartCollector(id, ranges, reads.Count, callback);
         foreach (CoalescedRead read in reads)
         {
             pg.Reads.Read(id, read.Span.From, (int)read.Span.Length, ReadPurpose.Recovery, result =>
-                OnRead(read, result)
+                collector.OnRead(read, result)
             );
-        }
-
-        void OnRead(CoalescedRead read, DataRead result)
-        {
-            string? error = PushBuilder.GetReadError(result, id, (int)read.Span.Length);
-            firstError ??= error;
-            if (error is null)
-            {
-                // Only the buffer of the last read is still valid when the callback runs.
-                SplitIntoParts(read, result.Data!.Value, ranges, parts, mustCopy: pendingReads > 1);
-            }
-
-            pendingReads--;
-            if (pendingReads == 0)
-            {
-                callback(firstError is null ? parts : null, firstError ?? "");
-            }
         }
     }
 
@@ -268,6 +247,39 @@ internal static class DeltaPushBuilder
         ulong gap = next.From - span.To;
         ulong extendedLength = next.To - span.From;
         return gap <= MaxGap && extendedLength <= maxBytes;
+    }
+
+    /// <summary>Collects the results of concurrent reads, and calls the callback after the last one.</summary>
+    [Borrows(Until.InputEnds)]
+    private sealed class PartCollector(
+        ObjectId id,
+        DataRange[] ranges,
+        int readCount,
+        Action<IReadOnlyList<DataPart>?, string> callback
+    )
+    {
+        private readonly DataPart[] _parts = new DataPart[ranges.Length];
+        private int _pendingReads = readCount;
+        private string? _firstError;
+
+        public void OnRead(CoalescedRead read, DataRead result)
+        {
+            _pendingReads--;
+            bool isLastRead = _pendingReads == 0;
+
+            string? error = PushBuilder.GetReadError(result, id, (int)read.Span.Length);
+            _firstError ??= error;
+            if (error is null)
+            {
+                // Only the buffer of the last read is still valid when the callback runs.
+                SplitIntoParts(read, result.Data.GetValueOrDefault(), ranges, _parts, mustCopy: !isLastRead);
+            }
+
+            if (isLastRead)
+            {
+                callback(_firstError is null ? _parts : null, _firstError ?? "");
+            }
+        }
     }
 
     /// <summary>Everything that a delta contains, except the data that is still being read.</summary>

@@ -43,19 +43,20 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
         // A delta comes from the list of changed keys, or from a comparison with the older clone. A transfer that has
         // begun to scan the omap in key order must continue that way.
         bool isScanInProgress = start.OmapAfter is not null;
-        bool canUseChangedKeys = changedKeys is not null && !isScanInProgress;
-        bool canSendDelta = canUseChangedKeys || basis is not null;
-        if (!canSendDelta || FitsInOneBatch(pg, id))
+        IReadOnlyList<string>? usableKeys = isScanInProgress ? null : changedKeys;
+        if (usableKeys is not null)
+        {
+            return FitsInOneBatch(pg, id)
+                ? ReadAllEntries(pg, id, xattrs, start)
+                : ReadChangedKeys(pg, id, usableKeys, xattrs, start);
+        }
+
+        if (basis is null || FitsInOneBatch(pg, id))
         {
             return ReadAllEntries(pg, id, xattrs, start);
         }
 
-        if (canUseChangedKeys)
-        {
-            return ReadChangedKeys(pg, id, changedKeys!, xattrs, start);
-        }
-
-        return ReadDifferences(pg, id, basis!, xattrs, start);
+        return ReadDifferences(pg, id, basis, xattrs, start);
     }
 
     private static bool FitsInOneBatch(PgContext pg, ObjectId id)
@@ -147,59 +148,41 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     {
         using IEnumerator<Entry> newerEntries = newer.GetEnumerator();
         using IEnumerator<Entry> olderEntries = older.GetEnumerator();
-        Entry? newEntry = ReadNext(newerEntries);
-        Entry? oldEntry = ReadNext(olderEntries);
+        bool hasNewer = newerEntries.MoveNext();
+        bool hasOlder = olderEntries.MoveNext();
 
-        // Both omaps are sorted, so each step takes the smaller of the two current keys. Null marks the end of an omap.
-        while (newEntry is not null || oldEntry is not null)
+        // Both omaps are sorted, so each step takes the smaller of the two current keys.
+        while (hasNewer || hasOlder)
         {
-            int order = CompareKeys(newEntry, oldEntry);
-            bool isOnlyInNewer = order < 0;
+            bool isOnlyInNewer = !hasOlder || (hasNewer && IsBefore(newerEntries.Current, olderEntries.Current));
             if (isOnlyInNewer)
             {
-                yield return newEntry!.Value;
-                newEntry = ReadNext(newerEntries);
+                yield return newerEntries.Current;
+                hasNewer = newerEntries.MoveNext();
                 continue;
             }
 
-            bool isOnlyInOlder = order > 0;
+            bool isOnlyInOlder = !hasNewer || IsBefore(olderEntries.Current, newerEntries.Current);
             if (isOnlyInOlder)
             {
-                yield return new Entry(oldEntry!.Value.Key, Absent);
-                oldEntry = ReadNext(olderEntries);
+                yield return new Entry(olderEntries.Current.Key, Absent);
+                hasOlder = olderEntries.MoveNext();
                 continue;
             }
 
-            Entry common = newEntry!.Value;
-            if (HaveSameValue(common, oldEntry!.Value))
+            Entry common = newerEntries.Current;
+            if (HaveSameValue(common, olderEntries.Current))
             {
                 unchanged.Add(common.Key);
             }
 
             yield return common;
-            newEntry = ReadNext(newerEntries);
-            oldEntry = ReadNext(olderEntries);
+            hasNewer = newerEntries.MoveNext();
+            hasOlder = olderEntries.MoveNext();
         }
     }
 
-    /// <summary>Advances to the next entry and returns it, or null at the end of the omap.</summary>
-    private static Entry? ReadNext(IEnumerator<Entry> entries) => entries.MoveNext() ? entries.Current : null;
-
-    /// <summary>Orders two entries by key. Null stands for the end of an omap, which is after all keys.</summary>
-    private static int CompareKeys(Entry? left, Entry? right)
-    {
-        if (right is null)
-        {
-            return -1;
-        }
-
-        if (left is null)
-        {
-            return 1;
-        }
-
-        return Utf8Order.Instance.Compare(left.Value.Key, right.Value.Key);
-    }
+    private static bool IsBefore(Entry left, Entry right) => Utf8Order.Instance.Compare(left.Key, right.Key) < 0;
 
     private static bool HaveSameValue(Entry left, Entry right) => left.Value.AsSpan().SequenceEqual(right.Value);
 

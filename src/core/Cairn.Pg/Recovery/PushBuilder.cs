@@ -103,7 +103,8 @@ internal static class PushBuilder
                 return;
             }
 
-            callback(CreatePush(pg, id, stat, from, read.Data!.Value), "");
+            ReadOnlyMemory<byte> data = read.Data.GetValueOrDefault();
+            callback(CreatePush(pg, id, stat, from, data), "");
         });
     }
 

@@ -36,32 +36,39 @@ internal static class PushExtentMapper
         {
             ulong dataFrom = Math.Max(writtenUpTo, extents[i].From);
             ulong dataTo = Math.Min(partEnd, extents[i].To);
-            AddWriteForHole(writtenUpTo, dataFrom);
-            transaction.Add(new WriteData(push.Object, dataFrom, Slice(dataFrom, dataTo)));
+            AddHole(transaction, push.Object, part, new DataRange(writtenUpTo, dataFrom), isOverwrite);
+            transaction.Add(new WriteData(push.Object, dataFrom, Slice(part, dataFrom, dataTo)));
             writtenUpTo = dataTo;
         }
 
-        AddWriteForHole(writtenUpTo, partEnd);
-
-        // A gap is a hole on the sender, but it is still written if its bytes are not all zero. They may have been read
-        // before the range was zeroed, and in that case a later part of the push zeroes them.
-        void AddWriteForHole(ulong from, ulong to)
-        {
-            ReadOnlyMemory<byte> bytes = Slice(from, to);
-            if (bytes.Span.ContainsAnyExcept((byte)0))
-            {
-                transaction.Add(new WriteData(push.Object, from, bytes));
-            }
-            else if (isOverwrite && from < to)
-            {
-                // Only an older version can have data here. In a new object, the range is already a hole.
-                transaction.Add(new ZeroData(push.Object, from, to - from));
-            }
-        }
-
-        ReadOnlyMemory<byte> Slice(ulong from, ulong to) =>
-            part.Bytes[(int)(from - part.Offset)..(int)(to - part.Offset)];
+        AddHole(transaction, push.Object, part, new DataRange(writtenUpTo, partEnd), isOverwrite);
     }
+
+    /// <summary>Adds what is needed for a range of a part in which the sender has a hole.</summary>
+    private static void AddHole(
+        StoreTransaction transaction,
+        ObjectId id,
+        DataPart part,
+        DataRange hole,
+        bool isOverwrite
+    )
+    {
+        ReadOnlyMemory<byte> bytes = Slice(part, hole.From, hole.To);
+        if (bytes.Span.ContainsAnyExcept((byte)0))
+        {
+            // The bytes may have been read before the range was zeroed. A later part of the push then zeroes them.
+            transaction.Add(new WriteData(id, hole.From, bytes));
+        }
+        else if (isOverwrite && !bytes.IsEmpty)
+        {
+            // Only an older version can have data here. In a new object, the range is already a hole.
+            transaction.Add(new ZeroData(id, hole.From, hole.Length));
+        }
+    }
+
+    /// <summary>Returns the bytes of a part between two offsets in the object.</summary>
+    private static ReadOnlyMemory<byte> Slice(DataPart part, ulong from, ulong to) =>
+        part.Bytes[(int)(from - part.Offset)..(int)(to - part.Offset)];
 
     /// <summary>Returns the index of the first range that ends after an offset.</summary>
     private static int FindFirstEndingAfter(IReadOnlyList<DataRange> ranges, ulong offset)

@@ -208,7 +208,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         if (push.Next is not null)
         {
             InvalidateLocalCopy(push, transaction);
-            transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0));
+            ClearVersion(push.Object, transaction);
         }
     }
 
@@ -333,7 +333,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         transaction.Add(new CloneObject(push.Object, push.Object.AtSnapshot(clone.Snapshot)));
 
         // The head has no version until the last chunk arrives.
-        transaction.Add(new SetVersion(push.Object, Eversion.Zero, 0));
+        ClearVersion(push.Object, transaction);
     }
 
     /// <summary>Removes the local clones that the sender does not have.</summary>
@@ -348,6 +348,10 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
             }
         }
     }
+
+    /// <summary>Leaves an object without a version while its transfer is incomplete.</summary>
+    private static void ClearVersion(ObjectId id, StoreTransaction transaction) =>
+        transaction.Add(new SetVersion(id, Eversion.Zero, 0));
 
     /// <summary>Gives the object its version after the last chunk, and updates the missing set.</summary>
     private void CompleteObject(Push push, StoreTransaction transaction)

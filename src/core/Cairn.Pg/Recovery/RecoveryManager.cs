@@ -200,7 +200,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return false;
         }
 
-        if (ClonePushBuilder.FindCloneToPushAhead(pg, id, since) is not { } newestClone)
+        (ObjectId Id, ObjectStat Stat)? newestClone = ClonePushBuilder.FindCloneToPushAhead(pg, id, since);
+        if (newestClone is null)
         {
             return false;
         }
@@ -211,26 +212,28 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return false;
         }
 
-        var clonePush = new RecoveryOp(id, newestClone.Stat.Version)
+        (ObjectId cloneId, ObjectStat cloneStat) = newestClone.Value;
+        var clonePush = new RecoveryOp(id, cloneStat.Version)
         {
             Since = since,
             Targets = targets,
-            NewestClone = newestClone.Id.Snapshot,
-            OnComplete = OnClonesSent,
+            NewestClone = cloneId.Snapshot,
+            OnComplete = succeeded => OnClonesSent(id, cloneStat.Version, succeeded, onComplete),
         };
         _active.Add(id, clonePush);
         SendChunk(clonePush);
         return true;
+    }
 
-        void OnClonesSent(bool succeeded)
+    /// <summary>Reports the version that the targets have after a push of only the clones; zero if it failed.</summary>
+    private void OnClonesSent(ObjectId id, Eversion sentVersion, bool succeeded, Action<Eversion> onComplete)
+    {
+        if (!succeeded)
         {
-            if (!succeeded)
-            {
-                _objectsWithUnreadableClones.Add(id);
-            }
-
-            onComplete(succeeded ? newestClone.Stat.Version : Eversion.Zero);
+            _objectsWithUnreadableClones.Add(id);
         }
+
+        onComplete(succeeded ? sentVersion : Eversion.Zero);
     }
 
     /// <summary>Called when all writes to the object are committed.</summary>
@@ -608,8 +611,13 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
-        // The backend builds the chunk from the local copy, and then completes it for the targets. They all hold the
-        // same shard, so any of them can stand for the others.
+        BuildChunkForTargets(push, from, onBuilt);
+    }
+
+    /// <summary>Builds a chunk from the local copy, and has the backend complete it for the targets.</summary>
+    /// <param name="onBuilt">Receives the chunk, or null and the reason why it cannot be built.</param>
+    private void BuildChunkForTargets(RecoveryOp push, TransferCursor from, Action<Push?, string> onBuilt)
+    {
         pg.Backend.BuildPush(push.Object, push.Version, push.Since, push.ReadAhead, from, (localChunk, error) =>
         {
             if (localChunk is null)
@@ -618,6 +626,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
                 return;
             }
 
+            // All targets hold the same shard, so any of them can stand for the others.
             pg.Backend.CompletePush(localChunk, target: push.Targets.Min, onBuilt);
         });
     }
@@ -650,6 +659,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         push.SentAtMs = pg.NowMs;
         RecoveredBytes += chunk.DataBytes;
 
+        SendToUnfinishedTargets(push, chunk);
+    }
+
+    private void SendToUnfinishedTargets(RecoveryOp push, Push chunk)
+    {
         foreach (PeerId osd in push.Targets)
         {
             if (!push.Finished.Contains(osd))

@@ -63,8 +63,7 @@ public sealed class Reserver(int maxSlots)
         var changes = new List<ReservationChange>();
         while (_waiting.Count > 0)
         {
-            // The highest priority goes first, and among equal priorities the earliest request.
-            Entry next = _waiting.MinBy(static e => (-e.Priority, e.Sequence))!;
+            Entry next = GetNextWaiting();
             if (_granted.Count >= MaxSlots)
             {
                 Entry? victim = FindGrantToPreempt(next);
@@ -83,6 +82,12 @@ public sealed class Reserver(int maxSlots)
         }
 
         return changes;
+    }
+
+    /// <summary>Returns the earliest of the waiting requests with the highest priority. There must be one.</summary>
+    private Entry GetNextWaiting()
+    {
+        return _waiting.MinBy(static e => (-e.Priority, e.Sequence))!;
     }
 
     /// <summary>Returns the grant that a request may preempt: the newest of those with the lowest priority.</summary>

@@ -110,26 +110,35 @@ internal sealed class ScrubErrorTracker(
         _repairing = scrub.Repair ? StartRepairs() : [];
         int repairCount = _repairing.Sum(static item => item.ErrorsByOsd.Count);
 
-        long now = pg.Now.UnixMs;
         if (scrub.Deep)
         {
-            // A deep scrub checks everything, so its result replaces all earlier ones.
-            Inconsistencies = [.. _found];
-            pg.History = pg.History with { LastScrubUnixMs = now, LastDeepScrubUnixMs = now };
-            SaveFindings(BuildDeepFindings(now));
+            StoreDeepResult(pg.Now.UnixMs);
         }
         else
         {
-            // Errors that only a deep scrub can find are kept until the next deep scrub.
-            IEnumerable<InconsistentObject> deepOnly = Inconsistencies.Where(static item => item.IsDeepOnly);
-            Inconsistencies = [.. _found.Concat(deepOnly).Take(MaxReported)];
-            pg.History = pg.History with { LastScrubUnixMs = now };
-            SaveFindings(BuildShallowFindings(now));
+            StoreShallowResult(pg.Now.UnixMs);
         }
 
         pg.ShareHistory();
         pg.MarkStatsDirty();
         LogResult(scrub, errorCount, repairCount);
+    }
+
+    /// <summary>Replaces all earlier results, because a deep scrub checks everything.</summary>
+    private void StoreDeepResult(long now)
+    {
+        Inconsistencies = [.. _found];
+        pg.History = pg.History with { LastScrubUnixMs = now, LastDeepScrubUnixMs = now };
+        SaveFindings(BuildDeepFindings(now));
+    }
+
+    /// <summary>Replaces the earlier results, except for errors that only a deep scrub can find.</summary>
+    private void StoreShallowResult(long now)
+    {
+        IEnumerable<InconsistentObject> deepOnly = Inconsistencies.Where(static item => item.IsDeepOnly);
+        Inconsistencies = [.. _found.Concat(deepOnly).Take(MaxReported)];
+        pg.History = pg.History with { LastScrubUnixMs = now };
+        SaveFindings(BuildShallowFindings(now));
     }
 
     /// <summary>Removes the repaired objects from the findings, now that every replica is complete.</summary>

@@ -147,10 +147,10 @@ internal sealed class ScrubMapBuilder
             Version = headStat.Version,
             Size = headStat.Size,
         };
-        (ObjectId Id, ObjectStat Stat)[] states = headStat.HasSnapshotHistory
+        (ObjectId Id, ObjectStat Stat)[] headAndClones = headStat.HasSnapshotHistory
             ? ListHeadAndClones(head)
             : [(head, headStat)];
-        foreach ((ObjectId id, ObjectStat stat) in states)
+        foreach ((ObjectId id, ObjectStat stat) in headAndClones)
         {
             uint xattrDigest = DigestXattrs(id);
             uint omapDigest = 0;
@@ -295,9 +295,7 @@ internal sealed class ScrubMapBuilder
     /// <param name="data">The bytes, or null if the read failed.</param>
     private ScrubEntry AddCloneRead(ScrubEntry entry, PlannedRead read, ReadOnlyMemory<byte>? data)
     {
-        bool isUnchanged =
-            _pg.Catalog.TryStat(_pg.Id, entry.Object, out ObjectStat head) && head.Version == entry.Version;
-        if (!isUnchanged)
+        if (!IsUnchanged(entry))
         {
             // The object has been written, so its reads may have seen different versions.
             entry = ExcludeFromComparison(entry);
@@ -305,11 +303,7 @@ internal sealed class ScrubMapBuilder
 
         if (data is null)
         {
-            // A clone that no longer exists was trimmed, which is not an error. An unreadable head is reported by the
-            // next pass.
-            bool isExistingClone =
-                read.State.Snapshot != ObjectId.Head && _pg.Catalog.TryStat(_pg.Id, read.State, out _);
-            return isExistingClone ? entry with { ReadFailed = true } : ExcludeFromComparison(entry);
+            return AddFailedCloneRead(entry, read);
         }
 
         // Replicas may share different data between their clones, so theirs only has to be readable. The data of
@@ -318,6 +312,21 @@ internal sealed class ScrubMapBuilder
         bool wasExcluded = entry.Version == Eversion.Zero;
         bool isCompared = isShard && !wasExcluded;
         return isCompared ? _pg.Backend.AddToDigest(entry, read.Seed, read.Offset, data.Value) : entry;
+    }
+
+    /// <summary>Returns the scrub entry marked as unreadable if the failed read was of an existing clone.</summary>
+    private ScrubEntry AddFailedCloneRead(ScrubEntry entry, PlannedRead read)
+    {
+        // A clone that no longer exists was trimmed, which is not an error. An unreadable head is reported by the
+        // next pass.
+        bool isExistingClone = read.State.Snapshot != ObjectId.Head && _pg.Catalog.TryStat(_pg.Id, read.State, out _);
+        return isExistingClone ? entry with { ReadFailed = true } : ExcludeFromComparison(entry);
+    }
+
+    /// <summary>Whether the object still has the version that its scrub entry records.</summary>
+    private bool IsUnchanged(ScrubEntry entry)
+    {
+        return _pg.Catalog.TryStat(_pg.Id, entry.Object, out ObjectStat head) && head.Version == entry.Version;
     }
 
     private static ScrubEntry ExcludeFromComparison(ScrubEntry entry)
@@ -360,19 +369,30 @@ internal sealed class ScrubMapBuilder
             // out.
             seed++;
 
-            (ObjectId clone, ObjectStat cloneStat) = newestFirst[i];
-            (ObjectId newer, ObjectStat newerStat) = newestFirst[i - 1];
-            foreach (StoredRange range in _pg.Catalog.ListChangedRanges(_pg.Id, clone))
-            {
-                ulong end = Math.Min(range.End, _pg.Backend.GetStoredBytes(cloneStat.Size));
-                EnqueueReads(clone, range.Offset, end, seed);
+            PlanUnsharedReads(clone: newestFirst[i], newer: newestFirst[i - 1], seed, isShard);
+        }
+    }
 
-                // Which data is shared may differ between shards. Adding the same range of the newer state yields the
-                // signature of the difference between the two states, which does not depend on that.
-                if (isShard)
-                {
-                    EnqueueReads(newer, range.Offset, Math.Min(end, newerStat.Size), seed);
-                }
+    /// <summary>
+    /// Queues the reads of the ranges in which a clone differs from the next newer clone or the head.
+    /// </summary>
+    private void PlanUnsharedReads(
+        (ObjectId Id, ObjectStat Stat) clone,
+        (ObjectId Id, ObjectStat Stat) newer,
+        ulong seed,
+        bool isShard
+    )
+    {
+        foreach (StoredRange range in _pg.Catalog.ListChangedRanges(_pg.Id, clone.Id))
+        {
+            ulong end = Math.Min(range.End, _pg.Backend.GetStoredBytes(clone.Stat.Size));
+            EnqueueReads(clone.Id, range.Offset, end, seed);
+
+            // Which data is shared may differ between shards. Reading the same range of both yields the signature of
+            // their difference, which does not depend on that.
+            if (isShard)
+            {
+                EnqueueReads(newer.Id, range.Offset, Math.Min(end, newer.Stat.Size), seed);
             }
         }
     }

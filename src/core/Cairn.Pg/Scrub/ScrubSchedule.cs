@@ -37,27 +37,25 @@ internal static class ScrubSchedule
         }
 
         bool canDeepScrub = !flags.HasFlag(OsdMapFlags.NoDeepScrub) && !pool.Flags.HasFlag(PoolFlags.NoDeepScrub);
-        if (canDeepScrub)
+        if (canDeepScrub && HasElapsed(history.LastDeepScrubUnixMs, GetDeepIntervalMs(pg, pool, times), nowUnixMs))
         {
-            long deepIntervalMs = GetIntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs);
-            if (HasElapsed(history.LastDeepScrubUnixMs, AddJitter(pg, deepIntervalMs), nowUnixMs))
-            {
-                return true;
-            }
+            return true;
         }
 
         bool canScrub = !flags.HasFlag(OsdMapFlags.NoScrub) && !pool.Flags.HasFlag(PoolFlags.NoScrub);
-        if (canScrub)
+        if (canScrub && HasElapsed(history.LastScrubUnixMs, GetShallowIntervalMs(pg, pool, times), nowUnixMs))
         {
-            long intervalMs = GetIntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs);
-            if (HasElapsed(history.LastScrubUnixMs, AddJitter(pg, intervalMs), nowUnixMs))
-            {
-                return false;
-            }
+            return false;
         }
 
         return null;
     }
+
+    private static long GetDeepIntervalMs(PgId pg, Pool pool, ScrubTimeOptions times) =>
+        AddJitter(pg, GetIntervalMs(PoolOptions.DeepScrubInterval, pool, times.DeepIntervalMs));
+
+    private static long GetShallowIntervalMs(PgId pg, Pool pool, ScrubTimeOptions times) =>
+        AddJitter(pg, GetIntervalMs(PoolOptions.ScrubInterval, pool, times.IntervalMs));
 
     /// <summary>Returns the interval that the pool sets, up to a year, or the default if it sets none.</summary>
     private static long GetIntervalMs(PoolOption option, Pool pool, long defaultMs)

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Pg.Effects;
@@ -407,8 +408,7 @@ internal sealed class Scrubber(
 
     /// <summary>
     /// Asks the replicas for their scrub maps (summaries of their objects) of the current chunk, and starts building
-    /// the primary's own. This happens once for each chunk, as soon as all earlier writes are committed. An input is
-    /// one event that the PG handles.
+    /// the primary's own. This happens once for each chunk, as soon as all earlier writes are committed.
     /// </summary>
     private void RequestScrubMapsIfReady()
     {
@@ -425,11 +425,7 @@ internal sealed class Scrubber(
             return;
         }
 
-        // The chunk waits for the next input if the catalog does not show the latest write yet. It also waits if this
-        // input has already started a chunk, or else a PG without replicas would be scrubbed entirely in one input.
-        bool hasWrittenInThisInput = writeReplicator.LastWriteInput == pg.InputSerial;
-        bool hasRequestedInThisInput = _inputOfLastRequest == pg.InputSerial;
-        if (hasWrittenInThisInput || hasRequestedInThisInput)
+        if (MustWaitForNextInput())
         {
             pg.WakeAt(pg.NowMs);
             return;
@@ -439,6 +435,18 @@ internal sealed class Scrubber(
         chunk.IsRequested = true;
         RequestScrubMaps(chunk);
         ScrubMapBuilder.Build(pg, CreateRequest(chunk), entries => OnScrubMapReceived(chunk, pg.Whoami, entries));
+    }
+
+    /// <summary>
+    /// Whether the chunk must wait for the next input (an event that the PG handles). It must if the catalog does not
+    /// show the latest write yet. It also must if this input has already started a chunk, or else a PG without replicas
+    /// would be scrubbed entirely in one input.
+    /// </summary>
+    private bool MustWaitForNextInput()
+    {
+        bool hasWrittenInThisInput = writeReplicator.LastWriteInput == pg.InputSerial;
+        bool hasRequestedInThisInput = _inputOfLastRequest == pg.InputSerial;
+        return hasWrittenInThisInput || hasRequestedInThisInput;
     }
 
     /// <summary>Asks the replicas that have not sent their scrub map of the chunk yet.</summary>
@@ -606,7 +614,8 @@ internal sealed class Scrubber(
     /// <summary>Ends the running scrub after its last chunk, stores its findings, and starts any repairs.</summary>
     private void Finish()
     {
-        ScrubCommand finished = _running!;
+        Invariant.Require(_running is not null, "only a running scrub can finish");
+        ScrubCommand finished = _running;
         _running = null;
 
         // A command that arrived during the scrub is still to be executed.

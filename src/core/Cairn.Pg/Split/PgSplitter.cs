@@ -59,15 +59,20 @@ internal static class PgSplitter
             parentTransaction.Add(new SplitCollection(child, pgNum));
         }
 
-        // The parent keeps whatever no child has taken.
-        var remainingMissing = new MissingSet(parent.Missing.Items.Where(m => BelongsTo(m.Object, parent.Id, pgNum)));
-        long remainingObjects = parent.ObjectCount - (objectsPerChild * children.Count);
-        long remainingBytes = parent.Bytes - (bytesPerChild * children.Count);
-        parent.ApplySplit(remainingMissing, remainingObjects, remainingBytes);
+        ShrinkParent(parent, pgNum, objectsPerChild * children.Count, bytesPerChild * children.Count);
 
         PgStorage.AddLogRewrite(parentTransaction, parent.Log, parent.Missing);
         parent.SaveAcrossIntervals(parentTransaction, () => parent.Effects.Add(new SplitCompleted([.. children])));
         return cores.ToImmutable();
+    }
+
+    /// <summary>Leaves the parent with the missing objects and the counts that no child has taken.</summary>
+    private static void ShrinkParent(PgCore parent, uint pgNum, long movedObjects, long movedBytes)
+    {
+        var remainingMissing = new MissingSet(parent.Missing.Items.Where(m => BelongsTo(m.Object, parent.Id, pgNum)));
+        long remainingObjects = parent.ObjectCount - movedObjects;
+        long remainingBytes = parent.Bytes - movedBytes;
+        parent.ApplySplit(remainingMissing, remainingObjects, remainingBytes);
     }
 
     /// <summary>Holds back the parent's transactions until the metadata of every child is durable.</summary>

@@ -81,6 +81,12 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
             return;
         }
 
+        CompleteThrough(token);
+    }
+
+    /// <summary>Runs the callbacks and reports the writes of the transactions up to and including this token.</summary>
+    private void CompleteThrough(ulong token)
+    {
         // Consecutive writes are reported together, by the version of the newest one. The default version stands for
         // none, and ReportWritten ignores it.
         Eversion newestUnreportedWrite = default;

@@ -127,6 +127,10 @@ internal static class ObjectChangesCodec
         return new ObjectChanges(ranges, hasXattrs: (flags & Xattrs) != 0, hasOmap: (flags & Omap) != 0);
     }
 
+    /// <summary>
+    /// Reads a list of ranges. Each is stored as its gap from the end of the previous one, and its length, which is 0
+    /// if the range is unbounded.
+    /// </summary>
     /// <exception cref="MalformedDataException">The bytes are not a valid list of ranges.</exception>
     public static DataRange[] ReadRanges(ref ByteReader reader)
     {
@@ -135,10 +139,12 @@ internal static class ObjectChangesCodec
         ulong previousEnd = 0;
         for (int i = 0; i < count; i++)
         {
-            ulong from = previousEnd + reader.ReadVarUInt();
+            ulong gap = reader.ReadVarUInt();
             ulong length = reader.ReadVarUInt();
+            ulong from = previousEnd + gap;
             ulong to = length == 0 ? DataRange.Unbounded : from + length;
-            if (from < previousEnd || to <= from)
+            bool hasOverflowed = from < previousEnd || to <= from;
+            if (hasOverflowed)
             {
                 throw new MalformedDataException("the encoded data ranges are not in ascending order");
             }

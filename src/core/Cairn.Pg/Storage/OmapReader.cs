@@ -38,10 +38,14 @@ internal static class OmapReader
             }
 
             after = batch[^1].Key;
-
-            // The number of entries in a batch doubles while their values are small, and is halved when they are large.
-            long valueBytes = batch.Sum(static entry => (long)entry.Value.Length);
-            batchSize = valueBytes < BatchBytes ? Math.Min(2 * batchSize, MaxBatch) : Math.Max(1, batchSize / 2);
+            batchSize = GetNextBatchSize(batchSize, batch);
         }
+    }
+
+    /// <summary>Doubles the size of a batch while its values are small, and halves it when they are large.</summary>
+    private static int GetNextBatchSize(int batchSize, IReadOnlyList<KeyValuePair<string, byte[]>> batch)
+    {
+        long valueBytes = batch.Sum(static entry => (long)entry.Value.Length);
+        return valueBytes < BatchBytes ? Math.Min(2 * batchSize, MaxBatch) : Math.Max(1, batchSize / 2);
     }
 }

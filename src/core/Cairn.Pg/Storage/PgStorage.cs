@@ -286,12 +286,7 @@ internal static class PgStorage
             $"the stored metadata of pg {pg} must be complete"
         );
 
-        // The stored info consists of the format version, the epoch of the PG's map, the info itself, and pg_num.
-        var infoReader = new ByteReader(infoBytes);
-        ValidateFormatVersion(infoReader.ReadByte());
-        Epoch epoch = PgCodec.ReadEpoch(ref infoReader);
-        PgInfo info = PgCodec.ReadInfo(ref infoReader);
-        uint pgNum = infoReader.ReadVarUInt32();
+        (Epoch epoch, PgInfo info, uint pgNum) = DecodeInfo(infoBytes);
 
         var intervalReader = new ByteReader(intervalBytes);
         PastIntervals past = PgCodec.ReadPastIntervals(ref intervalReader);
@@ -311,6 +306,16 @@ internal static class PgStorage
         PgLog log = PgLog.From(segment, now);
         ScrubFindings findings = ReadScrubFindings(catalog, pg);
         return new StoredPg(info, epoch, pgNum, past, log, missing, findings);
+    }
+
+    private static (Epoch MapEpoch, PgInfo Info, uint PgNum) DecodeInfo(byte[] bytes)
+    {
+        var reader = new ByteReader(bytes);
+        ValidateFormatVersion(reader.ReadByte());
+        Epoch epoch = PgCodec.ReadEpoch(ref reader);
+        PgInfo info = PgCodec.ReadInfo(ref reader);
+        uint pgNum = reader.ReadVarUInt32();
+        return (epoch, info, pgNum);
     }
 
     private static MissingSet ReadMissingSet(IObjectCatalog catalog, PgId pg)

@@ -324,6 +324,19 @@ internal sealed class SnapshotTrimmer(
             return true;
         }
 
+        return TrimInBatch(id, stat, obsolete, previousCursor, batch);
+    }
+
+    /// <summary>Trims an object's oldest obsolete clones, and counts them toward the batch.</summary>
+    /// <returns>Whether all of the obsolete clones were trimmed, so that the batch can continue.</returns>
+    private bool TrimInBatch(
+        ObjectId id,
+        ObjectStat stat,
+        ObjectId[] obsolete,
+        ObjectId? previousCursor,
+        BatchProgress batch
+    )
+    {
         batch.Changed.Add(id);
         int trimmedCount = TrimOldest(id, stat, obsolete);
         batch.TrimmedClones += trimmedCount;

@@ -123,19 +123,29 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         write.ByteDelta = byteDelta;
 
         // The primary stores its own part of the changes in one transaction with the log entry.
-        var transaction = new StoreTransaction();
         StoreTransaction ownChanges = shards?[pg.Id.Shard.Value] ?? changes;
+        StoreTransaction transaction = BuildLocalTransaction(entry, ownChanges, localChanges);
+        AddLogUpdate(pg, transaction, entry, newestDroppedDup);
+
+        AddInFlight(write);
+        pg.Durability.PersistWrite(transaction, entry.Version);
+        return write;
+    }
+
+    private StoreTransaction BuildLocalTransaction(
+        LogEntry entry,
+        StoreTransaction ownChanges,
+        StoreTransaction? localChanges
+    )
+    {
+        var transaction = new StoreTransaction();
         pg.Backend.AddWrite(transaction, entry, ownChanges);
         if (localChanges is not null)
         {
             transaction.Append(localChanges);
         }
 
-        AddLogUpdate(pg, transaction, entry, newestDroppedDup);
-
-        AddInFlight(write);
-        pg.Durability.PersistWrite(transaction, entry.Version);
-        return write;
+        return transaction;
     }
 
     /// <summary>Trims the log, and checks that only committed entries were removed.</summary>
@@ -254,13 +264,18 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         RestartResendTimer();
         foreach (PeerId osd in pg.Replicas)
         {
-            Peer peer = pg.Peers[osd];
-            foreach (InFlightWrite write in _inFlight)
+            ResendUnacknowledged(osd);
+        }
+    }
+
+    private void ResendUnacknowledged(PeerId osd)
+    {
+        Peer peer = pg.Peers[osd];
+        foreach (InFlightWrite write in _inFlight)
+        {
+            if (write.Entry.Version > peer.Committed)
             {
-                if (write.Entry.Version > peer.Committed)
-                {
-                    pg.Send(osd, write.GetRepOpForPeer(osd));
-                }
+                pg.Send(osd, write.GetRepOpForPeer(osd));
             }
         }
     }

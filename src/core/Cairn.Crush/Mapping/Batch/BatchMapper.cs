@@ -88,8 +88,8 @@ internal ref struct BatchMapper
             StartNextInput(ref lane);
         }
 
-        // In each round, the vector kernel picks one item for every lane. A lane that finishes takes the next input,
-        // and becomes inactive when there are no more.
+        // In each round, the vector kernel picks one item for every lane. AdvanceLanes gives a finished lane the next
+        // input, so the number of active lanes falls only when the inputs run out.
         Straw2Batch batch = default;
         while (_activeLanes > 0)
         {
@@ -491,7 +491,15 @@ internal ref struct BatchMapper
             return;
         }
 
-        // The round is over and counts as one try. The next one starts at the first undecided position.
+        StartNextRoundOrFinish(ref lane);
+    }
+
+    /// <summary>
+    /// Counts a round that left positions undecided as one try. If tries are left, the next round starts at the first
+    /// undecided position.
+    /// </summary>
+    private void StartNextRoundOrFinish(ref Lane lane)
+    {
         lane.Failures++;
         if (lane.Failures >= _plan.Tries)
         {
@@ -499,7 +507,7 @@ internal ref struct BatchMapper
             return;
         }
 
-        lane.Replica = positions.IndexOf(Undecided);
+        lane.Replica = GetResults(lane)[.._capacity].IndexOf(Undecided);
         RestartDescent(ref lane);
     }
 

@@ -47,6 +47,12 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             return null;
         }
 
+        return CreateChoosePlan(choose, context, start);
+    }
+
+    /// <summary>Returns the plan for a choose step, whose arguments are a count (Arg1) and a type (Arg2).</summary>
+    private static BatchPlan CreateChoosePlan(CrushStep choose, RuleContext context, int start)
+    {
         int type = choose.Arg2;
         bool choosesDevices = type == 0;
         return new BatchPlan(

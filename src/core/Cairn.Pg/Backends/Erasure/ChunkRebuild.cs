@@ -140,15 +140,22 @@ internal sealed class ChunkRebuild(
             );
             data[i] = new DataPart(_ranges[i].From, decoded[i]);
 
-            // Decoding cannot distinguish holes from zeroes, so all blocks of zeroes become holes.
-            RangeWrite part = new(_ranges[i], decoded[i]);
-            foreach (ByteRange blocks in part.FindDataBlocks())
-            {
-                extents.Add(new DataRange(blocks.From, blocks.To));
-            }
+            AddDataExtents(extents, new RangeWrite(_ranges[i], decoded[i]));
         }
 
         Finish(outline with { Data = data, Extents = extents.ToArray() });
+    }
+
+    /// <summary>
+    /// Adds the parts of a decoded range that hold data. Decoding cannot distinguish holes from zeroes, so all blocks
+    /// of zeroes become holes.
+    /// </summary>
+    private static void AddDataExtents(List<DataRange> extents, RangeWrite decoded)
+    {
+        foreach (ByteRange blocks in decoded.FindDataBlocks())
+        {
+            extents.Add(new DataRange(blocks.From, blocks.To));
+        }
     }
 
     private void Gather(IReadOnlyList<ShardRange> ranges, IReadOnlyList<ExtentQuery> queries)

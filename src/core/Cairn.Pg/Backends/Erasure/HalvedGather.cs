@@ -54,8 +54,17 @@ internal sealed class HalvedGather(GatherRequest request, ulong middle)
             return upperResult;
         }
 
+        return upperResult with
+        {
+            Data = JoinData(LowerResult, upperResult),
+        };
+    }
+
+    /// <summary>Returns the data of each requested range, from the half or halves that have read it.</summary>
+    private ReadOnlyMemory<byte>[] JoinData(GatherResult lowerResult, GatherResult upperResult)
+    {
         // Each half has one part for every requested range that reaches into it, in the order of the request.
-        Queue<ReadOnlyMemory<byte>> lowerParts = new(LowerResult.Data);
+        Queue<ReadOnlyMemory<byte>> lowerParts = new(lowerResult.Data);
         Queue<ReadOnlyMemory<byte>> upperParts = new(upperResult.Data);
         var joined = new ReadOnlyMemory<byte>[request.Ranges.Count];
         for (int i = 0; i < joined.Length; i++)
@@ -84,10 +93,7 @@ internal sealed class HalvedGather(GatherRequest request, ulong middle)
             $"every part that was read from {request.State} must belong to a requested range"
         );
 
-        return upperResult with
-        {
-            Data = joined,
-        };
+        return joined;
     }
 
     private GatherRequest Clip(ByteRange half)

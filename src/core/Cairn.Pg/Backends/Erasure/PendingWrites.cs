@@ -80,6 +80,18 @@ internal sealed class PendingWrites
             $"pg {_pg.Id} must store pending write {entry.Version} in version order"
         );
 
+        StoreTransaction deferredChanges = StageChanges(transaction, entry, changes);
+
+        // The changes are copied, because the write outlives the client's request if the interval ends first.
+        Write write = new(entry.Version, entry.Object, Owned.Copy(deferredChanges), _pg.NowMs);
+        _writes.Add(write);
+        transaction.Add(Encode(write));
+    }
+
+    /// <summary>Adds a write's data to the transaction, in a hidden object, if there is a lot of it.</summary>
+    /// <returns>The changes to make when the write is applied.</returns>
+    private StoreTransaction StageChanges(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
+    {
         StoreTransaction deferredChanges = new();
         ObjectId hiddenObject = entry.Object.PendingId;
 
@@ -104,10 +116,7 @@ internal sealed class PendingWrites
             deferredChanges.Add(new RemoveObject(hiddenObject));
         }
 
-        // The changes are copied, because the write outlives the client's request if the interval ends first.
-        Write write = new(entry.Version, entry.Object, Owned.Copy(deferredChanges), _pg.NowMs);
-        _writes.Add(write);
-        transaction.Add(Encode(write));
+        return deferredChanges;
     }
 
     /// <summary>

@@ -36,20 +36,20 @@ internal static class ShardChoice
     )
     {
         (Epoch Epoch, Epoch Interval) latestActivation = ActingChoice.GetMaxLastEpochStarted(copies);
-        List<(PeerId Osd, PgInfo Info)> activatedCopies = copies
-            .Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= latestActivation.Epoch)
-            .ToList();
-
-        // Writes that too few shards have cannot be decoded. The authoritative log is therefore the oldest one, among
-        // the copies that took part when the PG last became active, that has every write that must be kept.
         Eversion? lastAcknowledged = FindLastAcknowledged(commitPoint, latestActivation.Interval, interval);
-        Eversion newestToKeep = FindNewestWriteToKeep(activatedCopies, pool.MinSize, applied, lastAcknowledged);
-        List<(PeerId Osd, PgInfo Info)> eligible = activatedCopies.FindAll(c => c.Info.LastUpdate >= newestToKeep);
+        List<(PeerId Osd, PgInfo Info)> eligible = ListEligibleAuthorities(
+            copies,
+            latestActivation.Epoch,
+            pool.MinSize,
+            applied,
+            lastAcknowledged
+        );
         if (eligible.Count == 0)
         {
             return null;
         }
 
+        // The oldest log wins, because later writes may be on too few shards to be decoded.
         (PeerId authority, PgInfo authoritativeInfo) = FindOldestLog(eligible, whoami);
 
         List<(PeerId Osd, PgInfo Info)> usable = RankUsableCopies(copies, authoritativeInfo, interval);
@@ -62,6 +62,25 @@ internal static class ShardChoice
 
         ImmutableSortedSet<PeerId> backfill = [.. interval.Up.Where(copy => copy.IsValid && !acting.Contains(copy))];
         return new ActingChoice(authority, acting, backfill, latestActivation);
+    }
+
+    /// <summary>
+    /// Lists the copies whose log may become the authoritative one: those that are complete, took part when the PG last
+    /// became active, and have every write that must be kept.
+    /// </summary>
+    private static List<(PeerId Osd, PgInfo Info)> ListEligibleAuthorities(
+        IReadOnlyList<(PeerId Osd, PgInfo Info)> copies,
+        Epoch lastActivatedIn,
+        int minSize,
+        Eversion applied,
+        Eversion? lastAcknowledged
+    )
+    {
+        List<(PeerId Osd, PgInfo Info)> activatedCopies = copies
+            .Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= lastActivatedIn)
+            .ToList();
+        Eversion newestToKeep = FindNewestWriteToKeep(activatedCopies, minSize, applied, lastAcknowledged);
+        return activatedCopies.FindAll(c => c.Info.LastUpdate >= newestToKeep);
     }
 
     /// <summary>

@@ -54,16 +54,18 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
             _appliedElsewhere = notify.CommittedThrough.Value;
         }
 
-        // Only the commit point of the latest interval is kept.
-        CommitPoint? reportedCommitPoint = notify.LastCommitPoint;
-        if (reportedCommitPoint is null)
+        if (notify.LastCommitPoint is not null)
         {
-            return;
+            KeepIfLatest(notify.LastCommitPoint.Value);
         }
+    }
 
-        if (LastCommitPoint is null || reportedCommitPoint.Value.Interval > LastCommitPoint.Value.Interval)
+    /// <summary>Keeps a reported commit point, unless one of the same or a later interval is already known.</summary>
+    private void KeepIfLatest(CommitPoint reported)
+    {
+        if (LastCommitPoint is null || reported.Interval > LastCommitPoint.Value.Interval)
         {
-            LastCommitPoint = reportedCommitPoint;
+            LastCommitPoint = reported;
         }
     }
 

@@ -291,7 +291,8 @@ internal sealed class ShardGather(
 
             if (!IsCovered(copy.Shard.Value) && !HasReadForDecoding(copy))
             {
-                Send(copy, _decodedRanges!, isForDecoding: true);
+                Invariant.Require(_decodedRanges is not null, "the ranges to decode must be chosen first");
+                Send(copy, _decodedRanges, isForDecoding: true);
             }
         }
     }
@@ -369,22 +370,29 @@ internal sealed class ShardGather(
     /// </summary>
     private ReadOnlyMemory<byte>[] DeliverData(List<Read> reads, List<ShardData> shards)
     {
-        ReadOnlyMemory<byte>[] data = [];
         if (request.Sink is null)
         {
-            data = new ReadOnlyMemory<byte>[request.Ranges.Count];
-            for (int i = 0; i < data.Length; i++)
-            {
-                data[i] = GetData(shards, request.Ranges[i]);
-            }
+            return GetRequestedRanges(shards);
         }
-        else if (reads.Exists(static r => r.IsForDecoding))
+
+        // Only direct reads were passed to the sink when they arrived.
+        if (reads.Exists(static r => r.IsForDecoding))
         {
-            // Only direct reads were passed to the sink when they arrived.
             foreach (ShardRange range in request.Ranges)
             {
                 request.Sink.Scatter(range, GetData(shards, range).Span);
             }
+        }
+
+        return [];
+    }
+
+    private ReadOnlyMemory<byte>[] GetRequestedRanges(List<ShardData> shards)
+    {
+        var data = new ReadOnlyMemory<byte>[request.Ranges.Count];
+        for (int i = 0; i < data.Length; i++)
+        {
+            data[i] = GetData(shards, request.Ranges[i]);
         }
 
         return data;
@@ -393,17 +401,8 @@ internal sealed class ShardGather(
     /// <summary>Decodes the absent shards from the k shards in the list, and appends them to it.</summary>
     private void AddDecodedShards(List<ShardData> shards, int[] absentShards)
     {
-        Invariant.Require(
-            shards.Count == backend.DataShards,
-            $"{request.State} must be decoded from exactly {backend.DataShards} shards, not {shards.Count}"
-        );
-        foreach (ShardData source in shards)
-        {
-            Invariant.Require(
-                source.Ranges == _decodedRanges,
-                $"shard {source.Shard} of {request.State} must be read at the offsets that are decoded"
-            );
-        }
+        RequireDecodable(shards);
+        Invariant.Require(_decodedRanges is not null, "the ranges to decode must be chosen before they are decoded");
 
         var decoded = new Memory<byte>[absentShards.Length];
         for (int i = 0; i < decoded.Length; i++)
@@ -418,7 +417,23 @@ internal sealed class ShardGather(
 
         for (int i = 0; i < decoded.Length; i++)
         {
-            shards.Add(new ShardData(absentShards[i], _decodedRanges!, decoded[i]));
+            shards.Add(new ShardData(absentShards[i], _decodedRanges, decoded[i]));
+        }
+    }
+
+    /// <summary>Requires exactly k shards, all of which were read at the offsets that are decoded.</summary>
+    private void RequireDecodable(List<ShardData> shards)
+    {
+        Invariant.Require(
+            shards.Count == backend.DataShards,
+            $"{request.State} must be decoded from exactly {backend.DataShards} shards, not {shards.Count}"
+        );
+        foreach (ShardData source in shards)
+        {
+            Invariant.Require(
+                source.Ranges == _decodedRanges,
+                $"shard {source.Shard} of {request.State} must be read at the offsets that are decoded"
+            );
         }
     }
 

@@ -30,8 +30,7 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         }
 
         ObjectStat head = states[^1].Stat;
-        bool isAtOldestState = from.Snapshot == 0;
-        int index = isAtOldestState ? 0 : Array.FindIndex(states, s => s.Id.Snapshot == from.Snapshot);
+        int index = FindStateIndex(states, from);
         bool hasRequestedState = index >= 0 && head.Version == version && !pg.Missing.Contains(id);
         if (!hasRequestedState)
         {
@@ -49,6 +48,13 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         return outline with { Since = since, Extents = delta, Xattrs = pg.Catalog.GetXattrs(pg.Id, id) };
     }
 
+    /// <summary>Returns the index of the clone or head that a cursor points into, or -1 if it does not exist.</summary>
+    private static int FindStateIndex((ObjectId Id, ObjectStat Stat)[] states, TransferCursor cursor)
+    {
+        bool isAtOldestState = cursor.Snapshot == 0;
+        return isAtOldestState ? 0 : Array.FindIndex(states, s => s.Id.Snapshot == cursor.Snapshot);
+    }
+
     /// <summary>
     /// Describes the next recovery chunk of the state (a snapshot clone or the head) at an index, without its data. A
     /// state is sent in this order: xattrs with the first chunk, the data, and then the omap, which starts in the chunk
@@ -60,8 +66,7 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         ObjectId stateId = states[index].Id;
 
         ulong dataEnd = FindEndOfShardData(states, index);
-        ulong maxChunkBytes = (ulong)Math.Max(1, pg.Options.RecoveryChunkBytes / 2);
-        ulong chunkEnd = Math.Min(dataEnd, from.DataOffset + maxChunkBytes);
+        ulong chunkEnd = FindEndOfChunk(from.DataOffset, dataEnd);
         DataRange[] extents = chunkEnd > from.DataOffset ? [new DataRange(from.DataOffset, chunkEnd)] : [];
 
         // A push with snapshot history overwrites the previous clone. An empty list would clear its xattrs or omap,
@@ -85,14 +90,30 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
             next = batch.Next;
         }
 
-        bool isStateComplete = next is null;
-        if (isStateComplete && index + 1 < states.Length)
-        {
-            next = TransferCursor.Start with { Snapshot = states[index + 1].Id.Snapshot };
-        }
-
+        next ??= FindStartOfNextState(states, index);
         Push outline = CreateEmptyOutline(id, head, states[index], from, next);
         return outline with { Extents = extents, Xattrs = xattrs, Omap = omap };
+    }
+
+    /// <summary>Returns the cursor of the clone or head after the one at an index, or null after the last.</summary>
+    private static TransferCursor? FindStartOfNextState((ObjectId Id, ObjectStat Stat)[] states, int index)
+    {
+        if (index + 1 >= states.Length)
+        {
+            return null;
+        }
+
+        return TransferCursor.Start with
+        {
+            Snapshot = states[index + 1].Id.Snapshot,
+        };
+    }
+
+    /// <summary>Returns where a chunk's data ends: at its size limit, or at the end of the data.</summary>
+    private ulong FindEndOfChunk(ulong chunkStart, ulong dataEnd)
+    {
+        ulong maxChunkBytes = (ulong)Math.Max(1, pg.Options.RecoveryChunkBytes / 2);
+        return Math.Min(dataEnd, chunkStart + maxChunkBytes);
     }
 
     /// <summary>Returns the offset up to which a shard of the clone or head at an index must be rebuilt.</summary>

@@ -41,12 +41,18 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
             return null;
         }
 
+        PeerId? authority = ChooseRepairAuthority(goodShards, metadata);
+        Eversion version = metadataMismatch?.Version ?? copies.First().Value.Version;
+        return new InconsistentObject(id, authority, version, errors);
+    }
+
+    /// <summary>Returns the good shard on which a repair is based, or null if the object cannot be repaired.</summary>
+    private PeerId? ChooseRepairAuthority(List<PeerId> goodShards, SortedDictionary<PeerId, ScrubEntry> metadata)
+    {
         // A repair needs k good shards and a clear majority for the metadata. The primary must not break a tie: rebuilt
         // shards get their attributes from it, so its damage is the most likely to spread.
         bool canRepair = backend.Locator.HasEnoughShards(goodShards) && !ScrubMapComparer.IsTied(metadata.Values);
-        PeerId? authority = canRepair ? goodShards[0] : (PeerId?)null;
-        Eversion version = metadataMismatch?.Version ?? copies.First().Value.Version;
-        return new InconsistentObject(id, authority, version, errors);
+        return canRepair ? goodShards[0] : (PeerId?)null;
     }
 
     private static SortedDictionary<PeerId, ScrubEntry> RemoveDataSignatures(

@@ -428,28 +428,8 @@ internal sealed class ShardedOp : IGatherObserver
         List<RangeWrite> writes = [];
         foreach (StoreOp op in changes)
         {
-            ByteRange range = default;
-            ReadOnlyMemory<byte> bytes = default;
-            switch (op)
-            {
-                case WriteData write:
-                    range = new ByteRange(write.Offset, write.Offset + (ulong)write.Data.Length);
-                    bytes = write.Data;
-                    size = Math.Max(size, range.To);
-                    break;
-                case ZeroData zero:
-                    range = new ByteRange(zero.Offset, zero.Offset + zero.Length);
-                    size = Math.Max(size, range.To);
-                    break;
-                case TruncateData truncate:
-                    // The part that is cut off counts as a write of zeroes.
-                    range = new ByteRange(Math.Min(truncate.Size, size), size);
-                    size = truncate.Size;
-                    break;
-                case RemoveObject:
-                    size = 0;
-                    break;
-            }
+            RangeWrite overwritten = GetOverwrittenRange(op, size);
+            size = GetSizeAfter(op, size);
 
             if (size == 0)
             {
@@ -457,14 +437,41 @@ internal sealed class ShardedOp : IGatherObserver
                 oldSize = 0;
                 writes.Clear();
             }
-            else if (!range.IsEmpty)
+            else if (!overwritten.Range.IsEmpty)
             {
-                writes.Add(new RangeWrite(range, bytes));
+                writes.Add(overwritten);
             }
         }
 
         return new DataChanges(oldSize, size, writes);
     }
+
+    /// <summary>
+    /// Returns the range that a change overwrites in an object of this size, with its new bytes. A range without bytes
+    /// becomes zeroes, as does the part that a truncation cuts off. The range is empty for any other change.
+    /// </summary>
+    private static RangeWrite GetOverwrittenRange(StoreOp op, ulong size)
+    {
+        ByteRange range = op switch
+        {
+            WriteData write => new ByteRange(write.Offset, write.Offset + (ulong)write.Data.Length),
+            ZeroData zero => new ByteRange(zero.Offset, zero.Offset + zero.Length),
+            TruncateData truncate => new ByteRange(Math.Min(truncate.Size, size), size),
+            _ => default,
+        };
+        ReadOnlyMemory<byte> bytes = op is WriteData data ? data.Data : default;
+        return new RangeWrite(range, bytes);
+    }
+
+    private static ulong GetSizeAfter(StoreOp op, ulong size) =>
+        op switch
+        {
+            WriteData write => Math.Max(size, write.Offset + (ulong)write.Data.Length),
+            ZeroData zero => Math.Max(size, zero.Offset + zero.Length),
+            TruncateData truncate => truncate.Size,
+            RemoveObject => 0,
+            _ => size,
+        };
 
     /// <summary>
     /// An operation's changes to the object's data, and the size before and after them. If the operation empties the
