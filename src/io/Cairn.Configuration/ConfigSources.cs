@@ -151,16 +151,7 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
                 continue;
             }
 
-            // A daemon's section is named TYPE.ID, unlike [global] or [osd].
-            bool isDaemonSection = line.Section.Contains('.', StringComparison.Ordinal);
-            if (option.PerDaemon && !isDaemonSection)
-            {
-                throw new ConfigException(
-                    ErrorCode.OptionMisplaced,
-                    $"{where}: option '{option.Name}' must be set in a daemon-specific section such as [mon.a], "
-                        + $"not in [{line.Section}]"
-                );
-            }
+            RequirePermittedSection(option, line.Section, where);
 
             if (firstLineNumbers.TryGetValue((line.Section, option.Name), out int firstLine))
             {
@@ -171,6 +162,21 @@ internal sealed class ConfigSources(OptionCatalog catalog, string? path, EntityN
             }
 
             firstLineNumbers.Add((line.Section, option.Name), line.LineNumber);
+        }
+    }
+
+    /// <summary>Refuses a per-daemon option in a section that applies to several daemons.</summary>
+    private static void RequirePermittedSection(ConfigOption option, string section, string where)
+    {
+        // A daemon's section is named TYPE.ID, unlike [global] or [osd].
+        bool isDaemonSection = section.Contains('.', StringComparison.Ordinal);
+        if (option.PerDaemon && !isDaemonSection)
+        {
+            throw new ConfigException(
+                ErrorCode.OptionMisplaced,
+                $"{where}: option '{option.Name}' must be set in a daemon-specific section such as [mon.a], "
+                    + $"not in [{section}]"
+            );
         }
     }
 

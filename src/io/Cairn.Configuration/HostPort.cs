@@ -26,13 +26,18 @@ public readonly record struct HostPort(string Host, int Port)
     public static bool TryParse(string? text, out HostPort address)
     {
         address = default;
-        int colon = text?.LastIndexOf(':') ?? -1;
+        if (text is null)
+        {
+            return false;
+        }
+
+        int colon = text.LastIndexOf(':');
         if (colon <= 0)
         {
             return false;
         }
 
-        string host = text![..colon].Trim();
+        string host = text[..colon].Trim();
         bool isBracketed = host.Length > 2 && host[0] == '[' && host[^1] == ']';
         if (isBracketed)
         {

@@ -55,23 +55,25 @@ public sealed partial class OptionCatalog(IEnumerable<ConfigOption> options, par
     /// <summary>Computes the Levenshtein edit distance.</summary>
     private static int GetEditDistance(string source, string target)
     {
-        // Cell (i, j) of the table is the distance between the first i characters of the source and the first j
-        // characters of the target. Only one row is kept, and each row overwrites the one above it.
-        int[] row = [.. Enumerable.Range(0, target.Length + 1)];
+        // Cell j of row i is the distance between the first i characters of the source and the first j characters of
+        // the target. Each row is computed from the previous one.
+        int[] previousRow = [.. Enumerable.Range(0, target.Length + 1)];
         for (int i = 1; i <= source.Length; i++)
         {
-            int aboveLeft = row[0];
+            int[] row = new int[target.Length + 1];
             row[0] = i;
             for (int j = 1; j <= target.Length; j++)
             {
-                int above = row[j];
-                int byInsertionOrDeletion = Math.Min(above, row[j - 1]) + 1;
-                int bySubstitution = source[i - 1] == target[j - 1] ? aboveLeft : aboveLeft + 1;
-                row[j] = Math.Min(byInsertionOrDeletion, bySubstitution);
-                aboveLeft = above;
+                int substitutionCost = source[i - 1] == target[j - 1] ? 0 : 1;
+                int bySubstitution = previousRow[j - 1] + substitutionCost;
+                int byDeletion = previousRow[j] + 1;
+                int byInsertion = row[j - 1] + 1;
+                row[j] = Math.Min(bySubstitution, Math.Min(byDeletion, byInsertion));
             }
+
+            previousRow = row;
         }
 
-        return row[target.Length];
+        return previousRow[target.Length];
     }
 }

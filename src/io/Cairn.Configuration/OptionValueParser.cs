@@ -266,11 +266,7 @@ public static class OptionValueParser
     /// <summary>Parses a number with an optional unit suffix, and converts it to seconds or bytes.</summary>
     private static double ParseWithUnit(string text, Unit[] units, string errorMessage)
     {
-        int suffixStart = text.Length;
-        while (suffixStart > 0 && char.IsAsciiLetter(text[suffixStart - 1]))
-        {
-            suffixStart--;
-        }
+        int suffixStart = FindStartOfTrailingLetters(text);
 
         double factor = 1;
         string suffix = text[suffixStart..];
@@ -293,6 +289,17 @@ public static class OptionValueParser
         }
 
         return value;
+    }
+
+    private static int FindStartOfTrailingLetters(string text)
+    {
+        int start = text.Length;
+        while (start > 0 && char.IsAsciiLetter(text[start - 1]))
+        {
+            start--;
+        }
+
+        return start;
     }
 
     /// <summary>A unit's suffix, and the number of seconds or bytes that it stands for.</summary>

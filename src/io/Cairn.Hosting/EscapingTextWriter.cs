@@ -63,29 +63,40 @@ public sealed class EscapingTextWriter(TextWriter inner) : TextWriter
     /// <summary>Returns the text with every unprintable character escaped, except for newlines and tabs.</summary>
     private static string Escape(ReadOnlySpan<char> text)
     {
-        // Most text needs no escaping, so the builder is created only at the first character that does.
-        StringBuilder? escaped = null;
-        int copiedChars = 0;
-        for (int i = 0; i < text.Length; i++)
-        {
-            char character = text[i];
-            if (character is '\n' or '\t' || !PrintableText.IsUnprintable(character))
-            {
-                continue;
-            }
-
-            escaped ??= new StringBuilder();
-            escaped.Append(text[copiedChars..i]);
-            escaped.Append(PrintableText.Escape(character));
-            copiedChars = i + 1;
-        }
-
-        if (escaped is null)
+        if (!NeedsEscaping(text))
         {
             return text.ToString();
         }
 
-        escaped.Append(text[copiedChars..]);
+        StringBuilder escaped = new();
+        foreach (char character in text)
+        {
+            if (NeedsEscaping(character))
+            {
+                escaped.Append(PrintableText.Escape(character));
+            }
+            else
+            {
+                escaped.Append(character);
+            }
+        }
+
         return escaped.ToString();
     }
+
+    private static bool NeedsEscaping(ReadOnlySpan<char> text)
+    {
+        foreach (char character in text)
+        {
+            if (NeedsEscaping(character))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private static bool NeedsEscaping(char character) =>
+        character is not ('\n' or '\t') && PrintableText.IsUnprintable(character);
 }

@@ -38,13 +38,18 @@ public static class QuorumProbe
         }
 
         // The replies may list monitors at addresses that have not been probed yet.
-        IEnumerable<string> memberAddresses = members.Select(static m => m.Address);
-        IEnumerable<string> probedAddresses = firstRound.Select(static m => m.Address);
-        IEnumerable<HostPort> remaining = memberAddresses.Except(probedAddresses).Select(HostPort.Parse);
+        IEnumerable<HostPort> remaining = GetUnprobedAddresses(members, firstRound);
         MonitorProbeResult[] secondRound = await ProbeAllAsync(remaining, identity, timeout, cancellationToken)
             .ConfigureAwait(false);
 
         return new QuorumProbeResult([.. members.Select(member => GetMemberResult(member, firstRound, secondRound))]);
+    }
+
+    private static IEnumerable<HostPort> GetUnprobedAddresses(KnownMonitor[] members, MonitorProbeResult[] probed)
+    {
+        IEnumerable<string> memberAddresses = members.Select(static m => m.Address);
+        IEnumerable<string> probedAddresses = probed.Select(static m => m.Address);
+        return memberAddresses.Except(probedAddresses).Select(HostPort.Parse);
     }
 
     /// <summary>Returns the result of the probe at the address that the monitor map lists for a member.</summary>

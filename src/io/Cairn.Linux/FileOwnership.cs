@@ -47,12 +47,7 @@ public static class FileOwnership
             return;
         }
 
-        bool mayKeepGroupPermissions = TrySetOwner(to, stat.User, stat.Group);
-        if (mayKeepGroupPermissions)
-        {
-            // If the file has an ACL, its group bits are only the ACL's mask, so they must not be copied without it.
-            mayKeepGroupPermissions = TryCopyAcl(from, to);
-        }
+        bool mayKeepGroupPermissions = TryCopyOwnershipAndAcl(from, to, stat);
 
         uint mode = stat.Mode & AllPermissions;
         if (!mayKeepGroupPermissions)
@@ -62,6 +57,18 @@ public static class FileOwnership
 
         // A failure is ignored, because not every file system has modes.
         _ = Libc.fchmod(to, mode);
+    }
+
+    /// <returns>Whether the group and the ACL were kept, so that the group's permissions mean the same.</returns>
+    private static bool TryCopyOwnershipAndAcl(string from, SafeFileHandle to, FileStatus original)
+    {
+        if (!TrySetOwner(to, original.User, original.Group))
+        {
+            return false;
+        }
+
+        // If the file has an ACL, its group bits are only the ACL's mask, so they must not be copied without it.
+        return TryCopyAcl(from, to);
     }
 
     /// <summary>
@@ -125,38 +132,54 @@ public static class FileOwnership
     /// would change the groups of every thread.
     /// </summary>
     /// <returns>The previous groups.</returns>
-    private static unsafe uint[] ReplaceThreadGroups(uint[] groups)
+    private static uint[] ReplaceThreadGroups(uint[] groups)
     {
-        // These are the system call numbers of getgroups and setgroups on x86-64 and on ARM64.
-        bool isX64 = RuntimeInformation.ProcessArchitecture == Architecture.X64;
-        nint getGroupsCall = isX64 ? 115 : 158;
-        nint setGroupsCall = isX64 ? 116 : 159;
+        uint[] previous = GetThreadGroups();
+        if (previous.Length > 0 || groups.Length > 0)
+        {
+            SetThreadGroups(groups);
+        }
+
+        return previous;
+    }
+
+    private static unsafe uint[] GetThreadGroups()
+    {
+        // These are the system call numbers of getgroups on x86-64 and on ARM64.
+        nint getGroupsCall = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 115 : 158;
 
         // Without a buffer, getgroups returns only the number of groups.
         nint count = Libc.syscall(getGroupsCall, 0, 0, 0, 0, 0, 0);
-        uint[] previous = new uint[count];
-        if (previous.Length == 0 && groups.Length == 0)
+        uint[] groups = new uint[count];
+        if (groups.Length == 0)
         {
-            return previous;
+            return groups;
         }
 
-        fixed (uint* previousStart = previous)
-        fixed (uint* groupsStart = groups)
+        fixed (uint* start = groups)
         {
-            nint result = Libc.syscall(getGroupsCall, previous.Length, (nint)previousStart, 0, 0, 0, 0);
+            nint result = Libc.syscall(getGroupsCall, groups.Length, (nint)start, 0, 0, 0, 0);
             if (result < 0)
             {
                 throw CreateGroupsException();
             }
+        }
 
-            result = Libc.syscall(setGroupsCall, groups.Length, (nint)groupsStart, 0, 0, 0, 0);
+        return groups;
+    }
+
+    private static unsafe void SetThreadGroups(uint[] groups)
+    {
+        // These are the system call numbers of setgroups on x86-64 and on ARM64.
+        nint setGroupsCall = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 116 : 159;
+        fixed (uint* start = groups)
+        {
+            nint result = Libc.syscall(setGroupsCall, groups.Length, (nint)start, 0, 0, 0, 0);
             if (result != 0)
             {
                 throw CreateGroupsException();
             }
         }
-
-        return previous;
     }
 
     private static IOException CreateGroupsException() =>

@@ -42,20 +42,7 @@ public static class Tool
         // after the kill.
         using CancellationTokenRegistration kill = token.Register(process.Kill);
 
-        // Both outputs are read while the input is written, so that the tool cannot block on a full pipe.
-        Task<string> readingOutput = process.StandardOutput.ReadToEndAsync(token);
-        Task<string> readingErrors = process.StandardError.ReadToEndAsync(token);
-        Task<string[]> reading = Task.WhenAll(readingOutput, readingErrors);
-
-        // The write fails if the tool has already exited, and its own error then explains why.
-        Stream standardInput = process.StandardInput.BaseStream;
-        Task writing = standardInput.WriteAsync(input, token).AsTask();
-        await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        standardInput.Close();
-
-        string[] texts = await reading.ConfigureAwait(false);
-        string output = texts[0];
-        string errors = texts[1];
+        (string output, string errors) = await CommunicateAsync(process, input, token).ConfigureAwait(false);
 
         await process.WaitForExitAsync(token).ConfigureAwait(false);
         token.ThrowIfCancellationRequested();
@@ -71,6 +58,28 @@ public static class Tool
 
         string reason = errors.ReplaceLineEndings(" ").Trim();
         throw new IOException($"{command[0]} failed with exit code {process.ExitCode}: {reason}");
+    }
+
+    /// <summary>Writes a tool's standard input, and reads its standard output and error output to their ends.</summary>
+    private static async Task<(string Output, string Errors)> CommunicateAsync(
+        Process process,
+        ReadOnlyMemory<byte> input,
+        CancellationToken token
+    )
+    {
+        // Both outputs are read while the input is written, so that the tool cannot block on a full pipe.
+        Task<string> readingOutput = process.StandardOutput.ReadToEndAsync(token);
+        Task<string> readingErrors = process.StandardError.ReadToEndAsync(token);
+        Task<string[]> reading = Task.WhenAll(readingOutput, readingErrors);
+
+        // The write fails if the tool has already exited, and its own error then explains why.
+        Stream standardInput = process.StandardInput.BaseStream;
+        Task writing = standardInput.WriteAsync(input, token).AsTask();
+        await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        standardInput.Close();
+
+        string[] texts = await reading.ConfigureAwait(false);
+        return (Output: texts[0], Errors: texts[1]);
     }
 
     private static Process Start(string[] command)

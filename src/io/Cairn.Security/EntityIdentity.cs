@@ -155,15 +155,7 @@ public sealed class EntityIdentity : IDisposable
         holder = default;
         if (!trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: false, out error))
         {
-            // A second check ignores the dates, to distinguish a certificate that is out of date from a foreign one.
-            bool isFromTrustedCa = trustedCas.IsIssuerOf(
-                certificate,
-                ignoreValidityPeriod: true,
-                out string chainError
-            );
-            error = isFromTrustedCa
-                ? FormatValidityError(certificate, trustedCas, time ?? TimeProvider.System)
-                : $"the certificate was not issued by this cluster's CA: {chainError}";
+            error = ExplainFailedVerification(trustedCas, certificate, time ?? TimeProvider.System);
             return false;
         }
 
@@ -175,6 +167,21 @@ public sealed class EntityIdentity : IDisposable
 
         error = "";
         return true;
+    }
+
+    /// <summary>Explains whether a rejected certificate is out of date or is from a foreign CA.</summary>
+    private static string ExplainFailedVerification(
+        TrustedCas trustedCas,
+        X509Certificate2 certificate,
+        TimeProvider time
+    )
+    {
+        if (trustedCas.IsIssuerOf(certificate, ignoreValidityPeriod: true, out string chainError))
+        {
+            return FormatValidityError(certificate, trustedCas, time);
+        }
+
+        return $"the certificate was not issued by this cluster's CA: {chainError}";
     }
 
     /// <summary>
@@ -233,12 +240,30 @@ public sealed class EntityIdentity : IDisposable
             return false;
         }
 
-        X509Certificate2? certificate = null;
-        bool hasSwitched = false;
+        bool hasSwitched = TrySwitchToKeyInFiles(_files);
+        if (hasSwitched)
+        {
+            Changed?.Invoke();
+        }
+
+        return hasSwitched;
+    }
+
+    /// <summary>Switches to the key in the files. Returns false if it is unreadable, invalid or not new.</summary>
+    private bool TrySwitchToKeyInFiles(IdentityFiles files)
+    {
+        X509Certificate2? certificateToDispose = null;
         try
         {
-            (certificate, TrustedCas trustedCas) = _files.Read();
-            hasSwitched = TrySwitchKey(certificate, trustedCas, _files.CertificatePath);
+            (X509Certificate2 certificate, TrustedCas trustedCas) = files.Read();
+            certificateToDispose = certificate;
+            if (!TrySwitchKey(certificate, trustedCas, files.CertificatePath))
+            {
+                return false;
+            }
+
+            certificateToDispose = null; // The identity now owns the certificate.
+            return true;
         }
         catch (IdentityException)
         {
@@ -246,19 +271,8 @@ public sealed class EntityIdentity : IDisposable
         }
         finally
         {
-            // After a switch, the identity owns the certificate.
-            if (!hasSwitched)
-            {
-                certificate?.Dispose();
-            }
+            certificateToDispose?.Dispose();
         }
-
-        if (hasSwitched)
-        {
-            Changed?.Invoke();
-        }
-
-        return hasSwitched;
     }
 
     /// <summary>
@@ -453,14 +467,14 @@ public sealed class EntityIdentity : IDisposable
     /// </summary>
     private static string FormatValidityError(X509Certificate2 certificate, TrustedCas trustedCas, TimeProvider time)
     {
-        X509Certificate2 authority = trustedCas.All.FirstOrDefault(a => a.Subject == certificate.Issuer)
+        X509Certificate2 issuer = trustedCas.All.FirstOrDefault(a => a.Subject == certificate.Issuer)
             ?? trustedCas.Current;
         DateTime now = time.GetUtcNow().UtcDateTime;
 
         // The certificate is valid only while its CA's certificate is valid too.
-        DateTime from = new[] { certificate.NotBefore, authority.NotBefore }.Max().ToUniversalTime();
-        DateTime to = new[] { certificate.NotAfter, authority.NotAfter }.Min().ToUniversalTime();
-        string times =
+        DateTime from = new[] { certificate.NotBefore, issuer.NotBefore }.Max().ToUniversalTime();
+        DateTime to = new[] { certificate.NotAfter, issuer.NotAfter }.Min().ToUniversalTime();
+        string validityAndClock =
             $"the certificate is valid from {Timestamp.Format(from)} to {Timestamp.Format(to)}, "
             + $"but this host's clock shows {Timestamp.Format(now)}";
 
@@ -468,10 +482,10 @@ public sealed class EntityIdentity : IDisposable
         // issuer's was ahead.
         if (now < from)
         {
-            return $"{times}; the clock is probably wrong (check it with 'timedatectl')";
+            return $"{validityAndClock}; the clock is probably wrong (check it with 'timedatectl')";
         }
 
-        return $"{times}; if the clock is correct (check with 'timedatectl'), the certificate has expired; "
+        return $"{validityAndClock}; if the clock is correct (check with 'timedatectl'), the certificate has expired; "
             + "run 'cairn auth issue' to create a new one";
     }
 

@@ -32,19 +32,34 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
             return (issued, trustedCas);
         }
 
-        // The file contains the daemon's renewed certificate, followed by the CA certificates. It is parsed as one
-        // list, whose first entry is therefore not a CA.
-        TrustedCas saved = PemFile.Read(RenewedPath, static path => TrustedCas.Parse(File.ReadAllText(path)));
-        bool isForCurrentKey = saved.All.Count >= 2 && PemFile.HaveSameKey(saved.All[0], issued);
-        if (!isForCurrentKey)
+        TrustedCas? savedCas = ReadSavedCasIfKeyMatches(RenewedPath, issued);
+        if (savedCas is null)
         {
             return (issued, trustedCas); // The daemon has since been given a different key.
         }
 
         issued.Dispose();
         X509Certificate2 renewed = ReadWithKey(RenewedPath);
-        TrustedCas savedCas = saved with { All = [.. saved.All.Skip(1)] };
         return (renewed, trustedCas.Merge(savedCas));
+    }
+
+    /// <summary>
+    /// Reads the CA certificates that follow the renewed certificate in a daemon's file. Returns null if there are
+    /// none, or if the renewed certificate has a different key than the issued one.
+    /// </summary>
+    private static TrustedCas? ReadSavedCasIfKeyMatches(string renewedPath, X509Certificate2 issued)
+    {
+        // The file is parsed as one list, whose first entry is therefore not a CA.
+        TrustedCas saved = PemFile.Read(renewedPath, static path => TrustedCas.Parse(File.ReadAllText(path)));
+        if (saved.All.Count < 2 || !PemFile.HaveSameKey(saved.All[0], issued))
+        {
+            return null;
+        }
+
+        return saved with
+        {
+            All = [.. saved.All.Skip(1)],
+        };
     }
 
     /// <exception cref="IOException">The files cannot be written.</exception>

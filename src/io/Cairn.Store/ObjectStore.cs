@@ -282,8 +282,13 @@ public sealed class ObjectStore : IObjectStore
         }
 
         await StopAsync();
+        TrimWalUnlessFailed();
+        _engine.Dispose();
+    }
 
-        // Nothing is written any longer, so the WAL can be discarded if the checkpoint covers all of it.
+    /// <summary>Discards the WAL if the checkpoint covers all of it. Writing must have stopped.</summary>
+    private void TrimWalUnlessFailed()
+    {
         try
         {
             if (!_engine.HasFailed)
@@ -295,15 +300,14 @@ public sealed class ObjectStore : IObjectStore
         {
             _engine.Fail(e); // Nothing is lost: the next startup replays more of the WAL.
         }
-
-        _engine.Dispose();
     }
 
     /// <summary>Writes an empty store to the storage: its manifest, directories and superblock.</summary>
     internal static void Create(IBlockStorage storage, StoreIdentity identity, StoreOptions options)
     {
         long capacity = options.CapacityBytes;
-        if (capacity < MinCapacityBytes && options.SegmentBytes == 0)
+        bool usesDefaultSegmentSize = options.SegmentBytes == 0;
+        if (capacity < MinCapacityBytes && usesDefaultSegmentSize)
         {
             throw new ArgumentException($"a store of {capacity} bytes is too small; the minimum is 16 MiB");
         }
@@ -315,7 +319,15 @@ public sealed class ObjectStore : IObjectStore
 
         var manifest = new Manifest(Checkpoint: 0, Sequence: 0, WalFile: 1, WalSequence: 1, NextTable: 1, Runs: []);
         manifest.Write(storage);
+        CreateSubdirectories(storage);
 
+        // The superblock is written last, because the store does not exist until it has one.
+        var superblock = new Superblock(identity, salt, capacity, segmentBytes, walFileBytes);
+        superblock.Write(storage);
+    }
+
+    private static void CreateSubdirectories(IBlockStorage storage)
+    {
         // Creating a placeholder file in a directory also creates the directory.
         string[] subdirectories = ["wal", "data", "index"];
         foreach (string subdirectory in subdirectories)
@@ -323,10 +335,6 @@ public sealed class ObjectStore : IObjectStore
             storage.Open(subdirectory + "/.keep", create: true).Dispose();
             storage.SyncDirectory(subdirectory);
         }
-
-        // The superblock is written last, because the store does not exist until it has one.
-        var superblock = new Superblock(identity, salt, capacity, segmentBytes, walFileBytes);
-        superblock.Write(storage);
     }
 
     /// <summary>Recovers the store and starts its threads. If recovery fails, the storage is disposed.</summary>

@@ -240,6 +240,11 @@ public sealed class ClusterCa : IDisposable
         DateTimeOffset lifetimeEnd = now + lifetime;
         DateTimeOffset end = lifetimeEnd < Certificate.NotAfter ? lifetimeEnd : Certificate.NotAfter;
 
+        return SignWithCaKey(request, start, end);
+    }
+
+    private X509Certificate2 SignWithCaKey(CertificateRequest request, DateTimeOffset start, DateTimeOffset end)
+    {
         using ECDsa caKey = Certificate.GetECDsaPrivateKey()!;
         X509SignatureGenerator signer = X509SignatureGenerator.CreateForECDsa(caKey);
         byte[] serialNumber = RandomNumberGenerator.GetBytes(SerialNumberBytes);

@@ -67,16 +67,22 @@ public sealed class ClientSlotPool<T>(
                 }
             }
 
-            if (!_slotsByClient.TryGetValue(client, out List<T>? clientSlots))
-            {
-                clientSlots = [];
-                _slotsByClient.Add(client, clientSlots);
-            }
-
-            clientSlots.Add(candidate);
-            _count++;
+            AddHolder(client, candidate);
             return true;
         }
+    }
+
+    /// <summary>Records that a holder has one of the client's slots. The caller holds the lock.</summary>
+    private void AddHolder(Credential client, T holder)
+    {
+        if (!_slotsByClient.TryGetValue(client, out List<T>? clientSlots))
+        {
+            clientSlots = [];
+            _slotsByClient.Add(client, clientSlots);
+        }
+
+        clientSlots.Add(holder);
+        _count++;
     }
 
     /// <summary>Releases a slot.</summary>

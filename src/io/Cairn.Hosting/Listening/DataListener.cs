@@ -89,15 +89,8 @@ public sealed class DataListener : IAsyncDisposable
         }
 
         _handshakeTracker = new(options.Time);
-        _stallCheck = options.Time.CreateTimer(
-            static listener => ((DataListener)listener!).CloseStalledConnections(),
-            state: this,
-            dueTime: StallCheckInterval,
-            period: StallCheckInterval
-        );
-
-        Socket[] listening = options.LocalSockets ? [_tcpSocket, _unixSocket] : [_tcpSocket];
-        _accepting = Task.WhenAll(listening.Select(socket => Task.Run(() => AcceptLoopAsync(socket))));
+        _stallCheck = StartStallCheck();
+        _accepting = StartAcceptLoopsAsync();
     }
 
     /// <summary>The bound address.</summary>
@@ -195,6 +188,21 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
+    private ITimer StartStallCheck() =>
+        _options.Time.CreateTimer(
+            _ => CloseStalledConnections(),
+            state: null,
+            dueTime: StallCheckInterval,
+            period: StallCheckInterval
+        );
+
+    /// <returns>A task that completes when the loops of all listening sockets have ended.</returns>
+    private Task StartAcceptLoopsAsync()
+    {
+        Socket[] listening = _options.LocalSockets ? [_tcpSocket, _unixSocket] : [_tcpSocket];
+        return Task.WhenAll(listening.Select(socket => Task.Run(() => AcceptLoopAsync(socket))));
+    }
+
     /// <summary>Accepts connections on one socket until the listener is disposed.</summary>
     private async Task AcceptLoopAsync(Socket listening)
     {
@@ -255,29 +263,10 @@ public sealed class DataListener : IAsyncDisposable
         {
             remote = GetRemoteAddress(socket);
             DataConnection connection = await AuthenticateAsync(socket, remote).ConfigureAwait(false);
-            lock (_lock)
-            {
-                _connections.Add(connection);
-            }
-
-            IFrameHandler handler = _accept(connection);
-            connection.Start(handler);
-            AcquireSlotOrClose(connection);
-
-            // The listener may have closed its connections for shutdown just before this one was added.
-            if (_stopping.IsCancellationRequested)
-            {
-                connection.Close();
-            }
+            RegisterAndStart(connection);
 
             await connection.Closed.ConfigureAwait(false);
-            _clientSlots.Release(connection.Credential, connection);
-            LogIfFrameWasMalformed(connection, remote);
-
-            lock (_lock)
-            {
-                _connections.Remove(connection);
-            }
+            Unregister(connection, remote);
         }
         catch (Exception e) when (IsConnectionFailure(e))
         {
@@ -287,6 +276,37 @@ public sealed class DataListener : IAsyncDisposable
         finally
         {
             Interlocked.Decrement(ref _connectionCount);
+        }
+    }
+
+    /// <summary>Passes a connection to its handler. It is closed if it gets no slot or the listener stops.</summary>
+    private void RegisterAndStart(DataConnection connection)
+    {
+        lock (_lock)
+        {
+            _connections.Add(connection);
+        }
+
+        IFrameHandler handler = _accept(connection);
+        connection.Start(handler);
+        AcquireSlotOrClose(connection);
+
+        // The listener may have closed its connections for shutdown just before this one was added.
+        if (_stopping.IsCancellationRequested)
+        {
+            connection.Close();
+        }
+    }
+
+    /// <summary>Releases the slot of a closed connection, and removes it from the open ones.</summary>
+    private void Unregister(DataConnection connection, HostPort remote)
+    {
+        _clientSlots.Release(connection.Credential, connection);
+        LogIfFrameWasMalformed(connection, remote);
+
+        lock (_lock)
+        {
+            _connections.Remove(connection);
         }
     }
 

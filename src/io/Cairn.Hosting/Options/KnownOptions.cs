@@ -164,6 +164,7 @@ public static partial class KnownOptions
             return null;
         }
 
+        // A section is named TYPE or TYPE.ID, where the type is written as in the name of an entity, such as "osd".
         string readerType = new EntityName(option.UsedBy.Value, "").TypeName;
         string sectionType = section.Split('.')[0];
         if (sectionType == readerType)

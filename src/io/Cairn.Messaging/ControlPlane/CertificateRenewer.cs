@@ -81,19 +81,30 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
 
         void OnIdentityChanged()
         {
-            string? saveError = identity.SaveError;
-            if (saveError is not null)
-            {
-                ControlPlaneLog.CertificateNotSaved(logger, saveError);
-            }
+            LogIfCertificateWasNotSaved();
+            SignalIfCasChanged(ref lastSeenCaVersion, caChanges.Writer);
+        }
+    }
 
-            // A renewal also raises this event, but only a new version of the CA list wakes the loop. Otherwise, a CA
-            // that is itself about to expire would trigger renewals in a tight loop.
-            uint previousVersion = Interlocked.Exchange(ref lastSeenCaVersion, identity.TrustedCas.Version);
-            if (previousVersion != identity.TrustedCas.Version)
-            {
-                caChanges.Writer.TryWrite(true);
-            }
+    private void LogIfCertificateWasNotSaved()
+    {
+        string? saveError = identity.SaveError;
+        if (saveError is not null)
+        {
+            ControlPlaneLog.CertificateNotSaved(logger, saveError);
+        }
+    }
+
+    /// <summary>
+    /// Wakes the renewal loop if the list of trusted CAs has a new version. A renewal alone must not wake it, or a CA
+    /// that is itself about to expire would trigger renewals in a tight loop.
+    /// </summary>
+    private void SignalIfCasChanged(ref uint lastSeenCaVersion, ChannelWriter<bool> caChanges)
+    {
+        uint previousVersion = Interlocked.Exchange(ref lastSeenCaVersion, identity.TrustedCas.Version);
+        if (previousVersion != identity.TrustedCas.Version)
+        {
+            caChanges.TryWrite(true);
         }
     }
 

@@ -125,6 +125,7 @@ internal sealed class MapSubscription(
     )
     {
         // A subscriber that has a map must not accept updates from monitors that have lost its history.
+        // The first read is not awaited yet, because such monitors may never send an update.
         Task<bool> firstUpdate = updates.MoveNext(stopping);
         if (subscriber.Map is not null)
         {
@@ -166,18 +167,18 @@ internal sealed class MapSubscription(
     /// </returns>
     private bool HandleCallFailure(Subscriber subscriber, MonitorException failure)
     {
-        bool isTransient = RpcFailureClassifier.IsTransient(failure.Status);
         LogCallFailure(failure);
 
         // Any failure is a reason to look for a new key, because a certificate that is rejected in the TLS handshake
         // looks like an unreachable monitor.
         bool hasNewKey = identityMaintainer.TryReloadKey();
-        if (isTransient)
+        if (RpcFailureClassifier.IsTransient(failure.Status))
         {
             return true;
         }
 
-        if (!hasNewKey && !subscriber.WasAuthorized)
+        bool mayGetAccess = hasNewKey || subscriber.WasAuthorized;
+        if (!mayGetAccess)
         {
             return false;
         }

@@ -46,7 +46,7 @@ public sealed class MonitorAddressCache(
 
         _savedVersion = monitors.Version;
 
-        // The other directories are only read.
+        // Addresses are read from several directories, but are written only to the first.
         string directory = directories[0];
         IEnumerable<HostPort> members = monitors.Members.Select(static m => HostPort.Parse(m.Address));
         HostPort[] added = [.. members.Except(configured)];

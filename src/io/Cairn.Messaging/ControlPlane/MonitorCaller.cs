@@ -91,6 +91,7 @@ internal sealed class MonitorCaller(
         DateTime deadline = time.GetDeadline(callTimeout);
         await identityMaintainer.EnsureCertificateAsync(cancellationToken).ConfigureAwait(false);
 
+        CallOptions callOptions = new(deadline: deadline, cancellationToken: cancellationToken);
         TimeSpan backoff = MonitorBackoff.Min;
         RpcException? errorToReport = null;
         Dictionary<Monitor, PendingCall<T>> pendingCalls = [];
@@ -99,8 +100,7 @@ internal sealed class MonitorCaller(
             for (int attempt = 1; ; attempt++)
             {
                 Monitor target = monitors.Current;
-                CallOptions options = new(deadline: deadline, cancellationToken: cancellationToken);
-                StartUnlessPending(pendingCalls, target, startCall, options);
+                StartUnlessPending(pendingCalls, target, startCall, callOptions);
 
                 Monitor? finishedMonitor = await WaitForCompletionOrHedgeDelayAsync(pendingCalls).ConfigureAwait(false);
                 if (finishedMonitor is null)
@@ -115,8 +115,7 @@ internal sealed class MonitorCaller(
                 try
                 {
                     T result = await completed.Result.ConfigureAwait(false);
-                    _lastResponder = finishedMonitor;
-                    monitors.RecordSuccess();
+                    RecordReplyFrom(finishedMonitor);
                     return result;
                 }
                 catch (RpcException e)
@@ -144,6 +143,12 @@ internal sealed class MonitorCaller(
         {
             CancelAll(pendingCalls);
         }
+    }
+
+    private void RecordReplyFrom(Monitor monitor)
+    {
+        _lastResponder = monitor;
+        monitors.RecordSuccess();
     }
 
     /// <summary>Starts the call on a monitor, unless that monitor is still working on an earlier attempt.</summary>
@@ -196,12 +201,14 @@ internal sealed class MonitorCaller(
     private async Task ThrowIfCertificateIsUntrustedAsync(CancellationToken cancellationToken)
     {
         // The check is needed only once, and not at all if a monitor has already accepted the certificate.
-        if (_hasCheckedTrust || _lastResponder is not null)
+        bool isTrustKnown = _hasCheckedTrust || _lastResponder is not null;
+        if (isTrustKnown)
         {
             return;
         }
 
-        if (!identityMaintainer.IsInCaRotation || identityMaintainer.IsMonitor)
+        bool mayHaveMissedRotation = identityMaintainer.IsInCaRotation && !identityMaintainer.IsMonitor;
+        if (!mayHaveMissedRotation)
         {
             return;
         }

@@ -208,20 +208,26 @@ internal sealed class BufferPool
                 return idle;
             }
 
-            // A decommitted array gets its memory back when it is written to. Without one, the caller allocates.
-            byte[]? decommitted = null;
-            if (sizeClass is not null && sizeClass.Decommitted.TryPop(out decommitted))
-            {
-                _decommittedBytes -= arrayBytes;
-            }
-            else
-            {
-                _totalBytes += arrayBytes;
-            }
-
+            byte[]? decommitted = TakeDecommittedOrReserve(sizeClass, arrayBytes);
             hasGrown = TryClaimGrowthNotification();
             return decommitted;
         }
+    }
+
+    /// <summary>
+    /// Takes a decommitted array, which gets its memory back when it is written to. If there is none, it accounts for
+    /// the array that the caller will allocate, and returns null. The lock must be held.
+    /// </summary>
+    private byte[]? TakeDecommittedOrReserve(SizeClass? sizeClass, int arrayBytes)
+    {
+        if (sizeClass is not null && sizeClass.Decommitted.TryPop(out byte[]? decommitted))
+        {
+            _decommittedBytes -= arrayBytes;
+            return decommitted;
+        }
+
+        _totalBytes += arrayBytes;
+        return null;
     }
 
     private static byte[] AllocatePinned(int arrayBytes)
@@ -300,6 +306,7 @@ internal sealed class BufferPool
     /// <summary>
     /// Removes one array from the pool, or returns null if it has none. Decommitted arrays are evicted first, and those
     /// of <paramref name="keptClass"/> last, so that size classes that are no longer used free space for those in use.
+    /// A decommitted array is one whose pages were returned to the kernel. The lock must be held.
     /// </summary>
     private byte[]? EvictIdleArray(int keptClass)
     {

@@ -375,32 +375,40 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         LoopIteration.Begin();
         try
         {
-            int handled = 0;
-            while (TryHandleFrame(frame, payload))
+            if (!TryHandleFrame(frame, payload))
             {
-                handled++;
-
-                // The batch is limited so that its deferred work is not delayed, and so that replies cannot pile up.
-                if (handled >= FramesPerIteration || HasReplyBacklog)
-                {
-                    return true;
-                }
-
-                if (!_reader.TryReadBuffered(out Frame? nextFrame, out PooledBuffer? nextPayload))
-                {
-                    return true;
-                }
-
-                frame = nextFrame;
-                payload = nextPayload;
+                return false;
             }
 
-            return false;
+            return TryHandleBufferedFrames(maxFrames: FramesPerIteration - 1);
         }
         finally
         {
             LoopIteration.End();
         }
+    }
+
+    /// <summary>
+    /// Handles frames that have already arrived. Their number is limited so that the work that they defer is not
+    /// delayed, and so that replies cannot pile up.
+    /// </summary>
+    /// <returns>False if the connection has been closed.</returns>
+    private bool TryHandleBufferedFrames(int maxFrames)
+    {
+        for (int handled = 0; handled < maxFrames && !HasReplyBacklog; handled++)
+        {
+            if (!_reader.TryReadBuffered(out Frame? frame, out PooledBuffer? payload))
+            {
+                break;
+            }
+
+            if (!TryHandleFrame(frame, payload))
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     /// <summary>Passes a frame to the handler, or drops it and returns false if the connection is closed.</summary>

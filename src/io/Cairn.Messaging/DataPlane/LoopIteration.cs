@@ -37,7 +37,7 @@ public static class LoopIteration
     /// </summary>
     public static void End()
     {
-        State state = ThreadState!;
+        State state = ThreadState ?? throw new InvalidOperationException("this thread has not begun an iteration");
 
         // A nested iteration leaves the deferred work to the outermost one.
         if (state.Depth > 1)
@@ -51,17 +51,23 @@ public static class LoopIteration
             // The iteration lasts until the work is done, so sends that the work makes are deferred too.
             RunDeferredWork();
 
-            // A send may in turn defer more work, which runs before the next send. The list may grow meanwhile.
-            for (int i = 0; i < state.Sends.Count; i++)
-            {
-                state.Sends[i].RunOnLoop();
-                RunDeferredWork();
-            }
+            RunDeferredSends(state);
         }
         finally
         {
             state.Sends.Clear();
             state.Depth = 0;
+        }
+    }
+
+    /// <summary>Runs the deferred sends in order, including those that are added meanwhile.</summary>
+    private static void RunDeferredSends(State state)
+    {
+        // A send may in turn defer more work, which runs before the next send. The list may grow meanwhile.
+        for (int i = 0; i < state.Sends.Count; i++)
+        {
+            state.Sends[i].RunOnLoop();
+            RunDeferredWork();
         }
     }
 

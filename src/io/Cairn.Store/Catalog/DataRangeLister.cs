@@ -23,9 +23,9 @@ internal static class DataRangeLister
 
         uint firstChunk = (uint)(offset / ExtentLayout.ChunkBytes);
         uint lastChunk = (uint)((end - 1) / ExtentLayout.ChunkBytes);
-        foreach (uint number in EnumerateCandidateChunks(onode, firstChunk, lastChunk))
+        foreach (uint chunkNumber in EnumerateCandidateChunks(onode, firstChunk, lastChunk))
         {
-            ulong from = Math.Max(offset, (ulong)number * ExtentLayout.ChunkBytes);
+            ulong from = Math.Max(offset, (ulong)chunkNumber * ExtentLayout.ChunkBytes);
             Chunk? chunk = catalog.ResolveChunk(onode, from, end);
             AddChunkRanges(found, chunk, offset, end);
         }

@@ -33,7 +33,13 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
     public void Set(Collection collection, Eversion version, ReadOnlySpan<byte> value)
     {
         LogTableBlock? lastBlock = collection.LastLogBlock;
-        bool isOutOfOrder = lastBlock is not null && version <= lastBlock.Last;
+        if (lastBlock is null)
+        {
+            AppendToNewBlock(collection, version, value);
+            return;
+        }
+
+        bool isOutOfOrder = version <= lastBlock.Last;
         if (isOutOfOrder)
         {
             Insert(collection, version, value);
@@ -42,7 +48,7 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
 
         // In the usual case, the entry is the newest and fits into the last block.
         int entryBytes = LogTableBlock.EntryOverhead + value.Length;
-        if (lastBlock is not null && lastBlock.Length + entryBytes <= BlockBytes)
+        if (lastBlock.Length + entryBytes <= BlockBytes)
         {
             MarkDirty(lastBlock);
             lastBlock.Append(version, value);
@@ -50,11 +56,14 @@ internal sealed class LogTable(IndexStore index, CatalogIdAllocator ids)
         }
 
         // The last block is full, so it moves to the index and the entry starts a new block.
-        if (lastBlock is not null)
-        {
-            Unload(lastBlock);
-        }
+        Unload(lastBlock);
+        AppendToNewBlock(collection, version, value);
+    }
 
+    /// <summary>Adds a block to the end of the log, with this entry as its first.</summary>
+    private void AppendToNewBlock(Collection collection, Eversion version, ReadOnlySpan<byte> value)
+    {
+        int entryBytes = LogTableBlock.EntryOverhead + value.Length;
         LogTableBlock newBlock = CreateBlock(collection, at: collection.Log.Count, entryBytes);
         newBlock.Append(version, value);
     }

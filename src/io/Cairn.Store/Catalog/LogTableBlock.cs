@@ -124,6 +124,15 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
     /// </summary>
     public void SplitInto(LogTableBlock other)
     {
+        int splitAt = FindSplitOffset();
+        other.Write(Record[splitAt..]);
+        other.RecomputeSummary(other.Record);
+        RemoveBytes(splitAt, Length);
+    }
+
+    /// <summary>Returns the offset in the record of the first entry that a split moves to the other block.</summary>
+    private int FindSplitOffset()
+    {
         ByteReader reader = SkipToEntries(Record);
         int entriesStart = Length - reader.Remaining;
 
@@ -138,10 +147,8 @@ internal sealed class LogTableBlock(ulong id, ulong collection) : IBufferWriter<
         }
 
         // That entry moves too, unless it is the first one, in which case this block would become empty.
-        int splitAt = middleEntryStart > entriesStart ? middleEntryStart : middleEntryEnd;
-        other.Write(Record[splitAt..]);
-        other.RecomputeSummary(other.Record);
-        RemoveBytes(splitAt, Length);
+        bool isFirstEntry = middleEntryStart == entriesStart;
+        return isFirstEntry ? middleEntryEnd : middleEntryStart;
     }
 
     /// <summary>Adds copies of a block's entries to a list.</summary>

@@ -225,16 +225,21 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
         XattrBytes = 0;
     }
 
-    /// <summary>Finds an xattr by binary search. The list is null if there are no xattrs.</summary>
+    /// <summary>Finds an xattr by binary search.</summary>
     /// <returns>The index of the xattr, or the bitwise complement of its insertion point.</returns>
     private int FindXattrIndex(string name)
     {
+        if (_xattrs is null)
+        {
+            return ~0;
+        }
+
         int low = 0;
-        int high = (_xattrs?.Count ?? 0) - 1;
+        int high = _xattrs.Count - 1;
         while (low <= high)
         {
             int middle = (low + high) / 2;
-            int order = Utf8Order.Instance.Compare(_xattrs![middle].Key, name);
+            int order = Utf8Order.Instance.Compare(_xattrs[middle].Key, name);
             if (order == 0)
             {
                 return middle;

@@ -56,13 +56,24 @@ internal static class OnodeCodec
         }
 
         writer.WriteVarUInt(onode.Uid);
+        EncodeXattrs(onode, writer);
+        EncodeExtraChunks(onode, writer);
+    }
+
+    /// <summary>Writes the number of xattrs, and the name and value of each.</summary>
+    private static void EncodeXattrs(Onode onode, ByteWriter writer)
+    {
         writer.WriteVarUInt((ulong)onode.Xattrs.Count);
         foreach ((string name, byte[] value) in onode.Xattrs)
         {
             writer.WriteString(name);
             writer.WriteBytes(value);
         }
+    }
 
+    /// <summary>Writes the ranges of the numbers of the object's chunks after the first.</summary>
+    private static void EncodeExtraChunks(Onode onode, ByteWriter writer)
+    {
         writer.WriteVarUInt((ulong)onode.ExtraChunks.Ranges.Count);
         foreach ((uint from, uint count) in onode.ExtraChunks.Ranges)
         {
@@ -82,7 +93,7 @@ internal static class OnodeCodec
     {
         var reader = new ByteReader(value);
         ObjectStat stat = DecodeStat(ref reader, out long ownedBytes);
-        byte flags = value[0];
+        byte flags = value[0]; // DecodeStat has consumed this byte, but it describes the remaining fields too.
 
         ulong newerSnapshot = 0;
         if ((flags & HasSnapshotFields) != 0)

@@ -155,17 +155,17 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
 
         // The two kinds of key have their fields in different orders, and a head's key has no snapshot.
         uint sortHash;
-        string nspace;
+        string namespaceName;
         ulong snapshot;
         if ((RecordKind)key[0] == RecordKind.Head)
         {
             sortHash = reader.ReadHash();
-            nspace = reader.ReadText();
+            namespaceName = reader.ReadText();
             snapshot = ObjectId.Head;
         }
         else
         {
-            nspace = reader.ReadText();
+            namespaceName = reader.ReadText();
             snapshot = reader.ReadNumber();
             sortHash = reader.ReadHash();
         }
@@ -174,7 +174,7 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
 
         // A sort hash is the hash with its bits reversed, so reversing them again gives the hash.
         uint hash = ObjectId.GetSortHash(sortHash);
-        return new ObjectId(pool, nspace, name, snapshot, hash);
+        return new ObjectId(pool, namespaceName, name, snapshot, hash);
     }
 
     public ulong ReadNumber()
@@ -228,7 +228,8 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
             }
             else if (at + 1 < encoded.Length)
             {
-                decoded[length] = (byte)(RecordKey.Escaped + encoded[at + 1] - 1);
+                int distanceFromLowestEscaped = encoded[at + 1] - 1;
+                decoded[length] = (byte)(RecordKey.Escaped + distanceFromLowestEscaped);
                 at += 2;
             }
             else

@@ -13,6 +13,9 @@ namespace Cairn.Store.Catalog;
 /// <remarks>The trade-off is that reading an old clone must search all newer clones.</remarks>
 internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 {
+    /// <summary>The snapshot ID that marks either end of the chain of an object's versions.</summary>
+    private const ulong NoNeighbor = 0;
+
     // ResolveChunk reuses these lists. The gaps are the ranges for which it has not found an owner yet.
     private readonly List<Extent> _foundExtents = [];
     private List<Gap> _gaps = [];
@@ -54,7 +57,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     {
         clone.OlderSnapshot = head.OlderSnapshot;
         clone.NewerSnapshot = ObjectId.Head;
-        bool hasOlderClone = head.OlderSnapshot != 0;
+        bool hasOlderClone = head.OlderSnapshot != NoNeighbor;
         if (hasOlderClone)
         {
             Onode older = GetAdjacentClone(head, head.OlderSnapshot);
@@ -69,7 +72,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// <summary>Removes one clone, or a head together with all its clones.</summary>
     public void Remove(Onode onode)
     {
-        bool hasNewerVersion = onode.NewerSnapshot != 0;
+        bool hasNewerVersion = onode.NewerSnapshot != NoNeighbor;
         if (hasNewerVersion)
         {
             UnlinkClone(onode);
@@ -79,7 +82,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 
         // The whole chain is removed, from the newest to the oldest, so no data has to change its owner.
         Onode current = onode;
-        while (current.OlderSnapshot != 0)
+        while (current.OlderSnapshot != NoNeighbor)
         {
             Onode older = GetAdjacentClone(current, current.OlderSnapshot);
             catalog.RemoveOnode(current);
@@ -98,7 +101,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         Onode? onode = newest;
         while (onode is not null)
         {
-            Onode? older = onode.OlderSnapshot == 0 ? null : GetAdjacentClone(onode, onode.OlderSnapshot);
+            Onode? older = onode.OlderSnapshot == NoNeighbor ? null : GetAdjacentClone(onode, onode.OlderSnapshot);
             catalog.Unlist(onode);
 
             Onode moved = catalog.CreateOnode(collection, target.AtSnapshot(onode.Id.Snapshot), onode.Uid);
@@ -112,6 +115,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// Copy-on-write: before a range of the live object (the head) changes, gives its current content to the newest
     /// snapshot clone, which has shared it until now. The range is within one chunk.
     /// </summary>
+    /// <param name="number">The number of the chunk, to which the range's offsets are relative.</param>
     /// <param name="isWritten">
     /// Whether the range will hold data. If not, it becomes a hole, and existing holes need not be recorded.
     /// </param>
@@ -144,6 +148,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// Assembles a snapshot clone's view of a range of a chunk. A clone owns only the data that was changed after it,
     /// so the rest comes from newer clones, and finally from the live object.
     /// </summary>
+    /// <param name="number">The number of the chunk within the object.</param>
     /// <param name="from">The start of the range, relative to the chunk.</param>
     /// <param name="to">The end of the range, relative to the chunk.</param>
     /// <returns>Null if the clone has no data in the range.</returns>
@@ -162,7 +167,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             int end = (int)Math.Min(ExtentLayout.ChunkBytes, owner.GetBytesAfter(chunkStart));
             FillGaps(catalog.FindChunk(owner, number), end);
 
-            bool isNewestVersion = owner.NewerSnapshot == 0;
+            bool isNewestVersion = owner.NewerSnapshot == NoNeighbor;
             if (_gaps.Count == 0 || isNewestVersion)
             {
                 break;
@@ -194,31 +199,9 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     private void FillGaps(Chunk? chunk, int end)
     {
         _remainingGaps.Clear();
-        foreach ((int from, int gapEnd) in _gaps)
+        foreach (Gap gap in _gaps)
         {
-            int to = Math.Min(gapEnd, end);
-            int coveredTo = from;
-            foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
-            {
-                Extent extent = ChunkSlicer.Clip(overlapping, from, to);
-                if (extent.Offset > coveredTo)
-                {
-                    _remainingGaps.Add(new Gap(coveredTo, extent.Offset));
-                }
-
-                // An explicit hole closes its part of the gap too, but contributes no data.
-                if (!extent.IsHole)
-                {
-                    _foundExtents.Add(extent);
-                }
-
-                coveredTo = extent.End;
-            }
-
-            if (coveredTo < to)
-            {
-                _remainingGaps.Add(new Gap(coveredTo, to));
-            }
+            FillGap(chunk, gap.From, to: Math.Min(gap.To, end));
         }
 
         // The lists are swapped so that both can be reused without allocating.
@@ -226,8 +209,37 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     }
 
     /// <summary>
+    /// Collects a chunk's data extents in a range, and records the parts that no extent covers as remaining gaps.
+    /// </summary>
+    private void FillGap(Chunk? chunk, int from, int to)
+    {
+        int coveredTo = from;
+        foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
+        {
+            Extent extent = ChunkSlicer.Clip(overlapping, from, to);
+            if (extent.Offset > coveredTo)
+            {
+                _remainingGaps.Add(new Gap(coveredTo, extent.Offset));
+            }
+
+            // An explicit hole closes its part of the gap too, but contributes no data.
+            if (!extent.IsHole)
+            {
+                _foundExtents.Add(extent);
+            }
+
+            coveredTo = extent.End;
+        }
+
+        if (coveredTo < to)
+        {
+            _remainingGaps.Add(new Gap(coveredTo, to));
+        }
+    }
+
+    /// <summary>
     /// Removes a snapshot clone from an object's doubly linked list of versions. The next older clone takes ownership
-    /// of the data that they shared. A snapshot ID of 0 means that there is no such neighbor.
+    /// of the data that they shared.
     /// </summary>
     private void UnlinkClone(Onode clone)
     {
@@ -235,15 +247,15 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         Onode newer = GetAdjacentClone(clone, clone.NewerSnapshot);
         catalog.MarkDirty(newer);
         newer.OlderSnapshot = clone.OlderSnapshot;
-        if (clone.OlderSnapshot == 0)
+        if (clone.OlderSnapshot == NoNeighbor)
         {
             return;
         }
 
         Onode older = GetAdjacentClone(clone, clone.OlderSnapshot);
-        foreach (uint number in clone.EnumerateChunks())
+        foreach (uint chunkNumber in clone.EnumerateChunks())
         {
-            TransferExtents(older, clone, number);
+            TransferExtents(older, clone, chunkNumber);
         }
 
         // The older clone has holes beyond the end of the removed one, where the newer neighbor may have data.
@@ -280,9 +292,9 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
     /// Gives a snapshot clone the parts of an extent that are within its size, and for which it has no extent of its
     /// own yet. Offsets are relative to the chunk with the given number.
     /// </summary>
-    private void InheritExtent(Onode clone, uint number, in Extent extent)
+    private void InheritExtent(Onode clone, uint chunkNumber, in Extent extent)
     {
-        ulong chunkStart = (ulong)number * ExtentLayout.ChunkBytes;
+        ulong chunkStart = (ulong)chunkNumber * ExtentLayout.ChunkBytes;
         int end = (int)Math.Min((ulong)extent.End, clone.GetBytesAfter(chunkStart));
 
         // Each iteration fills the gap before the clone's next own extent, and then skips that extent.
@@ -290,23 +302,22 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         while (at < end)
         {
             // The chunk is looked up each time, because putting an extent may create it.
-            Chunk? chunk = catalog.FindChunk(clone, number);
-            ReadOnlySpan<Extent> following = chunk is null ? [] : chunk.Extents[chunk.SeekExtent(at)..];
-
-            int gapEnd = end;
-            int resumeAt = end;
-            if (!following.IsEmpty)
+            Chunk? chunk = catalog.FindChunk(clone, chunkNumber);
+            ReadOnlySpan<Extent> ownExtentsAhead = chunk is null ? [] : chunk.Extents[chunk.SeekExtent(at)..];
+            if (ownExtentsAhead.IsEmpty)
             {
-                gapEnd = Math.Min(end, following[0].Offset);
-                resumeAt = following[0].End;
+                catalog.PutExtent(clone, chunkNumber, extent.Slice(at, end));
+                return;
             }
 
+            Extent nextOwnExtent = ownExtentsAhead[0];
+            int gapEnd = Math.Min(end, nextOwnExtent.Offset);
             if (gapEnd > at)
             {
-                catalog.PutExtent(clone, number, extent.Slice(at, gapEnd));
+                catalog.PutExtent(clone, chunkNumber, extent.Slice(at, gapEnd));
             }
 
-            at = resumeAt;
+            at = nextOwnExtent.End;
         }
     }
 

@@ -204,21 +204,25 @@ internal sealed class StoreCatalog
             return first;
         }
 
-        Chunk? chunk = null;
-        if (onode.HasChunk(number))
-        {
-            chunk = FindChunk(new ChunkId(onode.Uid, number));
-
-            // The onode lists the chunk, so its absence is corruption, unless the index has yet to read its page.
-            if (chunk is null && !_index.HasMissed)
-            {
-                throw new StoreFailedException($"chunk {number} of {onode} is missing from the index");
-            }
-        }
-
+        Chunk? chunk = onode.HasChunk(number) ? FindListedChunk(onode, number) : null;
         if (number == 0)
         {
             onode.FirstChunk = chunk;
+        }
+
+        return chunk;
+    }
+
+    /// <summary>
+    /// Returns a chunk that the onode lists, or null if the index has yet to read its page. Any other absence is
+    /// corruption.
+    /// </summary>
+    private Chunk? FindListedChunk(Onode onode, uint number)
+    {
+        Chunk? chunk = FindChunk(new ChunkId(onode.Uid, number));
+        if (chunk is null && !_index.HasMissed)
+        {
+            throw new StoreFailedException($"chunk {number} of {onode} is missing from the index");
         }
 
         return chunk;
@@ -356,15 +360,7 @@ internal sealed class StoreCatalog
     /// <exception cref="StoreFailedException">A record is invalid, or refers to one that does not exist.</exception>
     public void Load()
     {
-        List<ChunkId> stagedChunks = [];
-
-        // The kinds of record that are kept in memory all sort before the garbage queue.
-        var scan = new IndexScan(from: [(byte)RecordKind.Summary], to: [(byte)RecordKind.Garbage], (key, value) =>
-        {
-            LoadRecord(key, value, stagedChunks);
-            return true;
-        });
-        _index.ScanBlocking(scan);
+        List<ChunkId> stagedChunks = LoadResidentRecords();
 
         foreach (Collection collection in Collections.All)
         {
@@ -376,6 +372,23 @@ internal sealed class StoreCatalog
         {
             AddStagingReferences(id);
         }
+    }
+
+    /// <summary>
+    /// Loads the records that are kept in memory, and returns the chunks that the summary lists as staged.
+    /// </summary>
+    private List<ChunkId> LoadResidentRecords()
+    {
+        List<ChunkId> stagedChunks = [];
+
+        // The kinds of record that are kept in memory all sort before the garbage queue.
+        var scan = new IndexScan(from: [(byte)RecordKind.Summary], to: [(byte)RecordKind.Garbage], (key, value) =>
+        {
+            LoadRecord(key, value, stagedChunks);
+            return true; // The scan continues.
+        });
+        _index.ScanBlocking(scan);
+        return stagedChunks;
     }
 
     /// <summary>

@@ -124,6 +124,7 @@ internal sealed class CommitThread(
                 return action;
             }
 
+            // Another thread asks for a check of the queue when there may be new work. Each such wakeup is a deferral.
             (bool hasTimedOut, bool wasAskedToCheckQueue) = Sleep();
             if (wasAskedToCheckQueue)
             {

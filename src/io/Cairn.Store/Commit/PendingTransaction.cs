@@ -103,6 +103,14 @@ internal sealed class PendingTransaction
         Header.WrittenSpan.CopyTo(remaining);
         remaining = remaining[Header.WrittenCount..];
 
+        CopyStagedData(batch, remaining);
+    }
+
+    /// <summary>
+    /// Copies the data of the small writes to blocks of the batch, or to the remaining space of the record.
+    /// </summary>
+    private void CopyStagedData(WalBatchBuffer batch, Span<byte> remaining)
+    {
         foreach (PreparedWrite write in Writes)
         {
             // Only small (staged) writes have their data in the WAL. Bulk data is written to a segment.
@@ -163,7 +171,7 @@ internal sealed class PendingTransaction
         _inlineDataBytes = 0;
         BulkBytes = 0;
         IsBulkWritten = true;
-        Sink = null!;
+        Sink = null!; // A pooled object must not keep its last submitter alive.
     }
 
     /// <summary>Empties a buffer for reuse, or replaces it if a large transaction has grown it too far.</summary>

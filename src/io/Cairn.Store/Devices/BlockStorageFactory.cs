@@ -54,12 +54,7 @@ internal static class BlockStorageFactory
             );
         }
 
-        // An interrupted mkfs may have left the symlink to the DB device.
-        var fastLink = new FileInfo(Path.Combine(directory, FastName));
-        if (fastLink.LinkTarget is not null)
-        {
-            fastLink.Delete();
-        }
+        DeleteLeftoverFastLink(directory);
 
         // The options select the layout: two devices, separate files, or a single device or block file.
         if (options.FastDevice is not null)
@@ -73,6 +68,16 @@ internal static class BlockStorageFactory
         }
 
         return CreateBlockStorage(directory, options);
+    }
+
+    /// <summary>Deletes the symlink to the DB device, which an interrupted mkfs may have left.</summary>
+    private static void DeleteLeftoverFastLink(string directory)
+    {
+        var fastLink = new FileInfo(Path.Combine(directory, FastName));
+        if (fastLink.LinkTarget is not null)
+        {
+            fastLink.Delete();
+        }
     }
 
     /// <summary>
@@ -224,13 +229,7 @@ internal static class BlockStorageFactory
         DeviceStorage? data = null;
         try
         {
-            if (fastRaw.Length < MinFastBytes)
-            {
-                throw new StoreFormatException(
-                    ErrorCode.InvalidArgument,
-                    $"{fastDevice} is too small ({fastRaw.Length} bytes): the WAL and index need at least 1 GiB"
-                );
-            }
+            ThrowIfTooSmall(fastRaw, fastDevice);
 
             // Creating the data storage checks that its device is empty, so the DB device is formatted only after that.
             ThrowIfNotEmpty(fastRaw);
@@ -246,6 +245,18 @@ internal static class BlockStorageFactory
             data?.Dispose();
             fastRaw.Dispose();
             throw;
+        }
+    }
+
+    /// <summary>Checks that a DB device is large enough for the WAL and the index.</summary>
+    private static void ThrowIfTooSmall(RawDevice fastRaw, string fastDevice)
+    {
+        if (fastRaw.Length < MinFastBytes)
+        {
+            throw new StoreFormatException(
+                ErrorCode.InvalidArgument,
+                $"{fastDevice} is too small ({fastRaw.Length} bytes): the WAL and index need at least 1 GiB"
+            );
         }
     }
 

@@ -31,31 +31,44 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         SortedDictionary<string, DeviceInode>? newest = null;
         for (int slot = 0; slot < SlotCount; slot++)
         {
-            // A slot with an invalid length or checksum has never been written, or is torn or corrupt.
-            int length = ReadSlotLength(slot);
-            if (length < HeaderBytes || length > layout.SlotBytes)
+            byte[]? content = ReadSlotIfIntact(slot);
+            if (content is null)
             {
                 continue;
             }
 
-            using var buffer = new AlignedBuffer(AlignedBuffer.RoundUp(length));
-            device.Read(layout.GetSlotOffset(slot), buffer.Span);
-            uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(buffer.Span);
-            if (checksum != Crc32C.Compute(buffer.Span[LengthOffset..length]))
-            {
-                continue;
-            }
-
-            ulong generation = BinaryPrimitives.ReadUInt64LittleEndian(buffer.Span[GenerationOffset..]);
+            ulong generation = BinaryPrimitives.ReadUInt64LittleEndian(content.AsSpan(GenerationOffset));
             if (generation > _generation)
             {
                 _generation = generation;
-                newest = Decode(buffer.Span[HeaderBytes..length]);
+                newest = Decode(content.AsSpan(HeaderBytes));
             }
         }
 
         return newest
             ?? throw new StoreFailedException($"{device.Name}: both copies of the store's file table are corrupt");
+    }
+
+    /// <summary>
+    /// Returns the bytes of a slot, including its header, or null if it has never been written, or is torn or corrupt.
+    /// </summary>
+    private byte[]? ReadSlotIfIntact(int slot)
+    {
+        int length = ReadSlotLength(slot);
+        if (length < HeaderBytes || length > layout.SlotBytes)
+        {
+            return null;
+        }
+
+        using var buffer = new AlignedBuffer(AlignedBuffer.RoundUp(length));
+        device.Read(layout.GetSlotOffset(slot), buffer.Span);
+        uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(buffer.Span);
+        if (checksum != Crc32C.Compute(buffer.Span[LengthOffset..length]))
+        {
+            return null;
+        }
+
+        return buffer.Span[..length].ToArray();
     }
 
     /// <summary>

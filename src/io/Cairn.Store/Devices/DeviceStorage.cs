@@ -190,22 +190,22 @@ internal sealed class DeviceStorage : IBlockStorage
             // A snapshot of the table is written, so that client I/O, which needs the inner lock, does not wait for the
             // disk.
             ImmutableSortedDictionary<string, DeviceInode> files;
-            long changes;
-            int releasedRuns;
+            long changeCount;
+            int releasedRunCount;
             lock (_lock)
             {
                 files = _files.ToImmutable();
-                changes = _changes;
-                releasedRuns = _released.Count;
+                changeCount = _changes;
+                releasedRunCount = _released.Count;
             }
 
-            if (changes == _durableChanges)
+            if (changeCount == _durableChanges)
             {
                 return;
             }
 
             _directory.Write(files);
-            MarkSnapshotDurable(changes, releasedRuns);
+            MarkSnapshotDurable(changeCount, releasedRunCount);
         }
     }
 
@@ -311,14 +311,7 @@ internal sealed class DeviceStorage : IBlockStorage
         {
             int neededUnits = (int)((length + _layout.UnitBytes - 1) / _layout.UnitBytes);
             int missingUnits = neededUnits - inode.Units;
-
-            // The list is empty if the file's units already suffice, and null if there is no space.
-            List<AllocationUnitRange>? runs = missingUnits > 0 ? TryAllocate(missingUnits) : [];
-            if (runs is null && mayUseReserve)
-            {
-                runs = _reserve.Allocate(missingUnits);
-            }
-
+            List<AllocationUnitRange>? runs = TryAllocateMissingUnits(missingUnits, mayUseReserve);
             if (runs is null)
             {
                 return false;
@@ -335,6 +328,26 @@ internal sealed class DeviceStorage : IBlockStorage
             inode.Length = Math.Max(inode.Length, length); // Another thread may have grown the file concurrently.
             return true;
         }
+    }
+
+    /// <summary>
+    /// Allocates the units that a file lacks, if any. Returns null if there is not enough space. The caller holds the
+    /// lock.
+    /// </summary>
+    private List<AllocationUnitRange>? TryAllocateMissingUnits(int missingUnits, bool mayUseReserve)
+    {
+        if (missingUnits <= 0)
+        {
+            return [];
+        }
+
+        List<AllocationUnitRange>? runs = TryAllocate(missingUnits);
+        if (runs is null && mayUseReserve)
+        {
+            return _reserve.Allocate(missingUnits);
+        }
+
+        return runs;
     }
 
     /// <summary>Refills the reserve from the free units whose space can be allocated.</summary>

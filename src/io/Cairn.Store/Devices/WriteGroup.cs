@@ -50,25 +50,33 @@ internal sealed class WriteGroup
                 isSubmitted = TrySubmit(results);
             }
 
-            // Each write that was not submitted, or that the ring did not finish, is issued synchronously.
-            ReadOnlySpan<IoBuffer> remainingPieces = CollectionsMarshal.AsSpan(_pieces);
-            for (int i = 0; i < _count; i++)
-            {
-                QueuedWrite write = _writes[i];
-                ReadOnlySpan<IoBuffer> pieces = remainingPieces[..write.PieceCount];
-                if (!isSubmitted || !IsFullyWritten(write.File, results[i], pieces))
-                {
-                    // After a short write, this rewrites the same bytes to the same location.
-                    write.File.Write(write.Offset, pieces);
-                }
-
-                remainingPieces = remainingPieces[write.PieceCount..];
-            }
+            FinishWritesSynchronously(isSubmitted, results);
         }
         finally
         {
             _count = 0;
             _pieces.Clear();
+        }
+    }
+
+    /// <summary>
+    /// Issues each write that was not submitted to a ring, or that the ring did not finish. The ring's results are
+    /// valid only if the writes were submitted.
+    /// </summary>
+    private void FinishWritesSynchronously(bool isSubmitted, ReadOnlySpan<long> results)
+    {
+        ReadOnlySpan<IoBuffer> remainingPieces = CollectionsMarshal.AsSpan(_pieces);
+        for (int i = 0; i < _count; i++)
+        {
+            QueuedWrite write = _writes[i];
+            ReadOnlySpan<IoBuffer> pieces = remainingPieces[..write.PieceCount];
+            if (!isSubmitted || !IsFullyWritten(write.File, results[i], pieces))
+            {
+                // After a short write, this rewrites the same bytes to the same location.
+                write.File.Write(write.Offset, pieces);
+            }
+
+            remainingPieces = remainingPieces[write.PieceCount..];
         }
     }
 

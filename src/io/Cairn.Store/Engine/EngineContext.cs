@@ -32,6 +32,12 @@ internal sealed class EngineContext : IDisposable
     /// <summary>However small the store is, the WAL may fill this many files between two checkpoints.</summary>
     private const int MinWalFiles = 4;
 
+    /// <summary><see cref="MaxChangeBytes"/> is this fraction of the index's memory.</summary>
+    private const int ChangeShareDivisor = 4;
+
+    /// <summary>The pool of aligned buffers is sized at this fraction of the limit on bytes in flight.</summary>
+    private const int BufferPoolShareDivisor = 4;
+
     private const int MinSegments = 8;
 
     /// <summary>
@@ -63,14 +69,14 @@ internal sealed class EngineContext : IDisposable
 
         MaxStagedBytes = ComputeMaxStagedBytes();
         MaxWalBytes = ComputeMaxWalBytes();
-        MaxChangeBytes = options.IndexMemoryBytes / 4;
+        MaxChangeBytes = options.IndexMemoryBytes / ChangeShareDivisor;
         TableBytes =
             options.IndexTableBytes > 0 ? options.IndexTableBytes : Math.Min(superblock.SegmentBytes, MaxTableBytes);
 
         Space = new StoreSpace(this);
         CleanerPacer = new WritePacer(StoreLock);
         MergePacer = new WritePacer(StoreLock);
-        Buffers = new AlignedBufferPool(options.MaxInFlightBytes / 4);
+        Buffers = new AlignedBufferPool(options.MaxInFlightBytes / BufferPoolShareDivisor);
         Segments = CreateSegmentTable();
 
         TableFiles = new TableFiles(storage, manifest.NextTable);
@@ -224,16 +230,7 @@ internal sealed class EngineContext : IDisposable
     /// <returns>False if there is no such segment.</returns>
     public bool FreeSpaceForIndex(bool isUrgent)
     {
-        Segment? segment = null;
-        lock (StoreLock)
-        {
-            // If there is a fast device, the index is stored there and gains nothing from deleting a segment.
-            if (Storage.FastBytes is null)
-            {
-                segment = Segments.AcquireForDeletion(isUrgent);
-            }
-        }
-
+        Segment? segment = AcquireSegmentToDelete(isUrgent);
         if (segment is null)
         {
             return false;
@@ -247,6 +244,21 @@ internal sealed class EngineContext : IDisposable
         }
 
         return true;
+    }
+
+    /// <summary>Takes a free segment whose deletion gives the index space, or returns null.</summary>
+    private Segment? AcquireSegmentToDelete(bool isUrgent)
+    {
+        lock (StoreLock)
+        {
+            // If there is a fast device, the index is stored there and gains nothing from deleting a segment.
+            if (Storage.FastBytes is not null)
+            {
+                return null;
+            }
+
+            return Segments.AcquireForDeletion(isUrgent);
+        }
     }
 
     public void ThrowIfFailed()

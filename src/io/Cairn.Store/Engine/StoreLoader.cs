@@ -90,20 +90,28 @@ internal static class StoreLoader
             bool isNeeded = file.Number >= engine.Manifest.WalFile;
             if (file.Slot is int slot)
             {
-                if (isNeeded)
-                {
-                    IBlockFile opened = engine.Storage.Open(file.Name, create: false);
-                    engine.Segments.RestoreWalSlot(slot, opened);
-                }
-                else
-                {
-                    engine.Storage.Rename(file.Name, SegmentTable.GetFileName(slot));
-                }
+                RestoreOrReclaimSlot(engine, file, slot, isNeeded);
             }
             else if (!isNeeded)
             {
                 engine.Storage.Delete(file.Name);
             }
+        }
+    }
+
+    /// <summary>
+    /// Lets a WAL file keep its slot if replay needs the file, and otherwise renames it to the segment of that slot.
+    /// </summary>
+    private static void RestoreOrReclaimSlot(EngineContext engine, WalFile file, int slot, bool isNeeded)
+    {
+        if (isNeeded)
+        {
+            IBlockFile opened = engine.Storage.Open(file.Name, create: false);
+            engine.Segments.RestoreWalSlot(slot, opened);
+        }
+        else
+        {
+            engine.Storage.Rename(file.Name, SegmentTable.GetFileName(slot));
         }
     }
 }

@@ -94,7 +94,9 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
     {
         Span<Extent> extents = MutableExtents;
         int first = SeekExtent(from);
-        int end = FindEndOfOverlap(first, from, to, out Extent? keptBefore, out Extent? keptAfter);
+        int end = FindEndOfOverlap(first, to);
+        Extent? keptBefore = GetPartBefore(extents[first..end], from);
+        Extent? keptAfter = GetPartAfter(extents[first..end], to);
 
         // References are added before any are removed, or data that is still partly used would briefly appear unused.
         AddToAccounting(keptBefore, accounting);
@@ -109,45 +111,51 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
         Splice(first, end, keptBefore, newExtent, keptAfter);
     }
 
-    /// <summary>
-    /// Returns the index after the last extent that overlaps a range, and the parts of the overlapping extents that are
-    /// before and after the range.
-    /// </summary>
-    private int FindEndOfOverlap(int firstIndex, int from, int to, out Extent? partBefore, out Extent? partAfter)
+    /// <summary>Returns the index after the last extent that starts before an offset.</summary>
+    private int FindEndOfOverlap(int firstIndex, int to)
     {
         Span<Extent> extents = MutableExtents;
-        partBefore = null;
-        partAfter = null;
         int index = firstIndex;
         while (index < extents.Length && extents[index].Offset < to)
         {
-            ref readonly Extent extent = ref extents[index];
-            if (extent.Offset < from)
-            {
-                partBefore = extent.Slice(extent.Offset, from);
-            }
-
-            if (extent.End > to)
-            {
-                partAfter = extent.Slice(to, extent.End);
-            }
-
             index++;
         }
 
         return index;
     }
 
+    /// <summary>Returns the part of the first extent that is before an offset, or null if there is none.</summary>
+    private static Extent? GetPartBefore(ReadOnlySpan<Extent> overlapping, int from)
+    {
+        if (overlapping.IsEmpty || overlapping[0].Offset >= from)
+        {
+            return null;
+        }
+
+        return overlapping[0].Slice(overlapping[0].Offset, from);
+    }
+
+    /// <summary>Returns the part of the last extent that is after an offset, or null if there is none.</summary>
+    private static Extent? GetPartAfter(ReadOnlySpan<Extent> overlapping, int to)
+    {
+        if (overlapping.IsEmpty || overlapping[^1].End <= to)
+        {
+            return null;
+        }
+
+        return overlapping[^1].Slice(to, overlapping[^1].End);
+    }
+
     /// <summary>
     /// Replaces the extents from index <paramref name="first"/> up to <paramref name="end"/> with those of the three
     /// given extents that are not null. This does not update the extent accounting.
     /// </summary>
-    private void Splice(int first, int end, in Extent? head, in Extent? newExtent, in Extent? tail)
+    private void Splice(int first, int end, in Extent? keptBefore, in Extent? newExtent, in Extent? keptAfter)
     {
         Span<Extent> extents = MutableExtents;
 
         // In the common case, the same range is overwritten, and no other extent has to move.
-        bool removesOneWholeExtent = end == first + 1 && head is null && tail is null;
+        bool removesOneWholeExtent = end == first + 1 && keptBefore is null && keptAfter is null;
         if (removesOneWholeExtent && newExtent is not null)
         {
             extents[first] = newExtent.Value;
@@ -160,9 +168,9 @@ internal sealed class Chunk(ChunkId id) : CachedRecord
         extents[_count..].Clear();
 
         int index = first;
-        InsertIfPresent(ref index, head);
+        InsertIfPresent(ref index, keptBefore);
         InsertIfPresent(ref index, newExtent);
-        InsertIfPresent(ref index, tail);
+        InsertIfPresent(ref index, keptAfter);
     }
 
     private void AddToAccounting(in Extent? extent, ExtentAccounting accounting)

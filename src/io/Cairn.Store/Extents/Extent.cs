@@ -50,7 +50,7 @@ internal readonly struct Extent
 
     /// <summary>Creates an extent that is stored in a single unit.</summary>
     public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint checksum)
-        : this(offset, length, (ulong)slot, position, skip, storedLength, checksum, null) { }
+        : this(offset, length, (ulong)slot, position, skip, storedLength, checksum, checksums: null) { }
 
     private Extent(
         int offset,
@@ -217,7 +217,14 @@ internal readonly struct Extent
             return false;
         }
 
-        // Both extents must also map each chunk offset to the same byte of the write or the segment.
+        return MapsOffsetsLike(other);
+    }
+
+    /// <summary>
+    /// Whether two extents of the same transaction or segment map each chunk offset to the same byte of it.
+    /// </summary>
+    private bool MapsOffsetsLike(in Extent other)
+    {
         if (IsStaged)
         {
             bool isSameWrite = _skipOrWrite == other._skipOrWrite;

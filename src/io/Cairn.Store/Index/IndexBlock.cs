@@ -52,7 +52,11 @@ internal readonly ref struct IndexBlock
             int middle = (low + high) / 2;
             ReadOnlySpan<byte> suffix = new ByteReader(GetEntry(middle)).ReadBytes();
             int order = suffix.SequenceCompareTo(wantedSuffix);
-            isExact |= order == 0;
+            if (order == 0)
+            {
+                isExact = true;
+            }
+
             if (order < 0)
             {
                 low = middle + 1;

@@ -75,23 +75,24 @@ internal sealed class IndexBlockBuilder
     private int WriteOffsetsAndEntries(Span<byte> payload, int offsetsStart)
     {
         int entriesStart = offsetsStart + (Count * sizeof(ushort));
-        int offsetAt = offsetsStart;
-        int entryAt = entriesStart;
-        ReadOnlySpan<byte> unwritten = _bytes.WrittenSpan;
+        int tablePosition = offsetsStart;
+        int entryPosition = entriesStart;
+        ReadOnlySpan<byte> keysAndValues = _bytes.WrittenSpan;
         foreach ((int keyLength, int valueLength) in _entries)
         {
-            BinaryPrimitives.WriteUInt16LittleEndian(payload[offsetAt..], checked((ushort)(entryAt - entriesStart)));
-            offsetAt += sizeof(ushort);
+            ushort entryOffset = checked((ushort)(entryPosition - entriesStart));
+            BinaryPrimitives.WriteUInt16LittleEndian(payload[tablePosition..], entryOffset);
+            tablePosition += sizeof(ushort);
 
             // A tombstone has a length of -1 and no bytes. Value lengths are stored with one added, so it becomes 0.
-            ReadOnlySpan<byte> suffix = unwritten[_prefixLength..keyLength];
-            ReadOnlySpan<byte> value = unwritten.Slice(keyLength, Math.Max(valueLength, 0));
-            entryAt = WriteField(payload, entryAt, varint: suffix.Length, suffix);
-            entryAt = WriteField(payload, entryAt, varint: valueLength + 1, value);
-            unwritten = unwritten[(keyLength + value.Length)..];
+            ReadOnlySpan<byte> suffix = keysAndValues[_prefixLength..keyLength];
+            ReadOnlySpan<byte> value = keysAndValues.Slice(keyLength, Math.Max(valueLength, 0));
+            entryPosition = WriteField(payload, entryPosition, varint: suffix.Length, suffix);
+            entryPosition = WriteField(payload, entryPosition, varint: valueLength + 1, value);
+            keysAndValues = keysAndValues[(keyLength + value.Length)..];
         }
 
-        return entryAt;
+        return entryPosition;
     }
 
     private static int GetEntryBytes(int keyLength, int valueLength) =>

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Cairn.Store.Engine;
 
 namespace Cairn.Store.Index;
@@ -61,7 +62,7 @@ internal sealed class IndexReader(EngineContext engine)
             return null;
         }
 
-        return PrefetchMissing(pages!, state, query);
+        return new PendingPrefetch<TState>(this, pages!, state, query).Start();
     }
 
     /// <summary>
@@ -70,25 +71,29 @@ internal sealed class IndexReader(EngineContext engine)
     /// </summary>
     public void Scan(IndexScan scan)
     {
-        // The first probe sets this. The same set is then kept for all steps, so that no step rereads a page that the
-        // previous one used.
-        PageSet? pages = null;
-        while (true)
+        // One page set is kept for all steps, so that no step rereads a page that the previous one used.
+        PageSet pages = RunScanStep(scan, pages: null);
+        while (!scan.IsDone)
         {
-            using (engine.StoreLock.Enter())
-            {
-                Probe(ref pages, isBlocking: false, scan, StepScan, keepsPages: true);
-            }
-
-            if (scan.IsDone)
-            {
-                pages!.Dispose();
-                return;
-            }
-
-            pages!.ReadMissing();
+            pages.ReadMissing();
             engine.StoreLock.YieldToWaiters();
+            pages = RunScanStep(scan, pages);
         }
+
+        pages.Dispose();
+    }
+
+    /// <summary>
+    /// Runs one step of a scan under the lock, and returns the page set for the next. The first step has no set yet.
+    /// </summary>
+    private PageSet RunScanStep(IndexScan scan, PageSet? pages)
+    {
+        using (engine.StoreLock.Enter())
+        {
+            Probe(ref pages, isBlocking: false, scan, StepScan, keepsPages: true);
+        }
+
+        return pages ?? throw new UnreachableException("a probe that keeps its pages has returned none");
     }
 
     /// <inheritdoc cref="IndexStore.FindWindowStart(byte[], int)"/>
@@ -105,37 +110,6 @@ internal sealed class IndexReader(EngineContext engine)
     {
         engine.Index.Step(scan);
         return true;
-    }
-
-    /// <summary>
-    /// Loads what a query needs into the cache. Running the query (a probe) shows which index pages it lacks. These are
-    /// read in the background, and the query is run again, until it lacks none.
-    /// </summary>
-    /// <returns>A task that completes then, or after <see cref="MaxAttempts"/> probes.</returns>
-    private Task PrefetchMissing<TState>(PageSet missingPages, TState state, Func<TState, bool> query)
-    {
-        TaskCompletionSource loaded = new();
-        PageSet? pages = missingPages;
-        int attempts = 0;
-
-        // This runs whenever the missing pages have been read. They may lead the query to further pages.
-        void ProbeAgain()
-        {
-            bool isComplete = TryProbe(ref pages, state, query);
-            attempts++;
-            if (!isComplete && attempts < MaxAttempts)
-            {
-                pages!.ReadMissing(ProbeAgain);
-                return;
-            }
-
-            // A probe that lacked nothing has already released the pages, and has set the variable to null.
-            pages?.Dispose();
-            loaded.SetResult();
-        }
-
-        missingPages.ReadMissing(ProbeAgain);
-        return loaded.Task;
     }
 
     /// <summary>Probes once for a prefetch. The caller does not hold the lock.</summary>
@@ -181,12 +155,8 @@ internal sealed class IndexReader(EngineContext engine)
         bool keepsPages = false
     )
     {
-        engine.ThrowIfFailed();
+        ThrowIfFailedOrClosed();
         IndexStore index = engine.Index;
-        if (index.IsDisposed)
-        {
-            throw new StoreFailedException("the store is closed");
-        }
 
         // While the index has this page set, it looks for pages there, and notes there which are missing.
         PageSet probePages = pages ?? TakeSparePageSet();
@@ -206,6 +176,15 @@ internal sealed class IndexReader(EngineContext engine)
             index.Probe = null;
             Reads += probePages.Reads - readsBefore;
             pages = FinishProbe(probePages, keepsPages);
+        }
+    }
+
+    private void ThrowIfFailedOrClosed()
+    {
+        engine.ThrowIfFailed();
+        if (engine.Index.IsDisposed)
+        {
+            throw new StoreFailedException("the store is closed");
         }
     }
 
@@ -241,6 +220,45 @@ internal sealed class IndexReader(EngineContext engine)
         if (!pages.IsEmpty)
         {
             pages.Dispose();
+        }
+    }
+
+    /// <summary>
+    /// Loads what a query needs into the cache. Running the query (a probe) shows which index pages it lacks. These are
+    /// read in the background, and the query is run again, until it lacks none.
+    /// </summary>
+    private sealed class PendingPrefetch<TState>(
+        IndexReader reader,
+        PageSet pages,
+        TState state,
+        Func<TState, bool> query
+    )
+    {
+        private readonly TaskCompletionSource _loaded = new();
+        private int _attempts;
+
+        /// <returns>A task that completes once no page is missing, or after <see cref="MaxAttempts"/> probes.</returns>
+        public Task Start()
+        {
+            pages.ReadMissing(ProbeAgain);
+            return _loaded.Task;
+        }
+
+        /// <summary>Runs whenever the missing pages have been read. They may lead the query to further pages.</summary>
+        private void ProbeAgain()
+        {
+            PageSet? unreleasedPages = pages;
+            bool isComplete = reader.TryProbe(ref unreleasedPages, state, query);
+            _attempts++;
+            if (!isComplete && _attempts < MaxAttempts)
+            {
+                pages.ReadMissing(ProbeAgain);
+                return;
+            }
+
+            // A probe that lacked nothing has already released the pages, and has set the variable to null.
+            unreleasedPages?.Dispose();
+            _loaded.SetResult();
         }
     }
 }

@@ -272,6 +272,7 @@ internal sealed class IndexStore : IDisposable
     /// Looks up a key in the sorted runs on disk, where the newest run that has it wins. The value is empty if the key
     /// does not exist or has been deleted.
     /// </summary>
+    /// <param name="isExpected">Whether the caller expects the key to exist.</param>
     /// <returns>False if a page has not been read yet, so that it is unknown whether the key exists.</returns>
     private bool TrySearchRuns(ReadOnlySpan<byte> key, bool isExpected, out ReadOnlySpan<byte> value)
     {
@@ -282,7 +283,8 @@ internal sealed class IndexStore : IDisposable
         for (int i = Runs.Count - 1; i >= 0; i--)
         {
             // An expected key that is in no newer run is probably in the oldest, so its filter would not save a read.
-            bool skipsFilter = isExpected && i == 0;
+            bool isOldestRun = i == 0;
+            bool skipsFilter = isExpected && isOldestRun;
             switch (SearchRun(Runs[i], key, hash, skipsFilter, out ReadOnlySpan<byte> found))
             {
                 case RunSearchResult.FilterNotLoaded:
@@ -322,15 +324,17 @@ internal sealed class IndexStore : IDisposable
         }
 
         TableReader reader = Reader;
-        bool mayContain = true;
-        if (!skipsFilter && !reader.TryCheckFilter(table, hash, out mayContain))
+        if (!skipsFilter)
         {
-            return RunSearchResult.FilterNotLoaded;
-        }
+            if (!reader.TryCheckFilter(table, hash, out bool mayContain))
+            {
+                return RunSearchResult.FilterNotLoaded;
+            }
 
-        if (!mayContain)
-        {
-            return RunSearchResult.Absent;
+            if (!mayContain)
+            {
+                return RunSearchResult.Absent;
+            }
         }
 
         if (!reader.TryReadLeaf(table, key, out ReadOnlySpan<byte> payload))

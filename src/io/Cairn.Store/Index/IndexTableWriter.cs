@@ -25,17 +25,17 @@ internal sealed class IndexTableWriter : IDisposable
     /// <summary>
     /// The blocks of the level that is being written, each with a key that separates it from the one before.
     /// </summary>
-    private List<BlockLink> _level = [];
+    private List<BlockLink> _currentLevelBlocks = [];
 
     private AlignedBuffer _buffer = new(2 * WriteBytes);
 
     /// <summary>The number of bytes in the buffer. They are the last of the pages.</summary>
     private int _buffered;
-    private int _pages;
-    private byte[] _first = [];
+    private int _pageCount;
+    private byte[] _firstKey = [];
 
     /// <summary>The key under which the current leaf will be listed in its parent.</summary>
-    private byte[] _separator = [];
+    private byte[] _leafSeparator = [];
     private int _tombstones;
     private bool _isFinished;
 
@@ -47,7 +47,7 @@ internal sealed class IndexTableWriter : IDisposable
         (_id, _file) = files.Create();
     }
 
-    public long Bytes => (long)_pages * BlockFrame.PageBytes;
+    public long Bytes => (long)_pageCount * BlockFrame.PageBytes;
 
     public bool IsEmpty => _hashes.Count == 0;
 
@@ -61,16 +61,16 @@ internal sealed class IndexTableWriter : IDisposable
     {
         if (IsEmpty)
         {
-            _first = key.ToArray();
-            _separator = _first;
+            _firstKey = key.ToArray();
+            _leafSeparator = _firstKey;
         }
         else if (!_block.Fits(key, value.Length))
         {
             // The separator of the next leaf is the shortest prefix of its first key that is above all earlier keys.
             int sharedBytes = key.CommonPrefixLength(_block.LastKey);
             byte[] nextSeparator = key[..(sharedBytes + 1)].ToArray();
-            FinishBlock(_separator);
-            _separator = nextSeparator;
+            FinishBlock(_leafSeparator);
+            _leafSeparator = nextSeparator;
         }
 
         _block.Add(key, value, isTombstone);
@@ -86,23 +86,23 @@ internal sealed class IndexTableWriter : IDisposable
     /// <summary>Completes the table, which must not be empty, and makes its content durable.</summary>
     public IndexTable Finish()
     {
-        byte[] last = _block.LastKey.ToArray();
-        FinishBlock(_separator);
-        int leafPages = _pages;
+        byte[] lastKey = _block.LastKey.ToArray();
+        FinishBlock(_leafSeparator);
+        int leafPages = _pageCount;
 
         // The filter follows the leaves. Then come the levels of inner nodes, until a level is a single node: the root.
         WriteFilter();
         do
         {
             WriteInnerNodes();
-        } while (_level.Count > 1);
+        } while (_currentLevelBlocks.Count > 1);
 
         Flush();
         _file.Sync();
         _isFinished = true;
 
-        int rootPage = _level[0].Page;
-        return new IndexTable(_id, leafPages, rootPage, _pages, _hashes.Count, _first, last)
+        int rootPage = _currentLevelBlocks[0].Page;
+        return new IndexTable(_id, leafPages, rootPage, _pageCount, _hashes.Count, _firstKey, lastKey)
         {
             Tombstones = _tombstones,
         };
@@ -140,8 +140,8 @@ internal sealed class IndexTableWriter : IDisposable
     /// </summary>
     private void WriteInnerNodes()
     {
-        List<BlockLink> children = _level;
-        _level = [];
+        List<BlockLink> children = _currentLevelBlocks;
+        _currentLevelBlocks = [];
 
         Span<byte> link = stackalloc byte[TableReader.LinkBytes];
         foreach ((byte[] key, int page, int pages) in children)
@@ -164,11 +164,11 @@ internal sealed class IndexTableWriter : IDisposable
     /// </summary>
     private void FinishBlock(byte[] key)
     {
-        int firstPage = _pages;
+        int firstPage = _pageCount;
         Span<byte> payload = Reserve(_block.MaxBytes);
         int payloadBytes = _block.Finish(payload);
         Seal(payloadBytes);
-        _level.Add(new BlockLink(key, firstPage, _pages - firstPage));
+        _currentLevelBlocks.Add(new BlockLink(key, firstPage, _pageCount - firstPage));
     }
 
     /// <summary>Makes room in the buffer for the next block, and returns the place for its payload.</summary>
@@ -192,8 +192,8 @@ internal sealed class IndexTableWriter : IDisposable
     /// <summary>Completes the block whose payload has been written to the reserved place.</summary>
     private void Seal(int payloadBytes)
     {
-        int pages = BlockFrame.Seal(_buffer.Span[_buffered..], payloadBytes, _id, _pages);
-        _pages += pages;
+        int pages = BlockFrame.Seal(_buffer.Span[_buffered..], payloadBytes, _id, _pageCount);
+        _pageCount += pages;
         _buffered += pages * BlockFrame.PageBytes;
     }
 

@@ -39,13 +39,15 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     {
         payload = default;
         PageRange range = Find(table.Id, page) ?? Add(table, page, readPages, IsDirect);
+
+        // The loop repeats if the block had to be requested again, and that new range has already been read.
         while (range.IsRead)
         {
             range.IsUsed = true;
 
-            // The block's header gives its size. The size is 0 if the read has failed or the header is invalid.
             ReadOnlySpan<byte> bytes = range.GetBytesFrom(page);
             int blockPages = range.Error is null ? BlockFrame.ReadPageCount(bytes, table, page) : 0;
+            bool hasValidHeader = blockPages > 0;
             int blockBytes = blockPages * BlockFrame.PageBytes;
             bool isCutOff = blockBytes > bytes.Length;
             if (isCutOff)
@@ -54,7 +56,8 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
                 continue;
             }
 
-            payload = blockPages > 0 ? BlockFrame.Open(bytes[..blockBytes]) : default;
+            // The payload is also empty if its checksum does not match.
+            payload = hasValidHeader ? BlockFrame.Open(bytes[..blockBytes]) : default;
             bool isIntact = !payload.IsEmpty;
             if (isIntact)
             {
@@ -127,19 +130,30 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         DiskRing? ring = DiskRing.Current;
         if (ring is null || !CanSubmit(ring, missing))
         {
-            ThreadPool.UnsafeQueueUserWorkItem(
-                _ =>
-                {
-                    ReadMissing();
-                    onRead();
-                },
-                null
-            );
+            ReadMissingOnThreadPool(onRead);
             return;
         }
 
+        ReadViaRing(ring, PrepareNextAttempt(), onRead);
+    }
+
+    private void ReadMissingOnThreadPool(Action onRead)
+    {
+        ThreadPool.UnsafeQueueUserWorkItem(
+            _ =>
+            {
+                ReadMissing();
+                onRead();
+            },
+            state: null
+        );
+    }
+
+    /// <summary>Submits the reads to a ring, and calls <paramref name="onRead"/> after the last one.</summary>
+    private static void ReadViaRing(DiskRing ring, PageRange[] missing, Action onRead)
+    {
         // While the ring's own thread is busy, the commit thread polls it too, so the reads can complete concurrently.
-        int unfinishedReads = PrepareNextAttempt().Length;
+        int unfinishedReads = missing.Length;
         Action onRangeRead = () =>
         {
             if (Interlocked.Decrement(ref unfinishedReads) == 0)
@@ -213,9 +227,7 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
         if (IsBlocking)
         {
-            // A blocking set keeps only the latest range of each table, and is emptied when it has too many ranges.
-            bool isFull = _ranges.Count >= MaxBlockingRanges;
-            Release(r => isFull || r.Table == table.Id);
+            MakeRoomForRangeOf(table.Id);
             range.Read();
         }
         else
@@ -225,6 +237,13 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
         _ranges.Add(range);
         return range;
+    }
+
+    /// <summary>Releases the previous range of a table, or all ranges if a blocking set has too many.</summary>
+    private void MakeRoomForRangeOf(ulong table)
+    {
+        bool isFull = _ranges.Count >= MaxBlockingRanges;
+        Release(r => isFull || r.Table == table);
     }
 
     private void Release(Predicate<PageRange> predicate)

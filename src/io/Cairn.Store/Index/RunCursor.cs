@@ -76,7 +76,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
     {
         if (_table is not null && _nextPage < _table.LeafPages)
         {
-            return TryLoadLeaf(readaheadPages, start: []);
+            return TryLoadLeaf(_table, readaheadPages, start: []);
         }
 
         return TryEnterNextTable();
@@ -99,7 +99,7 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
             return false;
         }
 
-        return TryLoadLeaf(pages, start);
+        return TryLoadLeaf(_table, pages, start);
     }
 
     /// <summary>
@@ -107,9 +107,8 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
     /// very first entry if that key is empty.
     /// </summary>
     /// <returns>False if the leaf's page is missing, which blocks the cursor.</returns>
-    private bool TryLoadLeaf(int readPages, ReadOnlySpan<byte> start)
+    private bool TryLoadLeaf(IndexTable table, int readPages, ReadOnlySpan<byte> start)
     {
-        IndexTable table = _table!;
         int pages = Math.Min(readPages, table.LeafPages - _nextPage);
         IsBlocked = !reader.Pages.TryGet(table, _nextPage, pages, out ReadOnlySpan<byte> payload);
         if (IsBlocked)
@@ -117,7 +116,17 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
             return false;
         }
 
-        // The cursor keeps its own copy of the leaf, because other cursors share the page set.
+        CopyLeaf(payload);
+        var block = new IndexBlock(payload);
+        _leafEntries = block.Count;
+        _entryIndex = start.IsEmpty ? 0 : block.Seek(start, out _);
+        _nextPage += BlockFrame.GetPageCount(payload.Length);
+        return true;
+    }
+
+    /// <summary>Keeps a copy of the leaf, because other cursors share the page set.</summary>
+    private void CopyLeaf(ReadOnlySpan<byte> payload)
+    {
         if (_leaf.Length < payload.Length)
         {
             BufferRelease.ReturnToSharedPool(_leaf);
@@ -125,10 +134,5 @@ internal sealed class RunCursor(IndexRun run, TableReader reader, byte[] from, b
         }
 
         payload.CopyTo(_leaf);
-        var block = new IndexBlock(payload);
-        _leafEntries = block.Count;
-        _entryIndex = start.IsEmpty ? 0 : block.Seek(start, out _);
-        _nextPage += BlockFrame.GetPageCount(payload.Length);
-        return true;
     }
 }

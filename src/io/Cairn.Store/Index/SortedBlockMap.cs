@@ -122,12 +122,7 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
             return false;
         }
 
-        // The block that is found may start exactly at the end, or after it if it is the first. It then does not count.
-        int lastBlock = FindBlock(end);
-        if (default(TOrder).Compare(_blocks[lastBlock].GetKey(0), end) >= 0)
-        {
-            lastBlock--;
-        }
+        int lastBlock = FindLastBlockBefore(end);
 
         int firstBlock = lastBlock - blocks + 1;
         if (firstBlock < 0)
@@ -161,29 +156,29 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
     }
 
     /// <summary>Finds the block and the position in it of the first key at or after the given one.</summary>
-    private bool TryFindLowerBoundIndex(TKey key, out int index, out int at)
+    private bool TryFindLowerBoundIndex(TKey key, out int blockIndex, out int entryIndex)
     {
-        index = 0;
-        at = 0;
+        blockIndex = 0;
+        entryIndex = 0;
         if (_blocks.Count == 0)
         {
             return false;
         }
 
-        index = FindBlock(key);
+        blockIndex = FindBlock(key);
 
         // For a missing key, the search returns the bitwise complement of its insertion point.
-        int found = _blocks[index].Find(key);
-        at = found >= 0 ? found : ~found;
+        int found = _blocks[blockIndex].Find(key);
+        entryIndex = found >= 0 ? found : ~found;
 
         // If all keys of the block are lower, the result is the first key of the next block.
-        if (at == _blocks[index].Count)
+        if (entryIndex == _blocks[blockIndex].Count)
         {
-            index++;
-            at = 0;
+            blockIndex++;
+            entryIndex = 0;
         }
 
-        return index < _blocks.Count;
+        return blockIndex < _blocks.Count;
     }
 
     private TValue RemoveAt(int index, int at)
@@ -222,7 +217,7 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
     {
         int low = 0;
         int high = _blocks.Count - 1;
-        if (high > 0 && default(TOrder).Compare(_blocks[high].GetKey(0), key) <= 0)
+        if (high > 0 && StartsAtOrBefore(high, key))
         {
             return high; // Keys often arrive in order, so the last block is checked before the binary search.
         }
@@ -231,7 +226,7 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         {
             // The middle is rounded up, so that the range also shrinks when it becomes the lower bound.
             int middle = (low + high + 1) / 2;
-            if (default(TOrder).Compare(_blocks[middle].GetKey(0), key) <= 0)
+            if (StartsAtOrBefore(middle, key))
             {
                 low = middle;
             }
@@ -242,6 +237,17 @@ internal sealed class SortedBlockMap<TKey, TValue, TOrder>
         }
 
         return low;
+    }
+
+    private bool StartsAtOrBefore(int blockIndex, TKey key) =>
+        default(TOrder).Compare(_blocks[blockIndex].GetKey(0), key) <= 0;
+
+    /// <summary>Returns the index of the last block that starts before the key, or -1 if there is none.</summary>
+    private int FindLastBlockBefore(TKey key)
+    {
+        int blockIndex = FindBlock(key);
+        bool startsBeforeKey = default(TOrder).Compare(_blocks[blockIndex].GetKey(0), key) < 0;
+        return startsBeforeKey ? blockIndex : blockIndex - 1;
     }
 
     /// <summary>A sorted array of entries, starting at <see cref="_start"/>.</summary>

@@ -66,20 +66,12 @@ internal static class MirroredFile
     )
     {
         using IBlockFile file = storage.Open(name, create: false);
-
-        // The file consists of two copies with the same number of whole blocks.
-        int fileBytes = (int)Math.Min(file.Length, MaxFileBytes);
-        fileBytes -= fileBytes % (2 * IBlockFile.BlockSize);
-        if (fileBytes == 0)
-        {
-            throw new StoreFailedException($"{name} is truncated ({file.Length} bytes)");
-        }
+        int copyBytes = GetCopyBytes(file, name);
 
         uint? unsupportedVersion = null;
         IOException? readError = null;
-        int copyBytes = fileBytes / 2;
         using var copy = new AlignedBuffer(copyBytes);
-        for (int offset = 0; offset < fileBytes; offset += copyBytes)
+        for (int offset = 0; offset < 2 * copyBytes; offset += copyBytes)
         {
             try
             {
@@ -113,6 +105,20 @@ internal static class MirroredFile
         }
 
         throw new StoreFailedException($"both copies of {name} are corrupt", readError);
+    }
+
+    /// <summary>Returns the size of each of the two copies in a file.</summary>
+    private static int GetCopyBytes(IBlockFile file, string name)
+    {
+        // The file consists of two copies with the same number of whole blocks.
+        int fileBytes = (int)Math.Min(file.Length, MaxFileBytes);
+        fileBytes -= fileBytes % (2 * IBlockFile.BlockSize);
+        if (fileBytes == 0)
+        {
+            throw new StoreFailedException($"{name} is truncated ({file.Length} bytes)");
+        }
+
+        return fileBytes / 2;
     }
 
     /// <summary>Verifies the header and checksum of one copy, and extracts its version and content.</summary>

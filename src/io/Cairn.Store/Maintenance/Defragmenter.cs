@@ -207,17 +207,11 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     /// <returns>One read for each extent. The caller unpins their segments.</returns>
     private List<ExtentRead> PinExtents(ChunkId first, List<ExtentRun> runs)
     {
-        var ids = new ChunkId[GroupChunks];
-        for (int i = 0; i < GroupChunks; i++)
-        {
-            ids[i] = first with { Number = first.Number + (uint)i };
-        }
-
+        ChunkId[] ids = GetChunksOfGroup(first);
         List<ExtentRead> pieces = [];
         lock (engine.StoreLock)
         {
-            Chunk?[] chunks = engine.IndexReader.Query(ids, all => Array.ConvertAll(all, engine.Catalog.FindChunk));
-            foreach (Chunk chunk in chunks.OfType<Chunk>())
+            foreach (Chunk chunk in LoadExistingChunks(ids))
             {
                 int chunkOffset = (int)(chunk.Id.Number - first.Number) * ExtentLayout.ChunkBytes;
                 PinChunk(chunk, chunkOffset, runs, pieces);
@@ -227,6 +221,24 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         }
 
         return pieces;
+    }
+
+    /// <summary>Looks up chunks. The caller holds the lock, which is released while the disk is read.</summary>
+    private IEnumerable<Chunk> LoadExistingChunks(ChunkId[] ids)
+    {
+        Chunk?[] chunks = engine.IndexReader.Query(ids, all => Array.ConvertAll(all, engine.Catalog.FindChunk));
+        return chunks.OfType<Chunk>();
+    }
+
+    private static ChunkId[] GetChunksOfGroup(ChunkId first)
+    {
+        var ids = new ChunkId[GroupChunks];
+        for (int i = 0; i < GroupChunks; i++)
+        {
+            ids[i] = first with { Number = first.Number + (uint)i };
+        }
+
+        return ids;
     }
 
     /// <summary>Adds one chunk's extents to the runs and the reads. The caller holds the store's lock.</summary>
@@ -297,7 +309,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     {
         private int _chunksVisited;
         private int _seeks;
-        private ExtentEnd _previous = ExtentEnd.None;
+        private ExtentEnd _previousEnd = ExtentEnd.None;
 
         /// <summary>The first chunk of the current group.</summary>
         public ChunkId Group { get; private set; } = start;
@@ -315,7 +327,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         public bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
             ChunkId id = ReadChunkId(key);
-            ChunkId group = id with { Number = id.Number / GroupChunks * GroupChunks };
+            ChunkId group = GetFirstChunkOfGroup(id);
 
             // Each group is counted separately, and a step that finds nothing ends only between two groups.
             if (group != Group)
@@ -336,6 +348,12 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             return !IsScattered;
         }
 
+        private static ChunkId GetFirstChunkOfGroup(ChunkId id) =>
+            id with
+            {
+                Number = id.Number / GroupChunks * GroupChunks,
+            };
+
         private static ChunkId ReadChunkId(ReadOnlySpan<byte> key)
         {
             var fields = new RecordKeyReader(key);
@@ -348,7 +366,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         {
             Group = firstChunk;
             _seeks = 0;
-            _previous = ExtentEnd.None;
+            _previousEnd = ExtentEnd.None;
         }
 
         /// <summary>Counts the extents that continue the previous one in the object, but not on the disk.</summary>
@@ -364,15 +382,16 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 
                 // A gap of less than one unit on the disk does not count as a seek.
                 int position = extent.Position + extent.Skip;
-                int gapOnDisk = position - _previous.Position;
-                bool continuesOnDisk = extent.Slot == _previous.Slot && gapOnDisk is >= 0 and < ExtentLayout.UnitBytes;
-                bool continuesInObject = chunkStart + extent.Offset == _previous.ObjectOffset;
+                int gapOnDisk = position - _previousEnd.Position;
+                bool continuesOnDisk =
+                    extent.Slot == _previousEnd.Slot && gapOnDisk is >= 0 and < ExtentLayout.UnitBytes;
+                bool continuesInObject = chunkStart + extent.Offset == _previousEnd.ObjectOffset;
                 if (continuesInObject && !continuesOnDisk)
                 {
                     _seeks++;
                 }
 
-                _previous = new ExtentEnd(chunkStart + extent.End, extent.Slot, position + extent.Length);
+                _previousEnd = new ExtentEnd(chunkStart + extent.End, extent.Slot, position + extent.Length);
             }
         }
     }

@@ -34,7 +34,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     private readonly List<StagedBlob> _runWrites = [];
 
     /// <summary>The number of bytes collected since the last flush.</summary>
-    private int _collectedBytes;
+    private int _bytesInBatch;
     private bool _isUrgent;
 
     public long BytesWritten => _mover.BytesWritten;
@@ -91,7 +91,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     private void CollectBatch(ulong sequence)
     {
         _collectedChunks.Clear();
-        _collectedBytes = 0;
+        _bytesInBatch = 0;
 
         StagedBlob? lastCollected = null;
         bool hasMore = true;
@@ -125,8 +125,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
 
             if (bytesUnderThisLock >= BytesPerLock)
             {
-                _collectedBytes += bytesUnderThisLock;
-                bool hasRoomInBatch = _collectedBytes < BytesPerBatch;
+                _bytesInBatch += bytesUnderThisLock;
+                bool hasRoomInBatch = _bytesInBatch < BytesPerBatch;
                 return hasRoomInBatch;
             }
 
@@ -174,7 +174,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
                 continue;
             }
 
-            if (!_mover.IsEmpty && !CanFitChunk(chunk))
+            bool hasRoom = _mover.IsEmpty || CanFitChunk(chunk);
+            if (!hasRoom)
             {
                 return false;
             }
@@ -226,8 +227,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         int runStart = 0;
         while (runStart < extents.Length)
         {
-            SelectRun(extents[runStart..], required);
-            int extentsInRun = _runWrites.Count; // SelectRun has listed one write for each extent of the run.
+            int extentsInRun = SelectRun(extents[runStart..], required);
             if (extentsInRun == 0)
             {
                 // This extent is not staged, or cannot be destaged yet.
@@ -267,7 +267,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     /// <summary>
     /// Sets <see cref="_runWrites"/> to the writes of the leading extents that are adjacent and can be destaged now.
     /// </summary>
-    private void SelectRun(ReadOnlySpan<Extent> extents, StagedBlob required)
+    /// <returns>The number of these extents.</returns>
+    private int SelectRun(ReadOnlySpan<Extent> extents, StagedBlob required)
     {
         _runWrites.Clear();
         for (int i = 0; i < extents.Length; i++)
@@ -275,17 +276,19 @@ internal sealed class Destager(EngineContext engine) : IDisposable
             bool followsGap = i > 0 && extents[i].Offset != extents[i - 1].End;
             if (followsGap)
             {
-                return;
+                break;
             }
 
             StagedBlob? blob = GetDestageableBlob(extents[i], required);
             if (blob is null)
             {
-                return;
+                break;
             }
 
             _runWrites.Add(blob);
         }
+
+        return _runWrites.Count;
     }
 
     /// <returns>

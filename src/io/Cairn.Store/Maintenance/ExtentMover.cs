@@ -282,8 +282,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             return false;
         }
 
-        // This fills _replacements with a slice of the copy for each extent that is unchanged.
-        int unchangedBytes = CollectReplacements(chunk, range, moved);
+        int unchangedBytes = CollectReplacements(chunk, range, moved, _replacements);
 
         // If nothing has changed, the adjacent extents of the range are merged into one.
         bool isWholeRangeUnchanged = unchangedBytes == range.Length;
@@ -302,13 +301,13 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     }
 
     /// <summary>
-    /// Sets <see cref="_replacements"/> to a slice of the moved data for each extent in the range that still refers to
-    /// the bytes that were copied.
+    /// Sets <paramref name="replacements"/> to a slice of the moved data for each extent in the range that still refers
+    /// to the bytes that were copied.
     /// </summary>
     /// <returns>The total length of these slices.</returns>
-    private int CollectReplacements(Chunk chunk, MovedRange range, in Extent moved)
+    private static int CollectReplacements(Chunk chunk, MovedRange range, in Extent moved, List<Extent> replacements)
     {
-        _replacements.Clear();
+        replacements.Clear();
         int replacedBytes = 0;
         ReadOnlySpan<Extent> extents = chunk.Extents;
         for (int i = chunk.SeekExtent(range.Offset); i < extents.Length && extents[i].Offset < range.End; i++)
@@ -317,7 +316,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             bool isWithinRange = current.Offset >= range.Offset && current.End <= range.End;
             if (isWithinRange && IsContainedInAny(current, range.Sources))
             {
-                _replacements.Add(moved.Slice(current.Offset, current.End));
+                replacements.Add(moved.Slice(current.Offset, current.End));
                 replacedBytes += current.Length;
             }
         }

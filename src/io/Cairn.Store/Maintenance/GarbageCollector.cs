@@ -87,9 +87,7 @@ internal sealed class GarbageCollector(EngineContext engine)
 
             foreach (Garbage garbage in batch)
             {
-                IEnumerable<bool> steps =
-                    garbage.Kind == GarbageKind.Objects ? DeleteObjects(garbage) : DeleteOmapRecords(garbage);
-                foreach (bool step in steps)
+                foreach (bool step in DeleteInSteps(garbage))
                 {
                     yield return step;
                 }
@@ -98,6 +96,9 @@ internal sealed class GarbageCollector(EngineContext engine)
             }
         }
     }
+
+    private IEnumerable<bool> DeleteInSteps(Garbage garbage) =>
+        garbage.Kind == GarbageKind.Objects ? DeleteObjects(garbage) : DeleteOmapRecords(garbage);
 
     /// <summary>Removes a finished entry, unless it was queued again while it was being collected.</summary>
     private void RemoveFromQueue(Garbage garbage)
@@ -168,16 +169,9 @@ internal sealed class GarbageCollector(EngineContext engine)
     /// </summary>
     private IEnumerable<bool> DeleteOmapRecords(Garbage garbage)
     {
-        // The scan calls this for each record, and pauses when it returns false.
-        List<byte[]> batchKeys = [];
-        bool CollectKey(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
-        {
-            batchKeys.Add(key.ToArray());
-            return batchKeys.Count < BatchSize;
-        }
-
         RecordKind kind = garbage.Kind == GarbageKind.Omap ? RecordKind.Omap : RecordKind.OmapHistory;
-        IndexScan scan = _key.Begin(kind).Number(garbage.Id).ToScan(CollectKey);
+        List<byte[]> batchKeys = [];
+        IndexScan scan = CreateBatchScan(kind, omapId: garbage.Id, batchKeys);
         HistoryEntry lastExamined = new(Name: "", Generation: 0);
         while (!scan.IsAtEnd)
         {
@@ -189,6 +183,18 @@ internal sealed class GarbageCollector(EngineContext engine)
             scan.IsDone = false;
             batchKeys.Clear();
         }
+    }
+
+    /// <summary>Creates a scan that adds an omap's record keys to a list, and pauses when a batch is full.</summary>
+    private IndexScan CreateBatchScan(RecordKind kind, ulong omapId, List<byte[]> batchKeys)
+    {
+        bool CollectKey(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        {
+            batchKeys.Add(key.ToArray());
+            return batchKeys.Count < BatchSize;
+        }
+
+        return _key.Begin(kind).Number(omapId).ToScan(CollectKey);
     }
 
     /// <summary>Deletes the records with these keys, except for history records that a clone still sees.</summary>
@@ -210,9 +216,8 @@ internal sealed class GarbageCollector(EngineContext engine)
     }
 
     /// <summary>
-    /// Returns the keys of the old values in an omap's history that no snapshot clone needs. A clone needs an old value
-    /// if its generation is after that of the same key's previous old value, and not after the value's own. The caller
-    /// holds the store's lock.
+    /// Returns the keys of the old values in an omap's history that no snapshot clone needs. The caller holds the
+    /// store's lock.
     /// </summary>
     /// <param name="omapId">The omap whose history is being scanned.</param>
     /// <param name="keys">The next record keys of that history, in order.</param>
@@ -230,8 +235,7 @@ internal sealed class GarbageCollector(EngineContext engine)
         foreach (byte[] key in keys)
         {
             HistoryEntry entry = HistoryEntry.FromRecordKey(key);
-            ulong previousGeneration = entry.Name == previous.Name ? previous.Generation : 0;
-            if (!sharing.HasCloneIn(previousGeneration, entry.Generation))
+            if (!IsSeenByAnyClone(sharing, entry, previous))
             {
                 unseen.Add(key);
             }
@@ -240,6 +244,16 @@ internal sealed class GarbageCollector(EngineContext engine)
         }
 
         return unseen;
+    }
+
+    /// <summary>
+    /// Whether a clone needs an old value. It does if its generation is after that of the same key's previous old
+    /// value, and not after the value's own.
+    /// </summary>
+    private static bool IsSeenByAnyClone(OmapSharing sharing, HistoryEntry entry, HistoryEntry previous)
+    {
+        ulong previousGeneration = entry.Name == previous.Name ? previous.Generation : 0;
+        return sharing.HasCloneIn(previousGeneration, entry.Generation);
     }
 
     /// <summary>Identifies an old value in the history of an omap.</summary>

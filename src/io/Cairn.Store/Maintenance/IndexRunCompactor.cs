@@ -362,14 +362,16 @@ internal sealed class IndexRunCompactor(EngineContext engine)
             }
 
             // Clients that are throttled by the merge may continue a little after each read from the disk.
-            if (pages.Reads != readsSoFar)
+            bool hasReadFromDisk = pages.Reads != readsSoFar;
+            if (hasReadFromDisk)
             {
                 readsSoFar = pages.Reads;
                 PaceWriters();
             }
 
             hasMore = records.MoveNext();
-            if (writer.IsFull(engine.TableBytes) || readsSoFar >= maxReads)
+            bool isStepComplete = writer.IsFull(engine.TableBytes) || readsSoFar >= maxReads;
+            if (isStepComplete)
             {
                 break;
             }

@@ -24,7 +24,7 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
     private int _maxEntries = (int)(maxBytes / UnitBytes);
 
     /// <summary>The clock hand, which is the next entry that is considered for eviction.</summary>
-    private int _hand;
+    private int _nextEvictionCandidate;
 
     /// <summary>The entry that was last examined for replacement by a written unit.</summary>
     private int _writeHand;
@@ -149,9 +149,9 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
         _entries.RemoveRange(firstDropped, _entries.Count - firstDropped);
         _slabs[^1].Dispose();
         _slabs.RemoveAt(_slabs.Count - 1);
-        if (_hand >= _entries.Count)
+        if (_nextEvictionCandidate >= _entries.Count)
         {
-            _hand = 0;
+            _nextEvictionCandidate = 0;
         }
 
         return IsOverLimit;
@@ -233,8 +233,8 @@ internal sealed class DataBlockCache(long maxBytes) : IDisposable
     {
         while (true)
         {
-            int at = _hand;
-            _hand = (_hand + 1) % _entries.Count;
+            int at = _nextEvictionCandidate;
+            _nextEvictionCandidate = (_nextEvictionCandidate + 1) % _entries.Count;
             Entry entry = _entries[at];
             if (!entry.IsReferenced)
             {

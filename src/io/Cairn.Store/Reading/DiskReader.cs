@@ -72,21 +72,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         var ranges = new List<FileRange>(1);
         foreach (ExtentRead piece in pieces)
         {
-            // The sampling reads whole blocks, so a piece must start at a block boundary.
-            if (piece.Extent.Position % IBlockFile.BlockSize != 0)
-            {
-                return null;
-            }
-
-            // The file appends the piece's ranges to the list, or extends the last range if the piece continues it.
-            int rangesBefore = ranges.Count;
-            if (!piece.File.TryGetPhysicalRanges(piece.Extent.Position, piece.Extent.Length, ranges))
-            {
-                return null;
-            }
-
-            bool addsRange = ranges.Count > rangesBefore;
-            if (addsRange && !IsBlockCached(piece.File, piece.Extent.Position, scratch))
+            if (!TryAddCachedRanges(piece, ranges, scratch))
             {
                 return null;
             }
@@ -95,6 +81,26 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         ExtentRead last = pieces[^1];
         int lastBlock = last.Extent.Position + last.Extent.Length - scratch.Length;
         return IsBlockCached(last.File, lastBlock, scratch) ? ranges : null;
+    }
+
+    /// <summary>Appends a piece's file ranges to the list, or extends the last range if it continues that.</summary>
+    /// <returns>False if the piece cannot be located, or adds a range and its first block is not cached.</returns>
+    private static bool TryAddCachedRanges(ExtentRead piece, List<FileRange> ranges, Span<byte> scratch)
+    {
+        // The sampling reads whole blocks, so a piece must start at a block boundary.
+        if (piece.Extent.Position % IBlockFile.BlockSize != 0)
+        {
+            return false;
+        }
+
+        int rangesBefore = ranges.Count;
+        if (!piece.File.TryGetPhysicalRanges(piece.Extent.Position, piece.Extent.Length, ranges))
+        {
+            return false;
+        }
+
+        bool continuesLastRange = ranges.Count <= rangesBefore;
+        return continuesLastRange || IsBlockCached(piece.File, piece.Extent.Position, scratch);
     }
 
     /// <summary>Verifies a piece that the caller has read, and copies it into the result.</summary>
@@ -151,7 +157,12 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     /// which goes directly into the result if its layout allows that, and otherwise through a temporary buffer.
     /// </summary>
     /// <returns>Whether all of the data is now in the kernel's page cache.</returns>
-    private bool ReadPinned(IReadOnlyList<ExtentRead> pieces, Span<byte> result, int count, in ReadContext context)
+    private bool ReadPinned(
+        IReadOnlyList<ExtentRead> pieces,
+        Span<byte> result,
+        int requestedBytes,
+        in ReadContext context
+    )
     {
         bool isAllCached = true;
         int next = 0;
@@ -159,9 +170,9 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         {
             Run run;
             bool isCached;
-            if (!result.IsEmpty && CanReadIntoResult(pieces[next], result, count))
+            if (!result.IsEmpty && CanReadIntoResult(pieces[next], result, requestedBytes))
             {
-                run = FindZeroCopyRun(pieces, next, result, count);
+                run = FindZeroCopyRun(pieces, next, result, requestedBytes);
                 isCached = ReadIntoResult(pieces, run, result, context);
             }
             else
@@ -300,7 +311,12 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     /// Returns the longest run from a piece that can be read directly into the result, because its blocks have the same
     /// layout there as on disk. The caller has checked the first piece with <see cref="CanReadIntoResult"/>.
     /// </summary>
-    private static Run FindZeroCopyRun(IReadOnlyList<ExtentRead> pieces, int first, Span<byte> result, int count)
+    private static Run FindZeroCopyRun(
+        IReadOnlyList<ExtentRead> pieces,
+        int first,
+        Span<byte> result,
+        int requestedBytes
+    )
     {
         long from = pieces[first].Extent.Position;
         int last = first;
@@ -308,7 +324,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         {
             ExtentRead next = pieces[last + 1];
             bool continuesRun =
-                CanReadIntoResult(next, result, count)
+                CanReadIntoResult(next, result, requestedBytes)
                 && IsAdjacent(pieces[last], next)
                 && HasSameLayout(pieces[first], next);
             if (!continuesRun || GetAlignedEnd(next.Extent) - from > MaxDirectRunBytes)
@@ -391,9 +407,9 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
 
     /// <summary>
     /// Whether direct I/O can fill a piece's place in the result without overwriting other data. The first
-    /// <paramref name="count"/> bytes of the result are the requested data, and the rest is spare space.
+    /// <paramref name="requestedBytes"/> bytes of the result are for the data, and the rest is spare space.
     /// </summary>
-    private static bool CanReadIntoResult(ExtentRead piece, Span<byte> result, int count)
+    private static bool CanReadIntoResult(ExtentRead piece, Span<byte> result, int requestedBytes)
     {
         // The disk delivers the stored bytes, so the piece must want all of them. Direct I/O also needs the piece to
         // start at a block boundary, both on the disk and in memory.
@@ -404,7 +420,8 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
             return false;
         }
 
-        if (!BulkData.IsAligned(result.Slice(piece.ResultOffset, 0)))
+        bool isAlignedInMemory = BulkData.IsAligned(result.Slice(piece.ResultOffset, length: 0));
+        if (!isAlignedInMemory)
         {
             return false;
         }
@@ -415,7 +432,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         }
 
         // The disk delivers whole blocks, so the rest of the last one must fall into the spare space after the result.
-        bool endsResult = piece.ResultOffset + extent.Length == count;
+        bool endsResult = piece.ResultOffset + extent.Length == requestedBytes;
         return endsResult && piece.ResultOffset + AlignedBuffer.RoundUp(extent.StoredLength) <= result.Length;
     }
 
@@ -435,14 +452,13 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
                 return true;
             }
 
-            // The leading blocks may come from the page cache. The rest is read directly, unless the mode forbids
-            // waiting for the disk.
-            int cachedBytes = context.PageCache == PageCacheMode.Bypass ? 0 : file.ReadIfCached(from, buffer);
-            if (cachedBytes < buffer.Length && context.PageCache != PageCacheMode.CachedOnly)
+            // The leading blocks may come from the page cache. The rest is read directly.
+            bool mayUseCache = context.PageCache != PageCacheMode.Bypass;
+            bool mayUseDisk = context.PageCache != PageCacheMode.CachedOnly;
+            int cachedBytes = mayUseCache ? file.ReadIfCached(from, buffer) : 0;
+            if (cachedBytes < buffer.Length && mayUseDisk)
             {
-                long startedAt = Stopwatch.GetTimestamp();
-                file.Read(from + cachedBytes, buffer[cachedBytes..]);
-                Latency.Record(startedAt);
+                ReadAndRecordLatency(file, from + cachedBytes, buffer[cachedBytes..]);
             }
 
             return cachedBytes == buffer.Length;
@@ -454,6 +470,13 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
                 e
             );
         }
+    }
+
+    private void ReadAndRecordLatency(IBlockFile file, long from, Span<byte> buffer)
+    {
+        long startedAt = Stopwatch.GetTimestamp();
+        file.Read(from, buffer);
+        Latency.Record(startedAt);
     }
 
     private static void VerifyChecksums(ExtentRead piece, ReadOnlySpan<byte> stored, in ReadContext context)

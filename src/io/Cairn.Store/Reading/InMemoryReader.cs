@@ -80,28 +80,28 @@ internal sealed class InMemoryReader(EngineContext engine)
     )
     {
         int to = from + destination.Length;
-        int done = 0;
+        int previousEnd = 0;
         foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
         {
             Extent extent = ChunkSlicer.Clip(overlapping, from, to);
-            int start = extent.Offset - from;
-            destination[done..start].Clear(); // The gap before the extent is a hole.
+            int offsetInDestination = extent.Offset - from;
+            destination[previousEnd..offsetInDestination].Clear(); // The gap before the extent is a hole.
 
-            Span<byte> part = destination.Slice(start, extent.Length);
+            Span<byte> target = destination.Slice(offsetInDestination, extent.Length);
             if (extent.IsStaged)
             {
-                engine.Staging.Get(extent.Write).Data.Slice(extent.Position, extent.Length).CopyTo(part);
+                engine.Staging.Get(extent.Write).Data.Slice(extent.Position, extent.Length).CopyTo(target);
             }
-            else if (!TryCopyStoredExtent(extent, part, mode))
+            else if (!TryCopyStoredExtent(extent, target, mode))
             {
                 fromDisk ??= [];
-                fromDisk.Add(CreateDiskRead(extent, resultOffset + start));
+                fromDisk.Add(CreateDiskRead(extent, resultOffset + offsetInDestination));
             }
 
-            done = start + extent.Length;
+            previousEnd = offsetInDestination + extent.Length;
         }
 
-        destination[done..].Clear(); // Whatever follows the last extent is a hole too.
+        destination[previousEnd..].Clear(); // Whatever follows the last extent is a hole too.
     }
 
     private ExtentRead CreateDiskRead(in Extent extent, int resultOffset) =>

@@ -58,21 +58,28 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         long sum = 0;
         foreach (KeyspaceRange range in ranges)
         {
-            bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
-            {
-                // The scan also finds heads, and after a split, the objects of other PGs that share the keyspace.
-                ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
-                if (id.Snapshot != ObjectId.Head && range.Contains(id.SortHash))
-                {
-                    sum += GetOwnedBytes(range.Keyspace, id, value);
-                }
-
-                return true;
-            }
-
-            scan(_key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(Visit));
+            sum += SumCloneBytesIn(range);
         }
 
+        return sum;
+    }
+
+    private long SumCloneBytesIn(KeyspaceRange range)
+    {
+        long sum = 0;
+        bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        {
+            // The scan also finds heads, and after a split, the objects of other PGs that share the keyspace.
+            ObjectId id = RecordKeyReader.ReadObjectId(key, pool);
+            if (id.Snapshot != ObjectId.Head && range.Contains(id.SortHash))
+            {
+                sum += GetOwnedBytes(range.Keyspace, id, value);
+            }
+
+            return true;
+        }
+
+        scan(_key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(Visit));
         return sum;
     }
 
@@ -80,6 +87,10 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
     private IEnumerable<KeyspaceRange> GetRemainingRanges(ObjectId? after) =>
         ranges.SkipWhile(range => after is not null && range.Last < after.SortHash);
 
+    /// <summary>
+    /// Adds the heads (live objects, as opposed to clones) of one range that follow <paramref name="after"/>, until the
+    /// list has <paramref name="max"/> entries. The scan continues while its visitor returns true.
+    /// </summary>
     private void AddHeads(KeyspaceRange range, ObjectId? after, int max, List<(ObjectId Id, ObjectStat Stat)> found)
     {
         bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
@@ -90,16 +101,20 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
                 return true;
             }
 
-            // A cached onode may be newer than its record.
-            Onode? cached = catalog.FindCached(range.Keyspace, id);
-            ObjectStat stat = cached?.Stat ?? OnodeCodec.DecodeStat(value, out _);
-            found.Add((id, stat));
+            found.Add((id, GetStat(range.Keyspace, id, value)));
             return found.Count < max;
         }
 
         byte[] from = GetHeadScanStart(range, after);
         byte[] to = _key.Begin(RecordKind.Head).Number(range.Keyspace).Hash(range.Last).ToPrefixEnd();
         scan(new IndexScan(from, to, Visit));
+    }
+
+    /// <summary>Returns an object's attributes from its cached onode, which may be newer, or its record.</summary>
+    private ObjectStat GetStat(ulong keyspace, ObjectId id, ReadOnlySpan<byte> record)
+    {
+        Onode? cached = catalog.FindCached(keyspace, id);
+        return cached?.Stat ?? OnodeCodec.DecodeStat(record, out _);
     }
 
     private byte[] GetHeadScanStart(KeyspaceRange range, ObjectId? after)
@@ -142,7 +157,7 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
                 visitor.SkippedGroup = null;
             }
 
-            records.IsDone = false;
+            records.IsDone = false; // This resumes the stopped scan.
             scan(records);
         }
     }

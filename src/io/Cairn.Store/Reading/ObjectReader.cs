@@ -61,13 +61,10 @@ internal sealed class ObjectReader
     {
         // A read for sending differs from a random read only in how the data on disk is delivered.
         bool isForSend = mode == CacheMode.RandomForSend;
-        if (isForSend)
-        {
-            mode = CacheMode.Random;
-        }
+        CacheMode cacheMode = isForSend ? CacheMode.Random : mode;
 
         PendingRead read;
-        Task? awaitedReadahead = null;
+        Task? readaheadToAwait = null;
         using (_engine.StoreLock.Enter())
         {
             Onode? onode = FindObject(pg, id, offset, length);
@@ -80,17 +77,17 @@ internal sealed class ObjectReader
             (StoreBuffer buffer, Memory<byte> memory) = RentBuffer(count);
 
             // A read belongs to a stream if it continues the previous read of the object. Only a stream is read ahead.
-            ReadaheadState? stream = TrackStream(onode, offset, count, mode, isRetry);
+            ReadaheadState? stream = TrackStream(onode, offset, count, cacheMode, isRetry);
             if (stream is not null)
             {
-                mode = CacheMode.Sequential;
+                cacheMode = CacheMode.Sequential;
             }
 
-            List<ExtentRead>? fromDisk = _memory.CopyFromMemory(onode, offset, memory.Span[..count], mode);
+            List<ExtentRead>? fromDisk = _memory.CopyFromMemory(onode, offset, memory.Span[..count], cacheMode);
             if (stream is not null)
             {
                 bool mayWait = fromDisk is not null && !isRetry;
-                awaitedReadahead = ContinueReadahead(onode, stream, offset, count, mayWait);
+                readaheadToAwait = ContinueReadahead(onode, stream, offset, count, mayWait);
             }
 
             _engine.Catalog.TrimCache();
@@ -104,7 +101,7 @@ internal sealed class ObjectReader
             _engine.WasReadFromDisk = true;
 
             // The segments must not be reused while they are read without the lock. A retry looks up its pieces again.
-            if (awaitedReadahead is null)
+            if (readaheadToAwait is null)
             {
                 DiskReadTracker.PinSegments(fromDisk);
             }
@@ -112,14 +109,14 @@ internal sealed class ObjectReader
             read = new PendingRead(onode, buffer, memory, count, fromDisk);
         }
 
-        if (awaitedReadahead is not null)
+        if (readaheadToAwait is not null)
         {
             // The retry starts over with a new buffer.
             read.Buffer.Dispose();
-            return ReadAfterReadaheadAsync(awaitedReadahead, pg, id, offset, length, mode);
+            return ReadAfterReadaheadAsync(readaheadToAwait, pg, id, offset, length, cacheMode);
         }
 
-        return _stored.FinishRead(read, mode, isForSend);
+        return _stored.FinishRead(read, cacheMode, isForSend);
     }
 
     /// <summary>Starts the next readahead of a sequential stream if one is needed. The caller holds the lock.</summary>

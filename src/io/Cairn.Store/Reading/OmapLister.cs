@@ -140,23 +140,9 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
     {
         List<KeyValuePair<string, byte[]?>> entries = [];
 
-        // Of the old values of a key, the clone sees the first one at or after its own generation.
-        bool IsSeenByClone(string name, ulong recordGeneration) =>
-            recordGeneration >= generation && (entries.Count == 0 || entries[^1].Key != name);
-
         bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> record)
         {
-            var fields = new RecordKeyReader(key);
-            fields.ReadNumber(); // This skips the omap ID.
-            string name = fields.ReadText();
-
-            // Every current value is listed. Only the key of a history record continues with a generation.
-            if (kind == RecordKind.Omap || IsSeenByClone(name, recordGeneration: fields.ReadNumber()))
-            {
-                byte[]? value = record.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(record);
-                entries.Add(new(name, value));
-            }
-
+            AddIfVisible(kind, key, record, entries);
             return entries.Count < max;
         }
 
@@ -164,6 +150,32 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         byte[] end = to is null ? GetPrefix(kind).ToPrefixEnd() : GetKey(kind, to).ToArray();
         index.Scan(new IndexScan(start, end, Visit));
         return entries;
+    }
+
+    /// <summary>Adds the entry of a record, unless it is an old value that the clone does not see.</summary>
+    private void AddIfVisible(
+        RecordKind kind,
+        ReadOnlySpan<byte> key,
+        ReadOnlySpan<byte> record,
+        List<KeyValuePair<string, byte[]?>> entries
+    )
+    {
+        var fields = new RecordKeyReader(key);
+        fields.ReadNumber(); // This skips the omap ID.
+        string name = fields.ReadText();
+        if (kind == RecordKind.OmapHistory)
+        {
+            // Of the old values of a key, the clone sees the first one at or after its own generation.
+            ulong recordGeneration = fields.ReadNumber();
+            bool isAlreadyListed = entries.Count > 0 && entries[^1].Key == name;
+            if (recordGeneration < generation || isAlreadyListed)
+            {
+                return;
+            }
+        }
+
+        byte[]? value = record.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(record);
+        entries.Add(new(name, value));
     }
 
     /// <summary>Returns the start that the keys of all of the omap's records of this kind share.</summary>

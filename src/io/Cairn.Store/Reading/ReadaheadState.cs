@@ -13,32 +13,32 @@ internal sealed class ReadaheadState(int maxWindow)
 {
     public const int MinWindow = 128 << 10;
 
-    private int _window = MinWindow;
+    private int _windowBytes = MinWindow;
 
     // This is the range of the latest readahead.
-    private ulong _from;
-    private ulong _to;
+    private ulong _latestFrom;
+    private ulong _latestTo;
 
     /// <summary>The readahead in progress. It completes when the window is in the cache.</summary>
     public Task Pending { get; set; } = Task.CompletedTask;
 
     /// <summary>Whether the range is already being read ahead. Reading it again would only be slower.</summary>
-    public bool IsInFlight(ulong from, ulong to) => !Pending.IsCompleted && from < _to && to > _from;
+    public bool IsInFlight(ulong from, ulong to) => !Pending.IsCompleted && from < _latestTo && to > _latestFrom;
 
     /// <summary>
     /// Returns the range to read ahead once the reader has reached <paramref name="readEnd"/>, which may be empty.
     /// </summary>
     public (ulong From, ulong To) GetDueRange(ulong readEnd, ulong size)
     {
-        ulong from = Math.Max(_to, readEnd);
-        ulong to = Math.Min(size, readEnd + (ulong)_window);
+        ulong from = Math.Max(_latestTo, readEnd);
+        ulong to = Math.Min(size, readEnd + (ulong)_windowBytes);
         if (from >= to)
         {
             return default;
         }
 
         ulong bytesAhead = from - readEnd;
-        bool isDue = bytesAhead <= (ulong)_window / 2;
+        bool isDue = bytesAhead <= (ulong)_windowBytes / 2;
         return isDue ? (from, to) : default;
     }
 
@@ -58,15 +58,15 @@ internal sealed class ReadaheadState(int maxWindow)
 
         // A new readahead waits for the previous one, unless the reader is past that window. It has then consumed all
         // of it, so the task is about to complete.
-        if (!Pending.IsCompleted && readEnd < _to)
+        if (!Pending.IsCompleted && readEnd < _latestTo)
         {
             return default;
         }
 
         // The reads are still sequential, so the next window is twice as large.
-        _window = Math.Min(2 * _window, maxWindow);
-        _from = from;
-        _to = to;
+        _windowBytes = Math.Min(2 * _windowBytes, maxWindow);
+        _latestFrom = from;
+        _latestTo = to;
         return (from, to);
     }
 }

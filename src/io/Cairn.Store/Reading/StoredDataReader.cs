@@ -95,11 +95,7 @@ internal sealed class StoredDataReader
     private ValueTask<StoreBuffer?> ServeSmallRead(in PendingRead read)
     {
         DiskRing? ring = DiskRing.Current;
-
-        // After several misses in a row, a read on a ring uses the page cache only now and then, to notice when it
-        // helps again.
-        bool usesPageCache =
-            ring is null || _consecutiveMisses < MissThreshold || _consecutiveMisses % ProbeInterval == 0;
+        bool usesPageCache = ring is null || IsPageCacheWorthTrying();
         if (usesPageCache && TryReadFromPageCache(read))
         {
             _consecutiveMisses = 0;
@@ -115,6 +111,12 @@ internal sealed class StoredDataReader
 
         return new ValueTask<StoreBuffer?>(ReadOnThreadPool(read, CacheMode.Random));
     }
+
+    /// <summary>
+    /// After several misses in a row, the page cache is tried only now and then, to notice when it helps again.
+    /// </summary>
+    private bool IsPageCacheWorthTrying() =>
+        _consecutiveMisses < MissThreshold || _consecutiveMisses % ProbeInterval == 0;
 
     /// <summary>
     /// Completes the read synchronously if the data is in the kernel's page cache, which is faster than handing it to

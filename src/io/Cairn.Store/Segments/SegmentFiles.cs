@@ -72,19 +72,7 @@ internal sealed class SegmentFiles(IBlockStorage storage, int segmentBytes)
     /// <exception cref="DiskFullException">The file system has no space for the file.</exception>
     public IBlockFile PrepareForWal(Segment segment)
     {
-        if (segment.File is null)
-        {
-            IBlockFile file = OpenForPreparation(segment);
-            if (!segment.IsPrewritten)
-            {
-                // Bulk data may be the first to use this file, and the sync that makes it durable does not cover the
-                // file's name and allocation.
-                file.Allocate(0, segmentBytes);
-                storage.SyncDirectory(SegmentTable.DirectoryName);
-            }
-
-            segment.File = file;
-        }
+        segment.File ??= OpenAndAllocate(segment);
 
         // If the first write to a block is slower than later ones, that cost is paid now instead of in commits.
         if (!segment.IsPrewritten && segment.File.HasFirstWritePenalty)
@@ -95,6 +83,21 @@ internal sealed class SegmentFiles(IBlockStorage storage, int segmentBytes)
 
         segment.IsPrewritten = true;
         return segment.File;
+    }
+
+    /// <summary>Opens a slot's file, and allocates its space unless all of it has been written before.</summary>
+    private IBlockFile OpenAndAllocate(Segment segment)
+    {
+        IBlockFile file = OpenForPreparation(segment);
+        if (!segment.IsPrewritten)
+        {
+            // Bulk data may be the first to use this file, and the sync that makes it durable does not cover the
+            // file's name and allocation.
+            file.Allocate(0, segmentBytes);
+            storage.SyncDirectory(SegmentTable.DirectoryName);
+        }
+
+        return file;
     }
 
     /// <summary>

@@ -160,30 +160,37 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
     public (Segment Segment, int Position)? TryAllocate(AppendStream stream, int bytes)
     {
         Invariant.Require(bytes <= segmentBytes, $"an append of {bytes} bytes must fit in one segment");
-        Segment? open = _open[(int)stream];
-
-        // A segment that has no room for the append is sealed, and the rest of it stays unused.
-        if (open is not null && open.WriteOffset + bytes > segmentBytes)
-        {
-            Seal(open);
-            open = null;
-            _open[(int)stream] = null;
-        }
-
+        Segment? open = FindOrOpenSegment(stream, bytes);
         if (open is null)
         {
-            open = TryOpenSegment(stream);
-            if (open is null)
-            {
-                return null;
-            }
-
-            _open[(int)stream] = open;
+            return null;
         }
 
         int position = open.WriteOffset;
         open.WriteOffset += AlignedBuffer.RoundUp(bytes);
         return (open, position);
+    }
+
+    /// <summary>Returns the stream's open segment if it has room for an append, or else opens a new one.</summary>
+    /// <returns>Null if no slot is free for this stream.</returns>
+    private Segment? FindOrOpenSegment(AppendStream stream, int bytes)
+    {
+        Segment? open = _open[(int)stream];
+        if (open is not null)
+        {
+            if (open.WriteOffset + bytes <= segmentBytes)
+            {
+                return open;
+            }
+
+            // The rest of the sealed segment stays unused.
+            Seal(open);
+            _open[(int)stream] = null;
+        }
+
+        Segment? opened = TryOpenSegment(stream);
+        _open[(int)stream] = opened;
+        return opened;
     }
 
     /// <summary>Returns the size of the largest append that still fits in the stream's open segment.</summary>

@@ -39,9 +39,9 @@ internal sealed class InPlaceDestager(EngineContext engine)
                 return;
             }
 
-            if (CanDestageInline(blob))
+            if (blob.Chunk is not null && CanDestageInline(blob))
             {
-                DestageInPlace(blob.Chunk!, extentIndex: 0, blob);
+                DestageInPlace(blob.Chunk, extentIndex: 0, blob);
             }
 
             AdvancePastCandidate(blob);

@@ -133,28 +133,37 @@ internal sealed class StagingTable
     /// </summary>
     private void Unlink(StagedBlob blob)
     {
-        StagedBlob? previous = null;
         if (ReferenceEquals(blob, Oldest))
         {
-            Oldest = blob.Newer;
-            if (ReferenceEquals(blob, _lastDeferred))
-            {
-                _lastDeferred = null;
-            }
-        }
-        else
-        {
-            Invariant.Require(
-                ReferenceEquals(blob, NextCandidate),
-                $"staged write {blob.Id} is neither the oldest write nor the next candidate"
-            );
-            previous = _lastDeferred!;
-            previous.Newer = blob.Newer;
+            UnlinkOldest(blob);
+            return;
         }
 
+        Invariant.Require(
+            ReferenceEquals(blob, NextCandidate),
+            $"staged write {blob.Id} is neither the oldest write nor the next candidate"
+        );
+
+        // The next candidate is the oldest write unless one has been deferred, so there is one here.
+        StagedBlob previous = _lastDeferred!;
+        previous.Newer = blob.Newer;
         if (ReferenceEquals(blob, _newest))
         {
             _newest = previous;
+        }
+    }
+
+    private void UnlinkOldest(StagedBlob oldest)
+    {
+        Oldest = oldest.Newer;
+        if (ReferenceEquals(oldest, _lastDeferred))
+        {
+            _lastDeferred = null;
+        }
+
+        if (ReferenceEquals(oldest, _newest))
+        {
+            _newest = null;
         }
     }
 

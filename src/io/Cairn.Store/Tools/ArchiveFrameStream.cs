@@ -73,14 +73,10 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         int headerLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(HeaderLengthOffset));
         int dataLength = BinaryPrimitives.ReadInt32LittleEndian(preamble.AsSpan(DataLengthOffset));
 
-        // Two zero lengths mark the end. The checksum of that frame covers the preambles of all earlier frames.
-        if (headerLength == 0 && dataLength == 0)
+        bool isEndMarker = headerLength == 0 && dataLength == 0;
+        if (isEndMarker)
         {
-            if (checksum != _archiveChecksum)
-            {
-                throw new MalformedDataException("PG export is corrupt: some frames are missing");
-            }
-
+            ThrowIfFramesAreMissing(checksum);
             return null;
         }
 
@@ -99,6 +95,15 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         }
 
         return StoreTransactionCodec.Decode(frame.AsSpan(0, headerLength), frame.AsMemory(headerLength));
+    }
+
+    /// <summary>Verifies the checksum of the end marker, which covers the preambles of all earlier frames.</summary>
+    private void ThrowIfFramesAreMissing(uint checksum)
+    {
+        if (checksum != _archiveChecksum)
+        {
+            throw new MalformedDataException("PG export is corrupt: some frames are missing");
+        }
     }
 
     /// <summary>Encodes the two lengths of a frame, and a checksum of those lengths, the header and the data.</summary>

@@ -24,15 +24,21 @@ public static class DiskTool
     /// <exception cref="StoreFormatException">The path is a directory that contains no store.</exception>
     public static LockedDisk OpenExclusive(string path)
     {
-        // A device is wiped by zeroing its two ends, and its LUKS header if it is encrypted.
-        if (!Directory.Exists(path))
-        {
-            RawDevice device = new(path);
-            DiskContent content = Inspect(path);
-            int headerBytes = content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0;
-            return new LockedDisk(device, content, wipe: () => ZeroHeadAndTail(device, headerBytes));
-        }
+        return Directory.Exists(path) ? LockDirectory(path) : LockDevice(path);
+    }
 
+    /// <summary>Locks a device. It is wiped by zeroing its two ends, and its LUKS header if it is encrypted.</summary>
+    private static LockedDisk LockDevice(string path)
+    {
+        RawDevice device = new(path);
+        DiskContent content = Inspect(path);
+        int headerBytes = content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0;
+        return new LockedDisk(device, content, wipe: () => ZeroHeadAndTail(device, headerBytes));
+    }
+
+    /// <summary>Locks the store in a directory, and rejects one that only links to a device.</summary>
+    private static LockedDisk LockDirectory(string path)
+    {
         FileInfo block = new(Path.Combine(path, BlockStorageFactory.BlockName));
         string? target = block.LinkTarget;
         if (target is not null)

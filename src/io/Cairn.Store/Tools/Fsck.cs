@@ -109,28 +109,10 @@ internal sealed class Fsck(EngineContext engine)
     /// </summary>
     private void CheckObjects(Collection collection, bool isRemoved)
     {
-        const int BatchSize = 1024;
-        KeyspaceLister lister = new(
-            engine.Catalog,
-            engine.Index.ScanBlocking,
-            collection.Pg.Pool,
-            collection.Keyspaces.List()
-        );
-
-        // There is one listing for the clones and one for the heads. Each returns the batch after a given object.
         long cloneBytes = 0;
-        foreach (Func<ObjectId?, List<ObjectId>> listAfter in lister.GetCloneAndHeadListings(BatchSize))
+        foreach (ObjectId id in EnumerateClonesAndHeads(collection))
         {
-            List<ObjectId> batch = listAfter(null);
-            while (batch.Count > 0)
-            {
-                foreach (ObjectId id in batch)
-                {
-                    cloneBytes += CheckObject(collection, id, isRemoved);
-                }
-
-                batch = listAfter(batch[^1]);
-            }
+            cloneBytes += CheckObject(collection, id, isRemoved);
         }
 
         // The recorded total is null if it is unknown, as after a split.
@@ -140,6 +122,29 @@ internal sealed class Fsck(EngineContext engine)
                 $"pg {collection.Pg} is recorded as having {collection.CloneBytes} bytes in clones, "
                     + $"but actually has {cloneBytes}"
             );
+        }
+    }
+
+    private IEnumerable<ObjectId> EnumerateClonesAndHeads(Collection collection)
+    {
+        const int BatchSize = 1024;
+        KeyspaceLister lister = new(
+            engine.Catalog,
+            engine.Index.ScanBlocking,
+            collection.Pg.Pool,
+            collection.Keyspaces.List()
+        );
+
+        // There is one listing for the clones and one for the heads. Each returns the batch after a given object.
+        foreach (Func<ObjectId?, List<ObjectId>> listAfter in lister.GetCloneAndHeadListings(BatchSize))
+        {
+            for (List<ObjectId> batch = listAfter(null); batch.Count > 0; batch = listAfter(batch[^1]))
+            {
+                foreach (ObjectId id in batch)
+                {
+                    yield return id;
+                }
+            }
         }
     }
 
@@ -202,7 +207,8 @@ internal sealed class Fsck(EngineContext engine)
     /// </summary>
     private void CheckCloneChain(Onode onode, string name)
     {
-        if (onode.OlderSnapshot != 0)
+        bool hasOlderClone = onode.OlderSnapshot != 0;
+        if (hasOlderClone)
         {
             Onode? older = engine.Catalog.Find(onode.Collection, onode.OlderId);
             if (older is null || older.NewerSnapshot != onode.Id.Snapshot)
@@ -213,7 +219,8 @@ internal sealed class Fsck(EngineContext engine)
             }
         }
 
-        if (onode.NewerSnapshot != 0)
+        bool hasNewerVersion = onode.NewerSnapshot != 0;
+        if (hasNewerVersion)
         {
             Onode? newer = engine.Catalog.Find(onode.Collection, onode.Id.AtSnapshot(onode.NewerSnapshot));
             if (newer is null || newer.OlderSnapshot != onode.Id.Snapshot)
@@ -393,6 +400,18 @@ internal sealed class Fsck(EngineContext engine)
     /// </summary>
     private void CheckFiles()
     {
+        NoteUnusedSegmentFiles();
+
+        int walFiles = WalFormat.List(engine.Storage).Count;
+        _notes.Add(
+            $"{walFiles} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
+                + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet flushed to segments"
+        );
+    }
+
+    /// <summary>Adds notes on the segment files that have no live data or do not belong to the store.</summary>
+    private void NoteUnusedSegmentFiles()
+    {
         int unusedSegments = 0;
         foreach (string name in engine.Storage.List(SegmentTable.DirectoryName).Where(static n => n != ".keep"))
         {
@@ -414,11 +433,5 @@ internal sealed class Fsck(EngineContext engine)
         }
 
         _notes.Add($"{unusedSegments} segment file(s) contain no live data and will be reused");
-
-        int walFiles = WalFormat.List(engine.Storage).Count;
-        _notes.Add(
-            $"{walFiles} WAL file(s), {engine.Manifest.Runs.Count} index run(s) totaling "
-                + $"{engine.Manifest.RunBytes} bytes, {engine.Staging.Count} small write(s) not yet flushed to segments"
-        );
     }
 }

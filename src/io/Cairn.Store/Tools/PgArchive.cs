@@ -80,14 +80,7 @@ internal static class PgArchive
         var frames = new ArchiveFrameStream(input, header);
         if (store.CollectionExists(pg))
         {
-            bool hasMetadata = store.ListMeta(pg, from: "", to: "\uffff").Count > 0;
-            if (hasMetadata)
-            {
-                throw new ArgumentException($"pg {pg} already exists in this store; remove it first");
-            }
-
-            // A collection without metadata is what an interrupted import leaves.
-            await SubmitOpAsync(store, pg, new RemoveCollection(), cancellationToken);
+            await RemoveInterruptedImportAsync(store, pg, cancellationToken);
         }
 
         try
@@ -105,6 +98,23 @@ internal static class PgArchive
 
             throw;
         }
+    }
+
+    /// <summary>Removes what an interrupted import has left of a PG, and throws if the PG is complete.</summary>
+    private static async Task RemoveInterruptedImportAsync(
+        ObjectStore store,
+        PgId pg,
+        CancellationToken cancellationToken
+    )
+    {
+        bool hasMetadata = store.ListMeta(pg, from: "", to: "\uffff").Count > 0;
+        if (hasMetadata)
+        {
+            throw new ArgumentException($"pg {pg} already exists in this store; remove it first");
+        }
+
+        // A collection without metadata is what an interrupted import leaves.
+        await SubmitOpAsync(store, pg, new RemoveCollection(), cancellationToken);
     }
 
     /// <summary>
@@ -262,7 +272,7 @@ internal static class PgArchive
     )
     {
         var transaction = new StoreTransaction().Add(new CreateCollection());
-        foreach ((string key, byte[] value) in store.ListMeta(pg, "", "\uffff"))
+        foreach ((string key, byte[] value) in store.ListMeta(pg, from: "", to: "\uffff"))
         {
             transaction.Add(new SetMeta(key, value));
             if (transaction.Ops.Count >= MaxKeys)
@@ -352,51 +362,70 @@ internal static class PgArchive
         CancellationToken cancellationToken
     )
     {
-        // Operations collect in this transaction until they are written as a frame.
-        StoreTransaction transaction = CreateResetTransaction(id, store.GetXattrs(pg, state.Id), ranges);
-
-        async Task WriteFrameAsync()
+        var frame = new FrameBuilder(output, CreateResetTransaction(id, store.GetXattrs(pg, state.Id), ranges));
+        foreach (StoredRange range in ranges)
         {
-            await output.WriteAsync(transaction, cancellationToken);
-            transaction = new StoreTransaction();
-        }
-
-        // Each piece of data ends a frame, because its buffer is valid only until it is disposed.
-        IEnumerable<StoredRange> allocated = ranges.SelectMany(r =>
-            store.ListAllocatedRanges(pg, state.Id, r.Offset, r.Length)
-        );
-        foreach (StoredRange range in allocated)
-        {
-            ulong offset = range.Offset;
-            while (offset < range.End)
+            foreach (StoredRange allocated in store.ListAllocatedRanges(pg, state.Id, range.Offset, range.Length))
             {
-                int length = (int)Math.Min(MaxDataBytes, range.End - offset);
-                using StoreBuffer? data = await store.ReadAsync(pg, state.Id, offset, length, cancellationToken);
-                transaction.Add(new WriteData(id, offset, data!.Memory));
-                offset += (ulong)data.Memory.Length;
-                await WriteFrameAsync();
+                await ExportDataAsync(store, pg, source: state.Id, target: id, allocated, frame, cancellationToken);
             }
         }
 
-        // The omap is exported in full, with one frame for each page of keys.
-        foreach (IReadOnlyList<KeyValuePair<string, byte[]>> page in EnumerateOmapPages(store, pg, state.Id))
-        {
-            foreach ((string key, byte[] value) in page)
-            {
-                transaction.Add(new SetOmap(id, key, value));
-            }
+        await ExportOmapAsync(store, pg, source: state.Id, target: id, frame, cancellationToken);
 
-            await WriteFrameAsync();
-        }
-
-        AddStatOps(transaction, id, state.Stat);
+        AddStatOps(frame.Transaction, id, state.Stat);
         bool isClone = state.Id.Snapshot != ObjectId.Head;
         if (isClone)
         {
-            transaction.Add(new CloneObject(id, state.Id));
+            frame.Transaction.Add(new CloneObject(id, state.Id));
         }
 
-        await WriteFrameAsync();
+        await frame.FlushAsync(cancellationToken);
+    }
+
+    /// <summary>Exports a range of the source's data as writes to the target.</summary>
+    private static async Task ExportDataAsync(
+        ObjectStore store,
+        PgId pg,
+        ObjectId source,
+        ObjectId target,
+        StoredRange range,
+        FrameBuilder frame,
+        CancellationToken cancellationToken
+    )
+    {
+        ulong offset = range.Offset;
+        while (offset < range.End)
+        {
+            int length = (int)Math.Min(MaxDataBytes, range.End - offset);
+            using StoreBuffer? data = await store.ReadAsync(pg, source, offset, length, cancellationToken);
+            frame.Transaction.Add(new WriteData(target, offset, data!.Memory));
+            offset += (ulong)data.Memory.Length;
+
+            // Each piece of data ends a frame, because its buffer is valid only until it is disposed.
+            await frame.FlushAsync(cancellationToken);
+        }
+    }
+
+    /// <summary>Exports the source's whole omap to the target, with one frame for each page of keys.</summary>
+    private static async Task ExportOmapAsync(
+        ObjectStore store,
+        PgId pg,
+        ObjectId source,
+        ObjectId target,
+        FrameBuilder frame,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (IReadOnlyList<KeyValuePair<string, byte[]>> page in EnumerateOmapPages(store, pg, source))
+        {
+            foreach ((string key, byte[] value) in page)
+            {
+                frame.Transaction.Add(new SetOmap(target, key, value));
+            }
+
+            await frame.FlushAsync(cancellationToken);
+        }
     }
 
     /// <summary>
@@ -508,6 +537,19 @@ internal static class PgArchive
                 var transaction = new StoreTransaction().Add(new WriteData(id, offset, data!.Memory));
                 await output.WriteAsync(transaction, cancellationToken);
             }
+        }
+    }
+
+    /// <summary>Collects operations in a transaction until they are written as one frame.</summary>
+    private sealed class FrameBuilder(ArchiveFrameStream output, StoreTransaction initial)
+    {
+        public StoreTransaction Transaction { get; private set; } = initial;
+
+        /// <summary>Writes the collected operations, and starts an empty transaction.</summary>
+        public async Task FlushAsync(CancellationToken cancellationToken)
+        {
+            await output.WriteAsync(Transaction, cancellationToken);
+            Transaction = new StoreTransaction();
         }
     }
 }

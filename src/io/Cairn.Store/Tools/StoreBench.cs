@@ -51,28 +51,41 @@ internal static class StoreBench
         await store.SubmitAsync(Pg, createPg, cancellationToken);
         try
         {
-            long started = clock.GetTimestamp();
-            Task<TimeSpan[]> StartWriter(int writer) =>
-                Task.Run(
-                    () => WriteAsync(store, writer, writeBytes, started, duration, clock, cancellationToken),
-                    cancellationToken
-                );
-
-            var tasks = new Task<TimeSpan[]>[writers];
-            for (int writer = 0; writer < writers; writer++)
-            {
-                tasks[writer] = StartWriter(writer);
-            }
-
-            TimeSpan[][] latenciesByWriter = await Task.WhenAll(tasks);
-            TimeSpan elapsed = clock.GetElapsedTime(started);
-            return Summarize(latenciesByWriter, writeBytes, elapsed);
+            return await MeasureAsync(store, writeBytes, writers, duration, clock, cancellationToken);
         }
         finally
         {
             var removePg = new StoreTransaction().Add(new RemoveCollection());
             await store.SubmitAsync(Pg, removePg, CancellationToken.None);
         }
+    }
+
+    /// <summary>Runs the writers concurrently, and summarizes their latencies.</summary>
+    private static async Task<StoreBenchResult> MeasureAsync(
+        ObjectStore store,
+        int writeBytes,
+        int writers,
+        TimeSpan duration,
+        TimeProvider clock,
+        CancellationToken cancellationToken
+    )
+    {
+        long started = clock.GetTimestamp();
+        Task<TimeSpan[]> StartWriter(int writer) =>
+            Task.Run(
+                () => WriteAsync(store, writer, writeBytes, started, duration, clock, cancellationToken),
+                cancellationToken
+            );
+
+        var tasks = new Task<TimeSpan[]>[writers];
+        for (int writer = 0; writer < writers; writer++)
+        {
+            tasks[writer] = StartWriter(writer);
+        }
+
+        TimeSpan[][] latenciesByWriter = await Task.WhenAll(tasks);
+        TimeSpan elapsed = clock.GetElapsedTime(started);
+        return Summarize(latenciesByWriter, writeBytes, elapsed);
     }
 
     private static StoreBenchResult Summarize(TimeSpan[][] latenciesByWriter, int writeBytes, TimeSpan elapsed)

@@ -40,7 +40,13 @@ internal static class StoreDump
         json.WriteNumber("modified_unix_ms", onode.ModifiedUnixMs);
         WriteXattrs(onode, json);
         WriteOmap(engine, pg, id, json);
+        WriteAllExtents(engine, onode, json);
+        json.WriteEndObject();
+        return true;
+    }
 
+    private static void WriteAllExtents(EngineContext engine, Onode onode, Utf8JsonWriter json)
+    {
         json.WriteStartArray("extents");
         foreach (uint number in onode.EnumerateChunks())
         {
@@ -49,8 +55,6 @@ internal static class StoreDump
         }
 
         json.WriteEndArray();
-        json.WriteEndObject();
-        return true;
     }
 
     /// <summary>Writes a PG's object count, metadata and log, both raw and as the caller decodes them.</summary>

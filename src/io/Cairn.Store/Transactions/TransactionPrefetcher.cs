@@ -15,6 +15,7 @@ namespace Cairn.Store.Transactions;
 internal static class TransactionPrefetcher
 {
     private const int MaxSteps = 8;
+    private const int MaxKeysPerStep = 8;
     private const ulong MaxReadBytes = 4 << 20;
 
     /// <summary>Loads the records that a transaction will need into the cache, by looking them up.</summary>
@@ -29,6 +30,13 @@ internal static class TransactionPrefetcher
             return true;
         }
 
+        PrefetchOps(catalog, collection, transaction);
+        return true;
+    }
+
+    /// <summary>Loads the object and log records for each operation of a transaction into the cache.</summary>
+    private static void PrefetchOps(StoreCatalog catalog, Collection collection, StoreTransaction transaction)
+    {
         // After a clone, an omap change also needs the old value of its key, which the clone keeps.
         bool followsClone = false;
         foreach (StoreOp op in transaction)
@@ -54,8 +62,6 @@ internal static class TransactionPrefetcher
                     break;
             }
         }
-
-        return true;
     }
 
     /// <summary>
@@ -141,7 +147,7 @@ internal static class TransactionPrefetcher
                 PrefetchWrite(catalog, onode, offset: 0, MaxReadBytes);
                 break;
             case OmapGetKeysOp get when !onode.IsClone:
-                foreach (string key in get.Keys.Take(MaxSteps))
+                foreach (string key in get.Keys.Take(MaxKeysPerStep))
                 {
                     catalog.Omap.GetCurrent(onode, key);
                 }

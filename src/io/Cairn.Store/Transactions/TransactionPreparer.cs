@@ -162,10 +162,7 @@ internal sealed class TransactionPreparer(
                 ReadOnlySpan<byte> bytes = data.Span;
                 if (!isBorrowed)
                 {
-                    // Each piece is padded with zeroes to whole blocks.
-                    Span<byte> blocks = copy.Slice(piece.DataOffset, AlignedBuffer.RoundUp(piece.Length));
-                    bytes.CopyTo(blocks);
-                    blocks[piece.Length..].Clear();
+                    CopyPaddedToBlocks(bytes, copy[piece.DataOffset..]);
                 }
 
                 // The data may already carry checksums, which need not be computed again.
@@ -173,6 +170,14 @@ internal sealed class TransactionPreparer(
                 FillChecksums(bytes, precomputed, piece.Checksums);
             }
         }
+    }
+
+    /// <summary>Copies data, and fills the rest of its last block with zeroes.</summary>
+    private static void CopyPaddedToBlocks(ReadOnlySpan<byte> data, Span<byte> destination)
+    {
+        Span<byte> blocks = destination[..AlignedBuffer.RoundUp(data.Length)];
+        data.CopyTo(blocks);
+        blocks[data.Length..].Clear();
     }
 
     /// <summary>Takes over the checksums that came with the data, and computes those of the remaining units.</summary>

@@ -92,7 +92,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     private void AdmitAndEnqueue(
         StoreTransaction transaction,
         PendingTransaction pending,
-        bool more,
+        bool hasMoreToSubmit,
         ref bool isAdmitted
     )
     {
@@ -103,7 +103,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             isAdmitted = true;
 
             Apply(transaction, pending);
-            commits.Enqueue(pending, more);
+            commits.Enqueue(pending, hasMoreToSubmit);
 
             // Each submitter also gives a few earlier writes their permanent location, so that no backlog builds up.
             _inPlaceDestager.DestageDurableWrites();
@@ -142,6 +142,12 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         // This thread is about to block, so the commit thread must take over the commits that it has deferred.
         commits.KickBeforeBlocking();
         using EngineContext.WaitScope waitScope = engine.RegisterWaiter();
+        RetryUntilAdmitted(transaction, pending);
+    }
+
+    /// <summary>Retries admission after each change in the store, as long as maintenance makes progress.</summary>
+    private void RetryUntilAdmitted(StoreTransaction transaction, PendingTransaction pending)
+    {
         long lastProgressRound = MaintenanceRounds;
         SpaceSample lastSample = default;
         while (!TryAdmit(transaction, pending))

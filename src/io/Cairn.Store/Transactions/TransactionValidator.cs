@@ -242,14 +242,7 @@ internal static class TransactionValidator
         if (op is PerObjectStoreOp objectOp)
         {
             ObjectId id = objectOp.Object;
-            Invariant.Require(id.Pool == pg.Pool, $"{id} does not belong to the pool of pg {pg}");
-
-            // Only the head of an object accepts every operation. Any version can be removed, and a pending one can
-            // also be written.
-            Invariant.Require(
-                id.Snapshot == ObjectId.Head || op is RemoveObject || (id.IsPending && op is WriteData),
-                $"{id} is a snapshot clone and cannot be modified"
-            );
+            ValidateTarget(pg, op, id);
 
             // The namespace and the name are stored in one key, so they share the limit.
             longestName = Math.Max(longestName, id.Namespace.Length + id.Name.Length);
@@ -258,6 +251,19 @@ internal static class TransactionValidator
         RequireArgument(
             longestName <= MaxNameLength,
             $"a name of {longestName} characters exceeds the limit of {MaxNameLength}"
+        );
+    }
+
+    /// <summary>Checks that an object is in the pool of the PG, and accepts the operation.</summary>
+    private static void ValidateTarget(PgId pg, StoreOp op, ObjectId id)
+    {
+        Invariant.Require(id.Pool == pg.Pool, $"{id} does not belong to the pool of pg {pg}");
+
+        // Only the head of an object accepts every operation. Any version can be removed, and a pending one can
+        // also be written.
+        Invariant.Require(
+            id.Snapshot == ObjectId.Head || op is RemoveObject || (id.IsPending && op is WriteData),
+            $"{id} is a snapshot clone and cannot be modified"
         );
     }
 }

@@ -70,13 +70,7 @@ internal sealed class WalFileManager(
         // A crash may have left this temporary file behind.
         storage.Delete(WalFormat.LastResortName);
 
-        foreach (string name in storage.List(WalFormat.DirectoryName))
-        {
-            if (name.StartsWith(WalFormat.SparePrefix, StringComparison.Ordinal))
-            {
-                RestoreSpare(name);
-            }
-        }
+        RestoreSpares();
 
         // Recovery found no batches in the other WAL files, so they become spares or segments.
         IEnumerable<WalFile> usedFiles = inUse.Select(static active => active.File);
@@ -110,6 +104,18 @@ internal sealed class WalFileManager(
         }
 
         _nextSpare = Math.Max(_nextSpare, number + 1);
+    }
+
+    /// <summary>Restores the spare files, which were kept for reuse before the store was last closed.</summary>
+    private void RestoreSpares()
+    {
+        foreach (string name in storage.List(WalFormat.DirectoryName))
+        {
+            if (name.StartsWith(WalFormat.SparePrefix, StringComparison.Ordinal))
+            {
+                RestoreSpare(name);
+            }
+        }
     }
 
     /// <summary>Whether the next file has been prepared.</summary>
@@ -334,8 +340,8 @@ internal sealed class WalFileManager(
             return (slot, SegmentTable.GetFileName(slot.Value));
         }
 
-        string name = CreateZeroedFile(WalFormat.LastResortName, fileBytes);
-        return (null, name);
+        CreateZeroedFile(WalFormat.LastResortName, fileBytes);
+        return (null, WalFormat.LastResortName);
     }
 
     /// <summary>
@@ -346,10 +352,15 @@ internal sealed class WalFileManager(
     private int? AcquireSegment(bool isLastResort)
     {
         // There is no segment table if the WAL may not use segments.
+        if (segments is null)
+        {
+            return null;
+        }
+
         Segment? segment;
         lock (storeLock)
         {
-            segment = segments?.TryAcquireForWal(isLastResort);
+            segment = segments.TryAcquireForWal(isLastResort);
         }
 
         if (segment is null)
@@ -359,7 +370,7 @@ internal sealed class WalFileManager(
 
         try
         {
-            segments!.PrepareForWal(segment);
+            segments.PrepareForWal(segment);
             return segment.Slot;
         }
         catch (DiskFullException)
@@ -367,7 +378,7 @@ internal sealed class WalFileManager(
             // Returning the slot without a file records that the file system has no space for it.
             lock (storeLock)
             {
-                segments!.ReturnSlot(segment, file: null);
+                segments.ReturnSlot(segment, file: null);
             }
 
             return null;
@@ -390,14 +401,14 @@ internal sealed class WalFileManager(
             name = ReserveSpareName();
         }
 
-        return CreateZeroedFile(name, bytes);
+        CreateZeroedFile(name, bytes);
+        return name;
     }
 
     /// <summary>
     /// Durably creates a file that is filled with zeroes. If the disk is full, the file is deleted again.
     /// </summary>
-    /// <returns>The name that was passed in.</returns>
-    private string CreateZeroedFile(string name, int bytes)
+    private void CreateZeroedFile(string name, int bytes)
     {
         try
         {
@@ -419,6 +430,5 @@ internal sealed class WalFileManager(
         }
 
         storage.SyncDirectory(WalFormat.DirectoryName);
-        return name;
     }
 }

@@ -34,12 +34,7 @@ public static class RequestLimits
             return (error.Status, error.Message);
         }
 
-        // Names and keys are carried in the header, whose size is estimated conservatively here.
-        long headerBytes = RequestOverhead;
-        for (int i = 0; i < steps.Count; i++)
-        {
-            headerBytes += StepOverhead + GetEncodedNamesSize(steps[i].Names);
-        }
+        long headerBytes = EstimateHeaderBytes(steps);
 
         const int MaxBytes = ObjectLimits.MaxMessageHeaderBytes;
         if (headerBytes > MaxBytes)
@@ -51,6 +46,18 @@ public static class RequestLimits
         }
 
         return null;
+    }
+
+    /// <summary>Conservatively estimates the size of the frame header, which carries the names and the keys.</summary>
+    private static long EstimateHeaderBytes(IReadOnlyList<ObjectOp> steps)
+    {
+        long headerBytes = RequestOverhead;
+        for (int i = 0; i < steps.Count; i++)
+        {
+            headerBytes += StepOverhead + GetEncodedNamesSize(steps[i].Names);
+        }
+
+        return headerBytes;
     }
 
     private static long GetEncodedNamesSize(IReadOnlyList<string> texts)

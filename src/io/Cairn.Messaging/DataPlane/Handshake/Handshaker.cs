@@ -51,6 +51,8 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     /// <summary>Whether the initiator offered crc, and has not switched to TLS as required.</summary>
     public bool IsPeerModeTooWeak => _offeredMode < _mode && _tlsCertificate is null;
 
+    private FrameReader Reader => _reader ?? throw new InvalidOperationException("the handshake has not started");
+
     /// <summary>Performs the handshake as the end that opened the connection.</summary>
     /// <param name="target">The expected peer, or null to accept any peer.</param>
     public async Task<HandshakeResult> InitiateAsync(EntityName? target, CancellationToken cancellationToken)
@@ -268,20 +270,20 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
 
     private HandshakeResult CompleteHandshake(Credential peer, long startTimestamp)
     {
-        _reader!.MaxHeader = FramePreamble.MaxHeaderBytes;
-        _reader.MaxPayload = FramePreamble.MaxPayloadBytes;
-        return new HandshakeResult(peer, _channel, _reader, startTimestamp);
+        Reader.MaxHeader = FramePreamble.MaxHeaderBytes;
+        Reader.MaxPayload = FramePreamble.MaxPayloadBytes;
+        return new HandshakeResult(peer, _channel, Reader, startTimestamp);
     }
 
     private void ApplyHandshakeLimits()
     {
-        _reader!.MaxHeader = MaxHandshakeFrameBytes;
-        _reader.MaxPayload = 0;
+        Reader.MaxHeader = MaxHandshakeFrameBytes;
+        Reader.MaxPayload = 0;
     }
 
     private async Task<DataPlaneMode> ReadBannerAsync(CancellationToken cancellationToken)
     {
-        byte[]? banner = await _reader!.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false);
+        byte[]? banner = await Reader.ReadRawAsync(Banner.Bytes, cancellationToken).ConfigureAwait(false);
         if (banner is null)
         {
             throw new HandshakeException(
@@ -373,8 +375,8 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         Credential peer = VerifyCertificate(certificate, peerHello.Entity);
 
         // In secure mode, TLS has already proved that the peer holds the key.
-        bool isCrcMode = _tlsCertificate is null;
-        if (isCrcMode)
+        bool usesTls = _tlsCertificate is not null;
+        if (!usesTls)
         {
             byte[] transcript = HandshakeTranscript.Build(peerRole, initiatorHello, acceptorHello);
             if (!EntityIdentity.VerifySignature(certificate, transcript, signature))
@@ -482,7 +484,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         }
 
         _tlsCertificate = certificate;
-        _reader!.Dispose();
+        Reader.Dispose();
         _reader = new FrameReader(_channel);
     }
 
@@ -526,9 +528,7 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     /// <summary>Receives the next frame, and throws unless it is a handshake frame of the expected type.</summary>
     private async Task<FrameHeader> ReceiveAsync(MessageType expected, CancellationToken cancellationToken)
     {
-        (Frame Frame, PooledBuffer Payload)? received = await _reader!
-            .ReadAsync(cancellationToken)
-            .ConfigureAwait(false);
+        (Frame Frame, PooledBuffer Payload)? received = await Reader.ReadAsync(cancellationToken).ConfigureAwait(false);
         if (received is null)
         {
             throw new HandshakeException(

@@ -55,13 +55,11 @@ internal static class ContinuationWatchdog
     private static void Run()
     {
         long seenRuns = 0;
-        for (int idleChecks = 0; ; idleChecks++)
+        int idleChecks = 0;
+        while (true)
         {
             Thread.Sleep(PeriodMs);
-            foreach (InlineContinuationRunner continuations in Volatile.Read(ref Watched))
-            {
-                continuations.CheckForStall();
-            }
+            CheckLoopsForStalls();
 
             // Runs counts the times that any loop has started running continuations, so a change means activity.
             if (InlineContinuationRunner.Runs != seenRuns)
@@ -74,6 +72,17 @@ internal static class ContinuationWatchdog
                 SleepUntilNextRun(seenRuns);
                 idleChecks = 0;
             }
+
+            idleChecks++;
+        }
+    }
+
+    /// <summary>Checks each watched loop for a blocked continuation.</summary>
+    private static void CheckLoopsForStalls()
+    {
+        foreach (InlineContinuationRunner continuations in Volatile.Read(ref Watched))
+        {
+            continuations.CheckForStall();
         }
     }
 

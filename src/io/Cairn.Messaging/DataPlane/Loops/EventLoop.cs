@@ -295,20 +295,11 @@ public sealed class EventLoop
     {
         if (_continuations.HasDeferredSends)
         {
-            // Sends are expensive, so poll before flushing them. A reply that has already arrived runs another
-            // continuation, which may have more to send. The polls are limited so that the flush is not starved.
-            if (_pollsSinceFlush < MaxPolls)
+            int eventCount = PollOrFlushDeferredSends(events);
+            if (eventCount > 0)
             {
-                _pollsSinceFlush++;
-                int count = Epoll.Wait(_epoll, events, timeoutMs: 0);
-                if (count > 0)
-                {
-                    return count;
-                }
+                return eventCount;
             }
-
-            _pollsSinceFlush = 0;
-            _continuations.FlushDeferredSends();
         }
 
         // The flag is set before the queue is checked, and Queue does the reverse. Either the loop finds the new work,
@@ -316,6 +307,28 @@ public sealed class EventLoop
         Interlocked.Exchange(ref _mayBeSleeping, 1);
         int timeoutMs = GetWaitTimeoutMs();
         return Epoll.Wait(_epoll, events, timeoutMs);
+    }
+
+    /// <summary>
+    /// Polls for events, and flushes the deferred sends if there are none. Sends are expensive, and a reply that has
+    /// already arrived may add to their batch. Returns the number of events, which is 0 after a flush.
+    /// </summary>
+    private int PollOrFlushDeferredSends(Span<byte> events)
+    {
+        // The polls are limited so that the flush is not starved.
+        if (_pollsSinceFlush < MaxPolls)
+        {
+            _pollsSinceFlush++;
+            int count = Epoll.Wait(_epoll, events, timeoutMs: 0);
+            if (count > 0)
+            {
+                return count;
+            }
+        }
+
+        _pollsSinceFlush = 0;
+        _continuations.FlushDeferredSends();
+        return 0;
     }
 
     private int GetWaitTimeoutMs()

@@ -78,17 +78,13 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
         try
         {
             // The socket becomes writable when the attempt has succeeded or failed. Aborting it ends the wait too.
-            using (cancellationToken.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
+            using (AbortOnCancellation(channel, cancellationToken))
             {
                 await channel._sender.WaitUntilWritableAsync(remainder: 0).ConfigureAwait(false);
             }
 
             cancellationToken.ThrowIfCancellationRequested();
-            int error = Epoll.GetSocketError(channel._socket.Descriptor);
-            if (error != 0)
-            {
-                throw Epoll.ToSocketException(error);
-            }
+            ThrowIfConnectFailed(channel);
 
             return channel;
         }
@@ -96,6 +92,21 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
         {
             channel.Dispose();
             throw;
+        }
+    }
+
+    private static CancellationTokenRegistration AbortOnCancellation(
+        LoopChannel channel,
+        CancellationToken cancellationToken
+    ) => cancellationToken.UnsafeRegister(static state => ((LoopChannel)state!).Abort(), channel);
+
+    /// <summary>Throws the error with which the connection attempt has ended, if any.</summary>
+    private static void ThrowIfConnectFailed(LoopChannel channel)
+    {
+        int error = Epoll.GetSocketError(channel._socket.Descriptor);
+        if (error != 0)
+        {
+            throw Epoll.ToSocketException(error);
         }
     }
 

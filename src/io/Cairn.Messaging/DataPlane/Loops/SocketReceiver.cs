@@ -169,7 +169,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
 
     /// <summary>
     /// Decides whether a receive call may be made now. If not, it marks the caller as waiting. Because epoll reports
-    /// new data only once, the readiness remembers whether the socket may have any.
+    /// new data only once, the readiness remembers it: Ready or Ended after an event, and Unknown until the next one.
     /// </summary>
     /// <param name="buffer">The buffer to wait with.</param>
     /// <param name="hadHungUp">Whether epoll had reported the end of the stream.</param>
@@ -194,7 +194,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
             bool isStillOwnTurn = _consecutiveReceives <= MaxConsecutiveReceives;
             if (isStillOwnTurn)
             {
-                // The readiness is reset before the call, so that an event during the call is not lost.
+                // The readiness is reset before the call, so that an event during the call is not lost. A hang-up is
+                // kept, because epoll will not report it again.
                 _readiness = hadHungUp ? Readiness.Ended : Readiness.Unknown;
                 return true;
             }

@@ -156,9 +156,14 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             _readiness = Readiness.Unknown;
             DataPlaneCounters.RecordSendCall();
             int sent = Epoll.Send(socket.Descriptor, bytes, out int error);
-            if (sent >= 0 || error == Epoll.WouldBlock)
+            if (sent >= 0)
             {
-                return Math.Max(0, sent);
+                return sent;
+            }
+
+            if (error == Epoll.WouldBlock)
+            {
+                return 0;
             }
 
             if (error != Epoll.Interrupted)
@@ -229,12 +234,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
                 }
 
                 pins[vectorCount] = GCHandle.Alloc(part.Array, GCHandleType.Pinned);
-                byte* partStart = (byte*)pins[vectorCount].AddrOfPinnedObject() + part.Offset;
-                vectors[vectorCount] = new IoVector
-                {
-                    Start = partStart + bytesToSkip,
-                    Length = part.Count - (nint)bytesToSkip,
-                };
+                vectors[vectorCount] = CreateVector(pins[vectorCount], part, bytesToSkip);
                 offeredBytes += vectors[vectorCount].Length;
                 vectorCount++;
                 bytesToSkip = 0; // Only the first vector can start in the middle of its part.
@@ -249,6 +249,13 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
                 pins[i].Free();
             }
         }
+    }
+
+    /// <summary>Describes the unsent end of a part whose array has been pinned.</summary>
+    private static unsafe IoVector CreateVector(GCHandle pin, ArraySegment<byte> part, long sentBytes)
+    {
+        byte* partStart = (byte*)pin.AddrOfPinnedObject() + part.Offset;
+        return new IoVector { Start = partStart + sentBytes, Length = part.Count - (nint)sentBytes };
     }
 
     /// <summary>
@@ -269,9 +276,14 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
                 _readiness = Readiness.Ready;
             }
 
-            if (sent >= 0 || error == Epoll.WouldBlock)
+            if (sent >= 0)
             {
-                return Math.Max(0, sent);
+                return sent;
+            }
+
+            if (error == Epoll.WouldBlock)
+            {
+                return 0;
             }
 
             if (error != Epoll.Interrupted)

@@ -241,8 +241,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         DiscardedOpFrame request = new(id, mapEpoch, preamble.PayloadLength);
         _start += FramePreamble.Bytes + preamble.HeaderLength;
 
-        int left = preamble.PayloadLength;
-        while (left > 0)
+        int remainingBytes = preamble.PayloadLength;
+        while (remainingBytes > 0)
         {
             bool hasBytes = await FillBufferAsync(1, cancellationToken).ConfigureAwait(false);
             if (!hasBytes)
@@ -250,9 +250,9 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
                 throw CreateTruncatedFrameException();
             }
 
-            int discarded = Math.Min(BufferedBytes, left);
+            int discarded = Math.Min(BufferedBytes, remainingBytes);
             _start += discarded;
-            left -= discarded;
+            remainingBytes -= discarded;
         }
 
         return request;
@@ -350,7 +350,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
             checksummer.Update(payload.Writable.Span[..filledBytes]);
         }
 
-        Volatile.Write(ref _currentChunk, 0); // No chunk is awaited any longer.
+        ReportCompletionToStallDetector();
         payload.SetChecksums(checksummer.Checksums);
     }
 
@@ -360,6 +360,9 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         _chunkCount++;
         Volatile.Write(ref _currentChunk, _chunkCount);
     }
+
+    /// <summary>Records that no chunk is awaited any longer.</summary>
+    private void ReportCompletionToStallDetector() => Volatile.Write(ref _currentChunk, 0);
 
     /// <summary>Moves the part of the payload that is in the receive buffer to its own buffer.</summary>
     /// <returns>The number of bytes moved.</returns>

@@ -85,6 +85,12 @@ internal sealed class FrameWriter(IByteChannel channel)
             return true;
         }
 
+        return TryCopyEncodedFrame(payloadLength);
+    }
+
+    /// <summary>Copies the encoded frame to the staging buffer. Returns false if it is large or does not fit.</summary>
+    private bool TryCopyEncodedFrame(int payloadLength)
+    {
         int frameBytes = FramePreamble.Bytes + _header.Length + payloadLength;
         bool fitsInStagingBuffer = frameBytes <= _stagingBuffer.Length - _stagedBytes;
         if (payloadLength >= MinZeroCopyBytes || !fitsInStagingBuffer)
@@ -121,16 +127,16 @@ internal sealed class FrameWriter(IByteChannel channel)
         foreach (ReadOnlyMemory<byte> part in _payloadParts)
         {
             // Data that is still on disk is either sent directly from its file or read into memory now.
-            IDeferredData? unread = ChecksummedMemory.GetDeferredData(part, out bool isEntireBuffer);
-            if (unread is not null)
+            IDeferredData? dataOnDisk = ChecksummedMemory.GetDeferredData(part, out bool isEntireBuffer);
+            if (dataOnDisk is not null)
             {
                 if (isEntireBuffer && channel.SupportsSendFile)
                 {
-                    await SendFileAsync(unread, cancellationToken).ConfigureAwait(false);
+                    await SendFileAsync(dataOnDisk, cancellationToken).ConfigureAwait(false);
                     continue;
                 }
 
-                unread.Read();
+                dataOnDisk.Read();
             }
 
             // A part is copied if it is small, or if it is not in an array.

@@ -10,6 +10,9 @@ namespace Cairn.Messaging.DataPlane.Wire;
 /// <summary>Converts between <see cref="OsdOpReply"/> and its message in <c>osd.proto</c>.</summary>
 internal static class OsdOpReplyCodec
 {
+    /// <summary>A reply has no pool of its own, so each object name in it includes its pool.</summary>
+    private const long NoDefaultPool = 0;
+
     private static readonly KeyValueCodec.FieldNumbers ValueFields = new(
         DataLength: ResultMessage.DataLengthFieldNumber,
         Keys: ResultMessage.KeysFieldNumber,
@@ -128,16 +131,15 @@ internal static class OsdOpReplyCodec
             WriteStat(writer, result.Stat.Value);
         }
 
-        // Passing pool 0 makes each listed object include its own pool.
         for (int i = 0; i < result.Objects.Count; i++)
         {
-            ObjectNameCodec.Write(writer, ResultMessage.ObjectsFieldNumber, result.Objects[i], pool: 0);
+            ObjectNameCodec.Write(writer, ResultMessage.ObjectsFieldNumber, result.Objects[i], NoDefaultPool);
         }
 
         writer.WriteBool(ResultMessage.MoreFieldNumber, result.More);
         if (result.ListedTo is not null)
         {
-            ObjectNameCodec.Write(writer, ResultMessage.NextCursorFieldNumber, result.ListedTo, pool: 0);
+            ObjectNameCodec.Write(writer, ResultMessage.NextCursorFieldNumber, result.ListedTo, NoDefaultPool);
         }
 
         writer.EndMessage(mark);
@@ -190,13 +192,13 @@ internal static class OsdOpReplyCodec
                     break;
                 case ResultMessage.ObjectsFieldNumber:
                     objects ??= [];
-                    objects.Add(ObjectNameCodec.Read(reader.ReadBytes(), pool: 0));
+                    objects.Add(ObjectNameCodec.Read(reader.ReadBytes(), NoDefaultPool));
                     break;
                 case ResultMessage.MoreFieldNumber:
                     more = reader.ReadVarint() != 0;
                     break;
                 case ResultMessage.NextCursorFieldNumber:
-                    listedTo = ObjectNameCodec.Read(reader.ReadBytes(), pool: 0);
+                    listedTo = ObjectNameCodec.Read(reader.ReadBytes(), NoDefaultPool);
                     break;
                 default:
                     reader.Skip();
