@@ -52,13 +52,7 @@ internal static class BackupCommandLine
 
         string? metricsText = parsed.GetValue(Metrics);
         HostPort? metricsAddress = metricsText is null ? null : HostPort.Parse(metricsText);
-        CairnClientOptions cluster = CairnClientOptions.FromFile(
-            parsed.GetRequiredValue(Conf),
-            ClientCaps.BackupService
-        ) with
-        {
-            TlsDirectory = parsed.GetValue(Tls),
-        };
+        CairnClientOptions cluster = LoadClientOptions(parsed);
 
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
         PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName, stopping);
@@ -76,7 +70,16 @@ internal static class BackupCommandLine
         // If the scheduler or the metrics endpoint fails, the process must exit, so that it is restarted.
         Task firstToEnd = await Task.WhenAny(scheduling, servingMetrics);
         await firstToEnd;
+
+        // If the endpoint ended first without an exception, the scheduler is still running.
         await scheduling;
+    }
+
+    private static CairnClientOptions LoadClientOptions(ParseResult parsed)
+    {
+        string configPath = parsed.GetRequiredValue(Conf);
+        CairnClientOptions options = CairnClientOptions.FromFile(configPath, ClientCaps.BackupService);
+        return options with { TlsDirectory = parsed.GetValue(Tls) };
     }
 
     /// <summary>Returns the value of --concurrency, or throws if it is out of range.</summary>

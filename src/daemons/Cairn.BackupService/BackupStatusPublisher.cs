@@ -48,28 +48,38 @@ internal sealed class BackupStatusPublisher(CairnClientOptions cluster)
         long storedBytes = _storedBytes;
         MetricPage page = new();
 
-        AddGauge("last_success_timestamp_seconds", "When the last backup started, or 0.", s =>
-            s.LastSuccess?.ToUnixTimeSeconds() ?? 0
+        MetricFamily lastSuccess = page.AddGauge(
+            "cairn_backup_last_success_timestamp_seconds",
+            "When the last backup started, or 0."
         );
-        AddGauge("late", "1 if there has been no backup for two periods.", static s => s.IsLate ? 1 : 0);
-        AddGauge("failed", "1 if the last attempt failed.", static s => s.Error == "" ? 0 : 1);
+        AddSamples(lastSuccess, statuses, static status => status.LastSuccess?.ToUnixTimeSeconds() ?? 0);
+
+        MetricFamily late = page.AddGauge("cairn_backup_late", "1 if there has been no backup for two periods.");
+        AddSamples(late, statuses, static status => status.IsLate ? 1 : 0);
+
+        MetricFamily failed = page.AddGauge("cairn_backup_failed", "1 if the last attempt failed.");
+        AddSamples(failed, statuses, static status => status.Error == "" ? 0 : 1);
+
         page.AddCounter("cairn_backup_stored_bytes_total", "Bytes that this process has stored for completed backups.")
             .Add(storedBytes);
         ProcessMetrics.AddTo(page, $"backup.{Environment.MachineName}");
         return page;
+    }
 
-        void AddGauge(string name, string help, Func<BackupStatus, double> getValue)
+    private static void AddSamples(
+        MetricFamily family,
+        IReadOnlyList<BackupStatus> statuses,
+        Func<BackupStatus, double> getValue
+    )
+    {
+        foreach (BackupStatus status in statuses)
         {
-            MetricFamily family = page.AddGauge($"cairn_backup_{name}", help);
-            foreach (BackupStatus status in statuses)
-            {
-                family.Add(
-                    getValue(status),
-                    ("volume", status.Volume),
-                    ("policy", status.Policy),
-                    ("target", status.Target)
-                );
-            }
+            family.Add(
+                getValue(status),
+                ("volume", status.Volume),
+                ("policy", status.Policy),
+                ("target", status.Target)
+            );
         }
     }
 

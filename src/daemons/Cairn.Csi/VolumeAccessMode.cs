@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Cairn.Csi.Wire;
 using Mode = Cairn.Csi.Wire.VolumeCapability.Types.AccessMode.Types.Mode;
 
@@ -10,6 +11,7 @@ namespace Cairn.Csi;
 /// <param name="IsForOnePod">Whether only one pod on the node may use the volume.</param>
 internal sealed record VolumeAccessMode(string? FileSystem, bool IsReadOnly, bool IsShared, bool IsForOnePod)
 {
+    [MemberNotNullWhen(false, nameof(FileSystem))]
     public bool IsRawBlock => FileSystem is null;
 
     /// <summary>The smallest volume on which the file system can be created, with a journal.</summary>
@@ -63,13 +65,13 @@ internal sealed record VolumeAccessMode(string? FileSystem, bool IsReadOnly, boo
             }
         }
 
-        bool isKnownMode = mode is > Mode.Unknown and <= Mode.SingleNodeMultiWriter;
-        if (!isKnownMode || mode == Mode.MultiNodeSingleWriter)
-        {
-            return $"access mode {mode} is not supported";
-        }
+        return IsSupported(mode) ? null : $"access mode {mode} is not supported";
+    }
 
-        return null;
+    private static bool IsSupported(Mode mode)
+    {
+        bool isKnownMode = mode is > Mode.Unknown and <= Mode.SingleNodeMultiWriter;
+        return isKnownMode && mode != Mode.MultiNodeSingleWriter;
     }
 
     private static bool HasAccessType(VolumeCapability capability) =>

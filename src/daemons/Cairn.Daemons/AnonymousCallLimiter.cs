@@ -45,10 +45,7 @@ internal sealed class AnonymousCallLimiter(TimeProvider time)
                 return;
             }
 
-            // Calls start at a fixed interval. This call takes the next free start time, and waits for it below.
-            long now = time.GetMonotonicMs();
-            waitMs = Math.Clamp(_nextCallAtMs - now, 0, MaxWaitMs);
-            _nextCallAtMs = now + waitMs + CallIntervalMs;
+            waitMs = ReserveStartTime();
         }
 
         try
@@ -67,5 +64,15 @@ internal sealed class AnonymousCallLimiter(TimeProvider time)
                 _activeConnections.Remove(call.Connection.Id);
             }
         }
+    }
+
+    /// <summary>Takes the next free start time. Calls start at a fixed interval. The caller holds the lock.</summary>
+    /// <returns>The milliseconds until that time.</returns>
+    private long ReserveStartTime()
+    {
+        long now = time.GetMonotonicMs();
+        long waitMs = Math.Clamp(_nextCallAtMs - now, 0, MaxWaitMs);
+        _nextCallAtMs = now + waitMs + CallIntervalMs;
+        return waitMs;
     }
 }

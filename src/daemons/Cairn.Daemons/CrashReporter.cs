@@ -81,8 +81,7 @@ public sealed class CrashReporter : IDisposable
     /// <param name="send">Sends a report. It is retried if it throws.</param>
     public async Task SendAsync(Func<CrashReport, CancellationToken, Task> send, CancellationToken stop)
     {
-        CrashReport? report = null;
-        RunIgnoringIOErrors(() => report = ReadPendingReport());
+        CrashReport? report = TryReadPendingReport();
         if (report is null)
         {
             return;
@@ -99,6 +98,14 @@ public sealed class CrashReporter : IDisposable
 
         await SendWithRetriesAsync(send, report, stop);
         RunIgnoringIOErrors(MarkPendingReportAsSent);
+    }
+
+    /// <summary>Returns the pending report, or null if there is none or it cannot be read.</summary>
+    private CrashReport? TryReadPendingReport()
+    {
+        CrashReport? report = null;
+        RunIgnoringIOErrors(() => report = ReadPendingReport());
+        return report;
     }
 
     /// <summary>Records a clean exit.</summary>
@@ -201,6 +208,11 @@ public sealed class CrashReporter : IDisposable
             report = previous;
         }
 
+        SavePendingReport(report);
+    }
+
+    private void SavePendingReport(CrashReport report)
+    {
         // Use a temporary file, because the write may be partial on a full disk.
         string temporaryPath = $"{PendingPath}.new";
         File.WriteAllBytes(temporaryPath, report.ToByteArray());

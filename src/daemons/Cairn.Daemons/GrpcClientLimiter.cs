@@ -155,25 +155,7 @@ public sealed class GrpcClientLimiter
                 await Task.Delay(excessCalls * ThrottleDelay, _time, CancellationToken.None);
             }
 
-            if (MatchesMethod(Streams, call))
-            {
-                // A stream is long-lived, so it trades its call slot for a stream slot when its response starts.
-                RequestSizeLimiter.SetRequestSizeLimit(call, MaxStreamRequestBytes);
-                call.Response.OnStarting(() => PromoteToStream(client, call));
-                await serve(call);
-            }
-            else if (MatchesMethod(ExpensiveMethods, call))
-            {
-                await ServeExpensiveAsync(client, call, serve);
-            }
-            else if (AllowsLargeRequests(client))
-            {
-                await _sizeLimiter.ServeLargeAsync(client, call, serve);
-            }
-            else
-            {
-                await serve(call);
-            }
+            await ServeByKindOfMethodAsync(client, call, serve);
         }
         finally
         {
@@ -181,6 +163,25 @@ public sealed class GrpcClientLimiter
             _calls.Release(client, call);
             _streams.Release(client, call);
         }
+    }
+
+    /// <summary>Serves a call that holds a slot, with the limits for its kind of method.</summary>
+    private Task ServeByKindOfMethodAsync(Credential client, HttpContext call, RequestDelegate serve)
+    {
+        if (MatchesMethod(Streams, call))
+        {
+            // A stream is long-lived, so it trades its call slot for a stream slot when its response starts.
+            RequestSizeLimiter.SetRequestSizeLimit(call, MaxStreamRequestBytes);
+            call.Response.OnStarting(() => PromoteToStream(client, call));
+            return serve(call);
+        }
+
+        if (MatchesMethod(ExpensiveMethods, call))
+        {
+            return ServeExpensiveAsync(client, call, serve);
+        }
+
+        return AllowsLargeRequests(client) ? _sizeLimiter.ServeLargeAsync(client, call, serve) : serve(call);
     }
 
     /// <summary>

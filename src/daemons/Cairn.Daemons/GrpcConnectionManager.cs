@@ -50,9 +50,7 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
     /// </summary>
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
-        // TrackHandshakeAsync stored this registration. Disposing it stops counting the handshake as in progress.
-        var handshake = (IDisposable)connection.Items[_handshakeTracker]!;
-        handshake.Dispose();
+        EndHandshakeTracking(connection);
 
         X509Certificate2? certificate = connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate;
         if (certificate is null || !Credential.TryRead(certificate, out Credential credential))
@@ -70,6 +68,13 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
         {
             await serve(connection);
         }
+    }
+
+    private void EndHandshakeTracking(ConnectionContext connection)
+    {
+        // TrackHandshakeAsync stored this registration. Disposing it stops counting the handshake as in progress.
+        var handshake = (IDisposable)connection.Items[_handshakeTracker]!;
+        handshake.Dispose();
     }
 
     private async Task ServeAnonymousAsync(ConnectionContext connection, ConnectionDelegate serve)

@@ -53,30 +53,37 @@ public static class ServiceCommand
     )
     {
         root.HelpName = name;
-        root.SetAction(RunServiceAsync);
+        root.SetAction((parsed, stopping) => RunServiceAsync(name, logCategory, run, parsed, stopping));
         return root;
+    }
 
-        async Task<int> RunServiceAsync(ParseResult parsed, CancellationToken stopping)
+    /// <summary>Runs a service with logging until it ends, and returns the exit code of the process.</summary>
+    private static async Task<int> RunServiceAsync(
+        string name,
+        string logCategory,
+        Func<ParseResult, ILogger, TimeProvider, CancellationToken, Task> run,
+        ParseResult parsed,
+        CancellationToken stopping
+    )
+    {
+        using ILoggerFactory logging = LoggerFactory.Create(static builder =>
+            DaemonHost.AddLogging(builder, TimeProvider.System)
+        );
+        try
         {
-            using ILoggerFactory logging = LoggerFactory.Create(static builder =>
-                DaemonHost.AddLogging(builder, TimeProvider.System)
-            );
-            try
-            {
-                await run(parsed, logging.CreateLogger(logCategory), TimeProvider.System, stopping);
-                return 0;
-            }
-            catch (Exception) when (stopping.IsCancellationRequested)
-            {
-                // The service was asked to stop, so an exception from its interrupted work is not a failure.
-                return 0;
-            }
-            catch (Exception e) when (IsExpected(e))
-            {
-                string message = ErrorCodeMapper.FromException(e).Format($"{name}: {e.Message}");
-                await parsed.InvocationConfiguration.Error.WriteLineAsync(message);
-                return 1;
-            }
+            await run(parsed, logging.CreateLogger(logCategory), TimeProvider.System, stopping);
+            return 0;
+        }
+        catch (Exception) when (stopping.IsCancellationRequested)
+        {
+            // The service was asked to stop, so an exception from its interrupted work is not a failure.
+            return 0;
+        }
+        catch (Exception e) when (IsExpected(e))
+        {
+            string message = ErrorCodeMapper.FromException(e).Format($"{name}: {e.Message}");
+            await parsed.InvocationConfiguration.Error.WriteLineAsync(message);
+            return 1;
         }
     }
 

@@ -223,6 +223,7 @@ internal sealed class BootManager(
     /// <summary>Describes this OSD to the monitors: its identity, addresses, disk and CRUSH location.</summary>
     private OsdBootRequest CreateBootRequest()
     {
+        SharedMapCache maps = _maps ?? throw new InvalidOperationException("the boot manager has not been started");
         var request = new OsdBootRequest
         {
             Osd = options.Id.Value,
@@ -231,8 +232,8 @@ internal sealed class BootManager(
             DataAddress = dataAddress.ToString(),
             HeartbeatAddress = (clusterAddress ?? dataAddress).ToString(),
             AdminAddress = _adminAddress.ToString(),
-            BootEpoch = _maps!.Newest.Epoch.Value,
-            Newest = _maps.Newest.ToWire(),
+            BootEpoch = maps.Newest.Epoch.Value,
+            Newest = maps.Newest.ToWire(),
             CrushWeight = Math.Max(MinCrushWeight, (double)store.Usage.TotalBytes / BytesPerTiB),
             DeviceClass = DeviceClassDetector.Detect(options.DataDirectory),
             Disk = DiskInventory.Describe(DeviceClassDetector.GetDiskPath(options.DataDirectory)),

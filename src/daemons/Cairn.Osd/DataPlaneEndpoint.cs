@@ -152,14 +152,7 @@ internal sealed class DataPlaneEndpoint(
             ReadOnlyMemory<byte> bulkData = frame.Data.Count > 0 ? frame.Data[0] : default;
             PgMessage message = PgMessageCodec.Decode(frame.Body.Span, bulkData);
 
-            // Bulk data points into the payload, so the shard becomes its owner. Without bulk data, the decoded message
-            // no longer needs the payload.
-            IDisposable bulkDataOwner = payload;
-            if (bulkData.IsEmpty)
-            {
-                payload.Dispose();
-                bulkDataOwner = PooledBuffer.Empty;
-            }
+            PooledBuffer bulkDataOwner = KeepPayloadOnlyForBulkData(payload, bulkData);
 
             Shard shard = shards.GetShard(frame.Pg);
             var peerConnection = (PeerConnection)connection.Tag!; // AssignToShardLoop has set the tag.
@@ -175,6 +168,21 @@ internal sealed class DataPlaneEndpoint(
             logger.MalformedMessage(connection.Peer.ToString(), e.Message);
             connection.Close(e);
         }
+    }
+
+    /// <summary>
+    /// Returns what the shard must dispose of after a decoded message. Only bulk data points into the payload, so
+    /// without any, the payload is released at once.
+    /// </summary>
+    private static PooledBuffer KeepPayloadOnlyForBulkData(PooledBuffer payload, ReadOnlyMemory<byte> bulkData)
+    {
+        if (!bulkData.IsEmpty)
+        {
+            return payload;
+        }
+
+        payload.Dispose();
+        return PooledBuffer.Empty;
     }
 
     private void AnswerPing(DataConnection connection, PingFrame ping, PooledBuffer payload)

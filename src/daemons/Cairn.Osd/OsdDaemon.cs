@@ -116,16 +116,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         // The network accepts connections as soon as it is created, so the access policy must exist by then.
         AccessPolicy = new OsdAccessPolicy(options.Id, _maps, _clients, () => NewestMap);
         _network = CreateNetwork(options, dataPlane);
-        _boot = new BootManager(
-            options,
-            store.Identity.OsdUuid,
-            store,
-            monitors,
-            _network.Heartbeats,
-            _network.DataAddress,
-            _network.ClusterAddress,
-            _logger
-        );
+        _boot = CreateBootManager(options);
 
         _monitorRequests = new MonitorRequestBatcher(options.Id, monitors, _maps, _logger);
         _services = CreateShardServices(options);
@@ -227,13 +218,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _monitors.Subscribe(newest, _mapDistributor, isOsd: true);
         _loops = RunBackgroundLoopsAsync(_stopping.Token);
 
-        // Peers send work to an OSD as soon as it is up, so it must not boot before its PGs have caught up with the
-        // map.
-        await Task.WhenAny(_shards.DrainAsync(), FatalError).WaitAsync(cancellationToken);
-        if (!FatalError.IsCompleted)
-        {
-            await _boot.BootAsync(_maps, adminAddress, cancellationToken);
-        }
+        await BootWhenPgsHaveCaughtUpAsync(adminAddress, cancellationToken);
     }
 
     /// <summary>
@@ -255,6 +240,32 @@ internal sealed class OsdDaemon : IAsyncDisposable
         await _store.DisposeAsync();
         _traces.Dispose();
     }
+
+    /// <summary>
+    /// Asks the monitors to mark this OSD up, unless it fails first. Peers send work to an OSD as soon as it is up, so
+    /// the shards must first have processed the maps that are queued for their PGs.
+    /// </summary>
+    private async Task BootWhenPgsHaveCaughtUpAsync(HostPort adminAddress, CancellationToken cancellationToken)
+    {
+        await Task.WhenAny(_shards.DrainAsync(), FatalError).WaitAsync(cancellationToken);
+        bool hasFailed = FatalError.IsCompleted;
+        if (!hasFailed)
+        {
+            await _boot.BootAsync(_maps, adminAddress, cancellationToken);
+        }
+    }
+
+    private BootManager CreateBootManager(OsdOptions options) =>
+        new(
+            options,
+            _store.Identity.OsdUuid,
+            _store,
+            _monitors,
+            _network.Heartbeats,
+            _network.DataAddress,
+            _network.ClusterAddress,
+            _logger
+        );
 
     /// <summary>Makes the shards load each PG at its own map, and then advance all of them to the newest.</summary>
     private void PostStoredPgsToShards(IReadOnlyList<(PgId Pg, OsdMap Map)> stored, OsdMap newest)

@@ -63,6 +63,7 @@ internal sealed class OsdNetwork : IAsyncDisposable
             logger
         );
 
+        // The same endpoint serves the public address and, if there is one, the address in the cluster network.
         var prober = new DialBackProber(networkConnector, maps, addressSelector);
         var endpoint = new DataPlaneEndpoint(options.Id, shards, maps, clients, clock, prober, requestMap, logger);
         RequestBudget = new ReceiveBudget(options.MaxRequestBytes, options.MaxRequests, clock.Time);

@@ -35,8 +35,8 @@ internal sealed class OsdSupervisor(ILogger logger, CancellationToken stopping)
 
         if (e is StoreFullException or FileNotFoundException)
         {
-            // Writes stop long before the store is full, so the likely cause is corrupt data, which keeps its segments
-            // from being cleaned.
+            // Both indicate a damaged store. Client writes stop long before the store is full, so a full store probably
+            // has corrupt data, which keeps its space from being reclaimed.
             Abort(
                 ErrorCode.StoreFailed,
                 $"{e.Message.TrimEnd('.')}; run 'cairn-osd store fsck', and replace the OSD if it finds errors"

@@ -296,18 +296,19 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         CsiId? id = CsiId.Parse(Require(request.SnapshotId, "snapshot_id"), isSnapshot: true);
 
         VolumeSnapshot[] found = await snapshots.ListAsync(id, token);
-        if (found is not [VolumeSnapshot snapshot])
+        if (id is null || found.Length != 1)
         {
             return new();
         }
 
+        VolumeSnapshot snapshot = found[0];
         string groupId = snapshots.GetGroupId(snapshot);
         if (groupId.Length > 0)
         {
             throw Invalid($"snapshot {snapshot} is part of the group snapshot {groupId}; delete that instead");
         }
 
-        await snapshots.RemoveAsync(id!, token);
+        await snapshots.RemoveAsync(id, token);
         return new();
     }
 
@@ -612,7 +613,9 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     {
         ValidateStartingToken(startingToken, isSnapshot);
 
-        T[] remaining = [.. all.Where(IsAfterToken).OrderBy(GetId, StringComparer.Ordinal)];
+        Func<T, string> getId = item => cluster.GetId(getInfo(item)).ToString();
+        IEnumerable<T> afterToken = all.Where(item => string.CompareOrdinal(getId(item), startingToken) > 0);
+        T[] remaining = [.. afterToken.OrderBy(getId, StringComparer.Ordinal)];
         if (maxEntries < 0)
         {
             throw Invalid("max_entries must not be negative");
@@ -626,11 +629,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         }
 
         T[] page = remaining[..maxEntries];
-        return (page, GetId(page[^1]));
-
-        string GetId(T item) => cluster.GetId(getInfo(item)).ToString();
-
-        bool IsAfterToken(T item) => string.CompareOrdinal(GetId(item), startingToken) > 0;
+        return (page, NextToken: getId(page[^1]));
     }
 
     /// <summary>Throws unless the token is empty, or is an ID of the kind that is being listed.</summary>

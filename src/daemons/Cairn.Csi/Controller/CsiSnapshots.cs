@@ -86,8 +86,7 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
             return [];
         }
 
-        IReadOnlyList<VolumeSnapshot> volumeSnapshots = [];
-        await cluster.IfExistsAsync(id, FetchAllAsync, token);
+        IReadOnlyList<VolumeSnapshot> volumeSnapshots = await ListAllOfVolumeAsync(id, token);
 
         bool isVolumeId = id.Snapshot == 0;
         if (isVolumeId)
@@ -96,11 +95,18 @@ internal sealed class CsiSnapshots(ClusterVolumes cluster, ControllerOptions opt
         }
 
         return [.. volumeSnapshots.Where(snapshot => snapshot.Id == id.Snapshot)];
+    }
 
-        async Task FetchAllAsync(VolumePool pool, CsiId volume)
-        {
-            volumeSnapshots = await pool.Snapshots.ListAsync(volume.Reference, token);
-        }
+    /// <summary>Lists all snapshots of a volume. The result is empty if the volume does not exist.</summary>
+    private async Task<IReadOnlyList<VolumeSnapshot>> ListAllOfVolumeAsync(CsiId id, CancellationToken token)
+    {
+        IReadOnlyList<VolumeSnapshot> found = [];
+        await cluster.IfExistsAsync(
+            id,
+            async (pool, volume) => found = await pool.Snapshots.ListAsync(volume.Reference, token),
+            token
+        );
+        return found;
     }
 
     /// <summary>Removes a snapshot. It is not an error if it does not exist.</summary>

@@ -93,6 +93,12 @@ internal static class VolumeParameters
         long requestedBytes = requiredBytes > 0 ? requiredBytes : defaultBytes;
         long wantedBytes = Math.Max(requestedBytes, minBytes);
 
+        return RoundUpWithinLimit(wantedBytes, limitBytes);
+    }
+
+    /// <summary>Rounds a size up to whole blocks, and throws OUT_OF_RANGE if the result is too large.</summary>
+    private static long RoundUpWithinLimit(long wantedBytes, long limitBytes)
+    {
         // A size that is too large is capped just above the maximum, so that rounding it up cannot overflow.
         long size = RoundUpToBlock(Math.Min(wantedBytes, MaxBytes + 1));
         if (size > limitBytes || size > MaxBytes)

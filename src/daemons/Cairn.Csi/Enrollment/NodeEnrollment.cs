@@ -69,11 +69,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
                 await Task.Delay(delay, time, stopping);
                 delay = ListInterval;
 
-                JsonNode[] requests = await ListPendingRequestsAsync(stopping);
-                foreach (JsonNode request in requests)
-                {
-                    await AnswerAsync(monitors, request, account, logger, stopping);
-                }
+                await AnswerPendingRequestsAsync(monitors, account, logger, stopping);
             }
             catch (Exception e) when (CsiCommandLine.IsExpected(e))
             {
@@ -84,6 +80,20 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
             {
                 return;
             }
+        }
+    }
+
+    private async Task AnswerPendingRequestsAsync(
+        ServiceClient monitors,
+        string account,
+        ILogger logger,
+        CancellationToken stopping
+    )
+    {
+        JsonNode[] requests = await ListPendingRequestsAsync(stopping);
+        foreach (JsonNode request in requests)
+        {
+            await AnswerAsync(monitors, request, account, logger, stopping);
         }
     }
 
@@ -238,8 +248,7 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
     {
         try
         {
-            string pem = Decode(approved["spec"]!["request"]!);
-            PublicKey key = CertificateRequest.LoadSigningRequestPem(pem, HashAlgorithmName.SHA256).PublicKey;
+            PublicKey key = ReadRequestedKey(approved);
             string client = GetClientName(prefix, node);
 
             string certificates = await monitors.VolumeHosts.IssueAsync(client, key, token);
@@ -251,5 +260,12 @@ internal sealed class NodeEnrollment(KubernetesApi api, string driver, string pr
             logger.EnrollmentFailed(e.Message);
             AddCondition(approved, "Failed", e.Message);
         }
+    }
+
+    /// <summary>Returns the key to certify. Kubernetes requires spec.request, so it is always present.</summary>
+    private static PublicKey ReadRequestedKey(JsonNode request)
+    {
+        string pem = Decode(request["spec"]!["request"]!);
+        return CertificateRequest.LoadSigningRequestPem(pem, HashAlgorithmName.SHA256).PublicKey;
     }
 }

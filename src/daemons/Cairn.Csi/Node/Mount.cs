@@ -27,11 +27,13 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
         // The columns are the device number, the file system's type, the mount's options and the file system's options.
         string topmostMount = output.Split('\n')[^1];
         string[] columns = topmostMount.Split(' ');
-        if (columns is not [string device, string type, ..])
+        if (columns.Length < 2)
         {
             return null;
         }
 
+        string device = columns[0];
+        string type = columns[1];
         string mountOptions = columns[2];
         string fileSystemOptions = columns[^1];
         bool isReadOnly = HasReadOnlyOption(mountOptions);

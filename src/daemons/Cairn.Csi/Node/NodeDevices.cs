@@ -41,12 +41,9 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
     {
         VolumeAttachment? existing = await KeepOrDetachExistingAsync(id, publication, request.StagingTargetPath, token);
 
-        // A passphrase alone also means encryption. Ignoring it would store plaintext for a tenant who expects
-        // otherwise.
-        bool isEncrypted = request.Secrets.Count > 0 || volume.Labels.ContainsKey(ControllerService.EncryptedLabel);
         bool isAlreadyUnlocked = existing?.Encrypted is not null;
         byte[]? passphrase = null;
-        if (isEncrypted && !isAlreadyUnlocked)
+        if (IsEncrypted(request, volume) && !isAlreadyUnlocked)
         {
             passphrase = GetPassphrase(request, volume);
             await EnsureLuksHeaderAsync(pool, volume, publication, passphrase, token);
@@ -67,6 +64,15 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
         }
 
         return device;
+    }
+
+    /// <summary>
+    /// Whether the volume is labeled as encrypted, or the request has a passphrase. Ignoring a passphrase would store
+    /// plaintext for a tenant who expects otherwise.
+    /// </summary>
+    private static bool IsEncrypted(NodeStageVolumeRequest request, VolumeInfo volume)
+    {
+        return request.Secrets.Count > 0 || volume.Labels.ContainsKey(ControllerService.EncryptedLabel);
     }
 
     /// <summary>

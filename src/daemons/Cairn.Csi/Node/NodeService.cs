@@ -73,7 +73,7 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
             volume,
             device,
             path,
-            wantedType: mode.FileSystem!,
+            wantedType: mode.FileSystem,
             request.VolumeCapability.Mount.MountFlags,
             token
         );

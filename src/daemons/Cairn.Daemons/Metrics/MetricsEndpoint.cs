@@ -99,8 +99,7 @@ public sealed class MetricsEndpoint(
                 bool needsRetry = wanted is not null && _server is null;
                 if (wanted != current || needsRetry)
                 {
-                    await CloseAsync();
-                    Problem = wanted is null ? "" : await StartListeningAsync(wanted.Value, stop);
+                    await RestartAsync(wanted, stop);
                     current = wanted;
                 }
             } while (await timer.WaitForNextTickAsync(stop));
@@ -109,6 +108,15 @@ public sealed class MetricsEndpoint(
         {
             await CloseAsync();
         }
+    }
+
+    /// <summary>
+    /// Closes the server, starts it again unless the address is null, and updates <see cref="Problem"/>.
+    /// </summary>
+    private async Task RestartAsync(HostPort? address, CancellationToken stop)
+    {
+        await CloseAsync();
+        Problem = address is null ? "" : await StartListeningAsync(address.Value, stop);
     }
 
     private static bool IsLoopback(string host)

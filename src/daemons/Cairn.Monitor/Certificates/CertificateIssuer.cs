@@ -102,18 +102,24 @@ internal sealed class CertificateIssuer(
             CertificateRecord record = Describe(ca, keyOnlyHolder, context);
             CommandResult result = await RedeemTokenAsync(request, claim, record, context.CancellationToken);
 
-            // A client may have used the command's ID for another command. Only the result of redeeming a token names
-            // an entity.
-            bool isRedeemed = result.Status == CommandStatus.Ok && result.RedeemedEntity == claim.Entity;
-            if (!isRedeemed || !EntityName.TryParse(claim.Entity, out EntityName name))
-            {
-                throw CreateTokenRefusal(result);
-            }
-
-            Credential holder = new(name, result.Generation);
+            Credential holder = RequireRedeemed(result, claim);
             X509Certificate2 certificate = ca.Sign(holder, key, claim.Hosts, time);
             return CreateReply(certificate, trustedCas);
         }
+    }
+
+    /// <summary>Requires that the claim's token was redeemed, and returns the holder of the new certificate.</summary>
+    private static Credential RequireRedeemed(CommandResult result, Claim claim)
+    {
+        // A client may have used the command's ID for another command. Only the result of redeeming a token names
+        // an entity.
+        bool isRedeemed = result.Status == CommandStatus.Ok && result.RedeemedEntity == claim.Entity;
+        if (!isRedeemed || !EntityName.TryParse(claim.Entity, out EntityName name))
+        {
+            throw CreateTokenRefusal(result);
+        }
+
+        return new Credential(name, result.Generation);
     }
 
     /// <summary>
@@ -165,32 +171,44 @@ internal sealed class CertificateIssuer(
             TrustedCas before = existing is null ? own.TrustedCas : TrustedCas.From(existing);
             TrustedCas after = TrustedCas.From(requested);
 
-            bool addsCa = after.Encode().Except(before.Encode()).Any();
-            if (addsCa && !ClusterCa.IsSignedBy(before.Current, requested, command.Signature))
-            {
-                return (
-                    ErrorCode.CertificateUntrusted,
-                    "the new CA was not signed with the key of the current CA; "
-                        + "run 'cairn auth rotate-ca' of this release on a host that has the CA key"
-                );
-            }
-
-            bool trustsThisMonitor = after.IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _);
-            if (!trustsThisMonitor)
-            {
-                return (
-                    ErrorCode.CertificateInvalid,
-                    $"{own.Name} would no longer be trusted, "
-                        + $"because its certificate was issued by '{own.Certificate.Issuer}'"
-                );
-            }
-
-            return null;
+            return ValidateCaChange(before, after, command, own);
         }
         catch (CryptographicException e)
         {
             return (ErrorCode.CertificateInvalid, $"invalid CA certificate: {e.Message}");
         }
+    }
+
+    /// <summary>Checks that the current CA has signed any new CA, and that this monitor stays trusted.</summary>
+    /// <returns>The reason to refuse the change, or null if it is acceptable.</returns>
+    private static (ErrorCode Code, string Message)? ValidateCaChange(
+        TrustedCas before,
+        TrustedCas after,
+        AuthSetTrustedCas command,
+        EntityIdentity own
+    )
+    {
+        bool addsCa = after.Encode().Except(before.Encode()).Any();
+        if (addsCa && !ClusterCa.IsSignedBy(before.Current, command.TrustedCas, command.Signature))
+        {
+            return (
+                ErrorCode.CertificateUntrusted,
+                "the new CA was not signed with the key of the current CA; "
+                    + "run 'cairn auth rotate-ca' of this release on a host that has the CA key"
+            );
+        }
+
+        bool trustsThisMonitor = after.IsIssuerOf(own.Certificate, ignoreValidityPeriod: false, out _);
+        if (!trustsThisMonitor)
+        {
+            return (
+                ErrorCode.CertificateInvalid,
+                $"{own.Name} would no longer be trusted, "
+                    + $"because its certificate was issued by '{own.Certificate.Issuer}'"
+            );
+        }
+
+        return null;
     }
 
     /// <summary>
@@ -258,14 +276,7 @@ internal sealed class CertificateIssuer(
             // fill the log.
             RequireTokenInMap(state.Map!, tokenHash, claim);
 
-            AuthRedeemToken redeem = new()
-            {
-                TokenHash = tokenHash,
-                Entity = claim.Entity,
-                Hosts = { claim.Hosts },
-                Certificate = certificate,
-            };
-            Command command = new() { Id = commandId, AuthRedeemToken = redeem };
+            Command command = CreateRedeemCommand(commandId, tokenHash, claim, certificate);
             return await SubmitAsync(command, settings.ClientTimeout, cancellationToken);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
@@ -279,6 +290,23 @@ internal sealed class CertificateIssuer(
         {
             throw CreateRpcException(StatusCode.Unavailable, e.Message);
         }
+    }
+
+    private static Command CreateRedeemCommand(
+        ByteString commandId,
+        ByteString tokenHash,
+        Claim claim,
+        CertificateRecord certificate
+    )
+    {
+        AuthRedeemToken redeem = new()
+        {
+            TokenHash = tokenHash,
+            Entity = claim.Entity,
+            Hosts = { claim.Hosts },
+            Certificate = certificate,
+        };
+        return new Command { Id = commandId, AuthRedeemToken = redeem };
     }
 
     /// <summary>Requires that the map lists an unused token for the claimed entity and hosts.</summary>

@@ -57,8 +57,7 @@ internal sealed class EventFeed
 
         lock (_gate)
         {
-            int skipCount = _recent.Count - Math.Min(replayCount, _recent.Count);
-            foreach (ClusterEvent item in _recent.Skip(skipCount))
+            foreach (ClusterEvent item in _recent.TakeLast(replayCount))
             {
                 watcher.Writer.TryWrite(item);
             }

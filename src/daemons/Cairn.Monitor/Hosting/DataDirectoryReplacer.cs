@@ -35,6 +35,22 @@ internal static class DataDirectoryReplacer
         string oldContentsPath = backupPath ?? GetScratchPath(directory, "left");
         Directory.CreateDirectory(oldContentsPath);
 
+        SwapContents(directory, existing, staged, oldContentsPath);
+
+        DeleteDirectoryIfExists(staged);
+        if (backupPath is null)
+        {
+            DeleteDirectoryIfExists(oldContentsPath);
+        }
+
+        return backupPath;
+    }
+
+    /// <summary>
+    /// Moves the directory's existing entries to the old contents' path, and the staged entries into their place.
+    /// </summary>
+    private static void SwapContents(string directory, string[] existing, string staged, string oldContentsPath)
+    {
         // The names of the new files must be durable before the fsid file declares the directory complete.
         foreach (string subdirectory in Directory.EnumerateDirectories(staged, "*", SearchOption.AllDirectories))
         {
@@ -48,14 +64,6 @@ internal static class DataDirectoryReplacer
 
         string[] incomingFsidLast = [.. GetEntries(staged).OrderBy(MonitorDirectory.IsFsidFile)];
         MoveEntries(incomingFsidLast, directory);
-
-        DeleteDirectoryIfExists(staged);
-        if (backupPath is null)
-        {
-            DeleteDirectoryIfExists(oldContentsPath);
-        }
-
-        return backupPath;
     }
 
     /// <summary>

@@ -63,7 +63,11 @@ internal static class MonitorCommandLine
             RunWithErrorHandlingAsync(() => MonitorHost.RunAsync(LoadConfig(parsed), cancellationToken));
 
         CairnConfig LoadConfig(ParseResult parsed) =>
-            LoadConfigWithOverrides(parsed.GetValue(id)!, parsed.GetValue(conf)!, parsed.GetValue(set) ?? []);
+            LoadConfigWithOverrides(
+                parsed.GetRequiredValue(id),
+                parsed.GetRequiredValue(conf),
+                parsed.GetValue(set) ?? []
+            );
     }
 
     private static Command CreateMkfsCommand(Func<ParseResult, CairnConfig> loadConfig)
@@ -100,19 +104,24 @@ internal static class MonitorCommandLine
         {
             hosts,
         };
-        command.SetAction((parsed, stop) => RunWithErrorHandlingAsync(() => SetAddressesAsync(parsed, stop)));
+        command.SetAction(
+            (parsed, stop) =>
+                RunWithErrorHandlingAsync(() =>
+                    SetAddressesAsync(loadConfig(parsed), parsed.GetRequiredValue(hosts), stop)
+                )
+        );
         return command;
+    }
 
-        async Task SetAddressesAsync(ParseResult parsed, CancellationToken stop)
-        {
-            MonitorSettings settings = MonitorSettings.From(loadConfig(parsed));
-            MonitorRelocation saved = await MonitorRelocation.SaveAsync(settings, parsed.GetRequiredValue(hosts), stop);
+    private static async Task SetAddressesAsync(CairnConfig config, string hosts, CancellationToken stop)
+    {
+        MonitorSettings settings = MonitorSettings.From(config);
+        MonitorRelocation saved = await MonitorRelocation.SaveAsync(settings, hosts, stop);
 
-            string list = string.Join(", ", saved.Monitors.Members.Select(static m => $"{m.Name}={m.Address}"));
-            Console.WriteLine(
-                $"stored the addresses {list}; run this command for the other monitors too, and then start them all"
-            );
-        }
+        string list = string.Join(", ", saved.Monitors.Members.Select(static m => $"{m.Name}={m.Address}"));
+        Console.WriteLine(
+            $"stored the addresses {list}; run this command for the other monitors too, and then start them all"
+        );
     }
 
     /// <summary>

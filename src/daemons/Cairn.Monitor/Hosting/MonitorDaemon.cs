@@ -47,6 +47,7 @@ internal sealed class MonitorDaemon(
     private LeaderGateway? _gateway;
     private LeaderTracker? _leaders;
     private ClusterClock? _clock;
+    private MonitorMetricsHandler? _metricsHandler;
 
     /// <summary>Whether Raft has been started. Until then, applied entries are being replayed from the log.</summary>
     private volatile bool _isRaftStarted;
@@ -79,7 +80,17 @@ internal sealed class MonitorDaemon(
     /// </summary>
     private void CreateComponents(RaftNode node, ClusterClock clock)
     {
-        // These components route requests to the leader and commit its changes.
+        CoreComponents core = CreateCoreComponents(node, clock);
+        LeaderComponents leaderWork = CreateLeaderComponents(core);
+        ObserverComponents observers = CreateObserverComponents(core);
+        ReportingComponents reporting = CreateReportingComponents(core, leaderWork, observers);
+
+        Rpc = CreateRpcService(core, leaderWork, observers, reporting);
+        _backgroundTasks = CreateBackgroundTasks(core, leaderWork, observers, reporting);
+    }
+
+    private CoreComponents CreateCoreComponents(RaftNode node, ClusterClock clock)
+    {
         LeaderGateway gateway = new(node, identity, settings, members, time);
         _gateway = gateway;
         FeatureLevelNegotiator featureLevels = new(node, gateway, members, settings, feed, time);
@@ -87,163 +98,270 @@ internal sealed class MonitorDaemon(
         Proposer proposer = CreateProposer(node, featureLevels, historyGuard, clock);
         ClusterBootstrapGuard bootstrap = new(gateway, members, settings, feed, _logger);
         gateway.Advice = () => bootstrap.Advice;
+        return new CoreComponents(node, clock, gateway, featureLevels, historyGuard, proposer, bootstrap);
+    }
 
-        // These components do the leader's background work.
+    private LeaderComponents CreateLeaderComponents(CoreComponents core)
+    {
         VolumeDirectoryTask directories = new(
-            node,
-            proposer,
+            core.Node,
+            core.Proposer,
             feed,
             CreateClient,
-            () => historyGuard.LostHistory is not null,
+            () => core.HistoryGuard.LostHistory is not null,
             time
         );
-        VolumeRpcHandler volumes = new(node, proposer, feed, directories, time);
+        VolumeRpcHandler volumes = new(core.Node, core.Proposer, feed, directories, time);
         OperationRunner operations = new(leaderState, identity, time);
         LeaderTaskRunner leaderTasks = new(
-            node,
-            proposer,
+            core.Node,
+            core.Proposer,
             feed,
             leaderState,
-            featureLevels,
-            bootstrap,
+            core.FeatureLevels,
+            core.Bootstrap,
             volumes,
             operations,
             settingsProvider,
-            clock,
+            core.Clock,
             _logger
         );
 
         // A new leader reports no status until it has started its tasks.
-        node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake();
+        core.Node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake();
 
-        BalancerTask balancer = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
-        AutoscalerTask autoscaler = new(node, proposer, feed, leaderState, settingsProvider, time, _logger);
+        BalancerTask balancer = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, time, _logger);
+        AutoscalerTask autoscaler = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, time, _logger);
+        return new LeaderComponents(directories, volumes, operations, leaderTasks, balancer, autoscaler);
+    }
 
-        // These components observe the monitors and the cluster, and report status, health and metrics.
-        LeaderTracker leaders = new(node, events, time, _logger);
+    private ObserverComponents CreateObserverComponents(CoreComponents core)
+    {
+        LeaderTracker leaders = new(core.Node, events, time, _logger);
         _leaders = leaders;
         MonitorDiskWatchdog disk = new(settings, ReportExitAsync, time);
 
         // The metrics endpoint and its handler depend on each other through the statistics collector. The endpoint
-        // therefore gets a function that returns the handler, which is assigned below before any request is served.
-        MonitorMetricsHandler? metricsHandler = null;
-        MetricsEndpoint metrics = CreateMetricsEndpoint(() => metricsHandler!);
+        // therefore gets a function that returns the handler, which is created later, before any request is served.
+        MetricsEndpoint metrics = CreateMetricsEndpoint(() => _metricsHandler!);
         MonitorStatCollector statCollector = new(settings, identity, disk, metrics, clientLimiter.RejectionLog, issuer);
         MonStatRpcHandler monitors = new(
-            node,
+            core.Node,
             feed,
             settings,
             members,
             leaders,
-            clock,
+            core.Clock,
             statCollector,
-            historyGuard,
+            core.HistoryGuard,
             identity
         );
-        ClockSkewTracker clocks = new(node, gateway, members, time);
-        MonitorStatPoller statPoller = new(node, gateway, members, settingsProvider, statCollector, time);
+        ClockSkewTracker clocks = new(core.Node, core.Gateway, members, time);
+        MonitorStatPoller statPoller = new(core.Node, core.Gateway, members, settingsProvider, statCollector, time);
         ExitReportRegistry exitReports = new(feed, members, time);
         ServiceProblemRegistry serviceProblems = new(time);
         HealthHistory history = new();
-        MonitorJoinTask joins = new(node, proposer, members, gateway, feed, settings, time, _logger);
-        HealthReportBuilder health = new(
-            node,
-            leaderState,
-            historyGuard,
-            settingsProvider,
-            members,
-            featureLevels,
-            joins,
-            statPoller,
+        MonitorJoinTask joins = new(core.Node, core.Proposer, members, core.Gateway, feed, settings, time, _logger);
+        return new ObserverComponents(
+            leaders,
+            disk,
+            metrics,
+            statCollector,
+            monitors,
             clocks,
+            statPoller,
             exitReports,
             serviceProblems,
             history,
-            volumes,
-            operations,
-            time
+            joins
         );
-        StatusRpcHandler status = new(node, feed, leaderState, settingsProvider, monitors, health, volumes);
-        metricsHandler = new MonitorMetricsHandler(
-            node,
+    }
+
+    private ReportingComponents CreateReportingComponents(
+        CoreComponents core,
+        LeaderComponents leaderWork,
+        ObserverComponents observers
+    )
+    {
+        HealthReportBuilder health = CreateHealthReportBuilder(core, leaderWork, observers);
+        StatusRpcHandler status = new(
+            core.Node,
+            feed,
+            leaderState,
+            settingsProvider,
+            observers.Monitors,
+            health,
+            leaderWork.Volumes
+        );
+        _metricsHandler = new MonitorMetricsHandler(
+            core.Node,
             feed,
             leaderState,
             settingsProvider,
             health,
             status,
-            statCollector,
-            gateway,
+            observers.StatCollector,
+            core.Gateway,
             members,
             time
         );
-        SafetyRpcHandler safety = new(status, monitors, statPoller, feed, leaderState, operations, settingsProvider);
-        CrashRpcHandler crashRpcHandler = new(node, proposer, gateway, time);
-        HealthRecorder recorder = new(proposer, feed, clock);
-        HealthWatcher healthWatcher = new(node, events, status, gateway, history, exitReports, recorder, time, _logger);
-        MuteExpiryTask mutes = new(node, proposer, feed, leaderState, status, time, _logger);
+        SafetyRpcHandler safety = new(
+            status,
+            observers.Monitors,
+            observers.StatPoller,
+            feed,
+            leaderState,
+            leaderWork.Operations,
+            settingsProvider
+        );
+        CrashRpcHandler crashRpcHandler = new(core.Node, core.Proposer, core.Gateway, time);
+        HealthRecorder recorder = new(core.Proposer, feed, core.Clock);
+        HealthWatcher healthWatcher = new(
+            core.Node,
+            events,
+            status,
+            core.Gateway,
+            observers.History,
+            observers.ExitReports,
+            recorder,
+            time,
+            _logger
+        );
+        MuteExpiryTask mutes = new(core.Node, core.Proposer, feed, leaderState, status, time, _logger);
+        return new ReportingComponents(status, safety, crashRpcHandler, healthWatcher, mutes);
+    }
 
-        // The gRPC service passes each call to one of the handlers.
-        MembershipRpcHandler membershipRpcHandler = new(node, proposer, gateway, members, settings, time);
+    private HealthReportBuilder CreateHealthReportBuilder(
+        CoreComponents core,
+        LeaderComponents leaderWork,
+        ObserverComponents observers
+    )
+    {
+        return new HealthReportBuilder(
+            core.Node,
+            leaderState,
+            core.HistoryGuard,
+            settingsProvider,
+            members,
+            core.FeatureLevels,
+            observers.Joins,
+            observers.StatPoller,
+            observers.Clocks,
+            observers.ExitReports,
+            observers.ServiceProblems,
+            observers.History,
+            leaderWork.Volumes,
+            leaderWork.Operations,
+            time
+        );
+    }
+
+    /// <summary>Creates the gRPC service, which passes each call to one of the handlers.</summary>
+    private MonitorRpcService CreateRpcService(
+        CoreComponents core,
+        LeaderComponents leaderWork,
+        ObserverComponents observers,
+        ReportingComponents reporting
+    )
+    {
+        MembershipRpcHandler membershipRpcHandler = new(
+            core.Node,
+            core.Proposer,
+            core.Gateway,
+            members,
+            settings,
+            time
+        );
         CommandRpcHandler commands = new(
-            proposer,
+            core.Proposer,
             feed,
             settingsProvider,
-            status,
-            safety,
+            reporting.Status,
+            reporting.Safety,
             membershipRpcHandler,
-            volumes,
+            leaderWork.Volumes,
             identity,
             _logger
         );
-        Rpc = new MonitorRpcService(
-            gateway,
+        return new MonitorRpcService(
+            core.Gateway,
             commands,
-            new OsdRpcHandler(proposer, feed, leaderState, historyGuard, leaderTasks, settings, time),
+            new OsdRpcHandler(
+                core.Proposer,
+                feed,
+                leaderState,
+                core.HistoryGuard,
+                leaderWork.LeaderTasks,
+                settings,
+                time
+            ),
             new MapRpcHandler(feed, settings),
-            status,
-            monitors,
-            safety,
-            exitReports,
-            serviceProblems,
-            crashRpcHandler,
+            reporting.Status,
+            observers.Monitors,
+            reporting.Safety,
+            observers.ExitReports,
+            observers.ServiceProblems,
+            reporting.CrashRpcHandler,
             membershipRpcHandler,
-            new VersionRpcHandler(members, gateway, settings, feed),
-            new BackupRpcHandler(node, feed, time),
-            new SecretRpcHandler(node, feed),
-            volumes,
+            new VersionRpcHandler(members, core.Gateway, settings, feed),
+            new BackupRpcHandler(core.Node, feed, time),
+            new SecretRpcHandler(core.Node, feed),
+            leaderWork.Volumes,
             feed,
             events,
-            leaders,
+            observers.Leaders,
             lifetime
         );
+    }
 
-        _backgroundTasks =
+    private Func<CancellationToken, Task>[] CreateBackgroundTasks(
+        CoreComponents core,
+        LeaderComponents leaderWork,
+        ObserverComponents observers,
+        ReportingComponents reporting
+    )
+    {
+        return
         [
-            disk.RunAsync,
-            node.WatchForLogFailureAsync,
-            node.CloseLeaderConnectionsAsync,
-            new RaftMembershipUpdater(node, members, feed, time, _logger).RunAsync,
-            new NewMonitorGuard(node, gateway, members, bootstrap, settings, time, _logger).RunAsync,
-            bootstrap.RunAsync,
-            new MembershipProber(node, members, gateway, settings, time, _logger, ExitWithoutRestart).RunAsync,
-            joins.RunAsync,
-            new DivergentLogHandler(node, feed, gateway, leaders, settings, time, _logger).RunAsync,
-            featureLevels.RunAsync,
-            clocks.RunAsync,
-            proposer.RunAsync,
-            leaderTasks.RunAsync,
-            balancer.RunAsync,
-            autoscaler.RunAsync,
-            statPoller.RunAsync,
-            healthWatcher.RunAsync,
-            mutes.RunAsync,
-            metrics.RunAsync,
-            directories.RunAsync,
-            new StripeCleanupTask(node, CreateClient, () => settingsProvider.Options.Config, time, _logger).RunAsync,
+            observers.Disk.RunAsync,
+            core.Node.WatchForLogFailureAsync,
+            core.Node.CloseLeaderConnectionsAsync,
+            new RaftMembershipUpdater(core.Node, members, feed, time, _logger).RunAsync,
+            new NewMonitorGuard(core.Node, core.Gateway, members, core.Bootstrap, settings, time, _logger).RunAsync,
+            core.Bootstrap.RunAsync,
+            new MembershipProber(
+                core.Node,
+                members,
+                core.Gateway,
+                settings,
+                time,
+                _logger,
+                ExitWithoutRestart
+            ).RunAsync,
+            observers.Joins.RunAsync,
+            new DivergentLogHandler(core.Node, feed, core.Gateway, observers.Leaders, settings, time, _logger).RunAsync,
+            core.FeatureLevels.RunAsync,
+            observers.Clocks.RunAsync,
+            core.Proposer.RunAsync,
+            leaderWork.LeaderTasks.RunAsync,
+            leaderWork.Balancer.RunAsync,
+            leaderWork.Autoscaler.RunAsync,
+            observers.StatPoller.RunAsync,
+            reporting.HealthWatcher.RunAsync,
+            reporting.Mutes.RunAsync,
+            observers.Metrics.RunAsync,
+            leaderWork.Directories.RunAsync,
+            new StripeCleanupTask(
+                core.Node,
+                CreateClient,
+                () => settingsProvider.Options.Config,
+                time,
+                _logger
+            ).RunAsync,
             new CertificateRenewer(identity, issuer.RenewOwnCertificateAsync, _logger).RunAsync,
             TrackRevocationsAsync,
             issuer.WatchCaKeyAsync,
-            stop => crashes.SendAsync(crashRpcHandler.SendToLeaderAsync, stop),
+            stop => crashes.SendAsync(reporting.CrashRpcHandler.SendToLeaderAsync, stop),
         ];
     }
 
@@ -499,4 +617,49 @@ internal sealed class MonitorDaemon(
         // has already started, the callback runs immediately.
         lifetime.ApplicationStarted.Register(lifetime.StopApplication);
     }
+
+    /// <summary>The components that route requests to the leader and commit its changes.</summary>
+    private sealed record CoreComponents(
+        RaftNode Node,
+        ClusterClock Clock,
+        LeaderGateway Gateway,
+        FeatureLevelNegotiator FeatureLevels,
+        MapHistoryGuard HistoryGuard,
+        Proposer Proposer,
+        ClusterBootstrapGuard Bootstrap
+    );
+
+    /// <summary>The components that do the leader's background work.</summary>
+    private sealed record LeaderComponents(
+        VolumeDirectoryTask Directories,
+        VolumeRpcHandler Volumes,
+        OperationRunner Operations,
+        LeaderTaskRunner LeaderTasks,
+        BalancerTask Balancer,
+        AutoscalerTask Autoscaler
+    );
+
+    /// <summary>The components that observe the monitors and the cluster.</summary>
+    private sealed record ObserverComponents(
+        LeaderTracker Leaders,
+        MonitorDiskWatchdog Disk,
+        MetricsEndpoint Metrics,
+        MonitorStatCollector StatCollector,
+        MonStatRpcHandler Monitors,
+        ClockSkewTracker Clocks,
+        MonitorStatPoller StatPoller,
+        ExitReportRegistry ExitReports,
+        ServiceProblemRegistry ServiceProblems,
+        HealthHistory History,
+        MonitorJoinTask Joins
+    );
+
+    /// <summary>The components that report status, health and crashes.</summary>
+    private sealed record ReportingComponents(
+        StatusRpcHandler Status,
+        SafetyRpcHandler Safety,
+        CrashRpcHandler CrashRpcHandler,
+        HealthWatcher HealthWatcher,
+        MuteExpiryTask Mutes
+    );
 }

@@ -48,11 +48,7 @@ internal static class MonitorDirectory
             Directory.CreateDirectory(path);
             if (isNewCluster)
             {
-                WriteDurably(
-                    Path.Combine(path, NewClusterFile),
-                    "This file allows the monitor to create the first map of a new cluster. "
-                        + "It is removed automatically."
-                );
+                WriteNewClusterMarker(path);
             }
 
             if (onlyAddsClusterMarker)
@@ -60,11 +56,7 @@ internal static class MonitorDirectory
                 return; // The directory already has the remaining files.
             }
 
-            WriteDurably(
-                Path.Combine(path, NewFile),
-                "This file prevents the monitor from standing for election until it has caught up with the cluster. "
-                    + "It is removed automatically."
-            );
+            WriteNewMonitorMarker(path);
 
             // The identity is written last, because it marks the directory as complete.
             WriteIdentity(path, fsid, name);
@@ -73,6 +65,23 @@ internal static class MonitorDirectory
         {
             throw new MonitorStartupException(ErrorCode.IoError, $"cannot create {path}: {e.Message}");
         }
+    }
+
+    private static void WriteNewMonitorMarker(string path)
+    {
+        WriteDurably(
+            Path.Combine(path, NewFile),
+            "This file prevents the monitor from standing for election until it has caught up with the cluster. "
+                + "It is removed automatically."
+        );
+    }
+
+    private static void WriteNewClusterMarker(string path)
+    {
+        WriteDurably(
+            Path.Combine(path, NewClusterFile),
+            "This file allows the monitor to create the first map of a new cluster. " + "It is removed automatically."
+        );
     }
 
     /// <summary>Resets the data directory of a running monitor, as if it had lost its disk.</summary>

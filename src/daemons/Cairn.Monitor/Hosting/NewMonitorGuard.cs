@@ -49,6 +49,16 @@ internal sealed class NewMonitorGuard(
             return;
         }
 
+        await WaitUntilCaughtUpAsync(stop);
+
+        MonitorDirectory.ClearNewMonitorMarker(settings.DataDirectory);
+        await node.EnableElectionsAsync(stop);
+        MonitorLog.CaughtUp(logger, settings.Name);
+    }
+
+    /// <summary>Polls until this monitor is a member and has the entries that the cluster had committed.</summary>
+    private async Task WaitUntilCaughtUpAsync(CancellationToken stop)
+    {
         // This is the log index that the monitor must reach, or null while that is unknown.
         long? targetIndex;
         if (members.Members.Count == 1 && node.IsMember)
@@ -68,10 +78,6 @@ internal sealed class NewMonitorGuard(
             await Task.Delay(interval, time, stop);
             targetIndex = await QueryCommitIndexAsync(targetIndex, stop);
         }
-
-        MonitorDirectory.ClearNewMonitorMarker(settings.DataDirectory);
-        await node.EnableElectionsAsync(stop);
-        MonitorLog.CaughtUp(logger, settings.Name);
     }
 
     /// <summary>Whether this monitor has all committed entries, and Raft uses a membership that includes it.</summary>
@@ -98,7 +104,8 @@ internal sealed class NewMonitorGuard(
         if (leader is null)
         {
             // Without a leader, the index is known only if all monitors confirm that the cluster does not exist yet.
-            return await ProbePeersAndRestrictVotesAsync(stop);
+            bool isNewCluster = await ProbePeersAndRestrictVotesAsync(stop);
+            return isNewCluster ? 0 : null;
         }
 
         // The first answer is kept, so that the target does not move while this monitor catches up.
@@ -117,8 +124,8 @@ internal sealed class NewMonitorGuard(
     }
 
     /// <summary>Queries the other monitors while there is no leader, and decides which of them to vote for.</summary>
-    /// <returns>0 if all monitors confirm that the cluster is yet to be created, and otherwise null.</returns>
-    private async Task<long?> ProbePeersAndRestrictVotesAsync(CancellationToken stop)
+    /// <returns>Whether all monitors confirm that the cluster is yet to be created.</returns>
+    private async Task<bool> ProbePeersAndRestrictVotesAsync(CancellationToken stop)
     {
         MonitorPeer[] others = [.. members.Others];
         ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
@@ -134,19 +141,18 @@ internal sealed class NewMonitorGuard(
         if (received.Length < others.Length)
         {
             WarnAboutUnreachablePeers(others, replies);
-            return null;
+            return false;
         }
 
         bool areAllLogsEmpty =
             node.LastEntryIndex == 0 && received.All(static reply => reply is { LastEntry: 0, Epoch: 0 });
         if (!areAllLogsEmpty)
         {
-            return null;
+            return false;
         }
 
         // Empty logs could also mean that all disks were lost, so an administrator must have declared the cluster new.
-        bool isNewCluster = clusterBootstrapGuard.IsBootstrapAllowed(received);
-        return isNewCluster ? 0 : null;
+        return clusterBootstrapGuard.IsBootstrapAllowed(received);
     }
 
     /// <summary>

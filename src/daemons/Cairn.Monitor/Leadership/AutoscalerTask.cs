@@ -56,7 +56,8 @@ internal sealed class AutoscalerTask(
     private async Task ProposeNextStepAsync(CancellationToken stop)
     {
         // A new leader has valid statistics only after it has begun its term.
-        if (!node.IsLeader || leaderState.Term != node.Term)
+        bool isLeaderWithStats = node.IsLeader && leaderState.Term == node.Term;
+        if (!isLeaderWithStats)
         {
             return;
         }
@@ -74,10 +75,22 @@ internal sealed class AutoscalerTask(
             return;
         }
 
-        Command step = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = PgAutoscaler.CreateStepCommand(duePlan) };
+        await ProposeStepUnlessUnsafeAsync(duePlan, stop);
+    }
+
+    /// <summary>Proposes a pool's next PG count unless moving data is unsafe now, and logs the outcome.</summary>
+    private async Task ProposeStepUnlessUnsafeAsync(PoolScalingPlan plan, CancellationToken stop)
+    {
+        Command step = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = PgAutoscaler.CreateStepCommand(plan) };
         Change change = new() { Command = step };
         ChangeResult? refusal = SafetyPolicy.CheckMove(feed.State, change);
-        ChangeResult result = refusal ?? await proposer.ProposeAsync(change, stop);
+        if (refusal is not null)
+        {
+            MonitorLog.AutoscalerStepProposed(logger, refusal.Message, step.PoolSet.AutoscalerReason);
+            return;
+        }
+
+        ChangeResult result = await proposer.ProposeAsync(change, stop);
         MonitorLog.AutoscalerStepProposed(logger, result.Message, step.PoolSet.AutoscalerReason);
     }
 }

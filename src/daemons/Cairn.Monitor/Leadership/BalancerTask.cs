@@ -37,7 +37,8 @@ internal sealed class BalancerTask(
         BalancerOptions options = settings.Balancer.Options;
 
         // A new leader has valid statistics only after it has begun its term.
-        if (!node.IsLeader || leaderState.Term != node.Term || !options.Enabled)
+        bool isLeaderWithStats = node.IsLeader && leaderState.Term == node.Term;
+        if (!isLeaderWithStats || !options.Enabled)
         {
             return;
         }
@@ -55,6 +56,12 @@ internal sealed class BalancerTask(
             return;
         }
 
+        await ProposeUnlessUnsafeAsync(plan, map, stop);
+    }
+
+    /// <summary>Proposes the plan's moves unless moving data is unsafe now, and logs a success.</summary>
+    private async Task ProposeUnlessUnsafeAsync(BalancerPlan plan, OsdMap map, CancellationToken stop)
+    {
         Command command = new() { Id = WireGuid.Write(Guid.NewGuid()), UpmapPlan = plan.ToCommand(map) };
         Change change = new() { Command = command };
         ChangeResult? refusal = SafetyPolicy.CheckMove(feed.State, change);

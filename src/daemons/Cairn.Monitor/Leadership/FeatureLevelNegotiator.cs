@@ -119,9 +119,15 @@ internal sealed class FeatureLevelNegotiator(
             members.UpdateFromProbe(reply);
         }
 
-        // A monitor that did not respond this time keeps its previous reply from this term.
+        CacheReplies(term, others, replies);
+    }
+
+    /// <summary>Stores the replies for a term. A monitor that did not respond keeps its earlier reply.</summary>
+    /// <param name="replies">The reply of each peer, in the same order, or null if it did not respond.</param>
+    private void CacheReplies(long term, MonitorPeer[] peers, ProbeReply?[] replies)
+    {
         ImmutableDictionary<string, ProbeReply> latestReplies = GetReplies(term);
-        foreach ((MonitorPeer peer, ProbeReply? reply) in others.Zip(replies))
+        foreach ((MonitorPeer peer, ProbeReply? reply) in peers.Zip(replies))
         {
             if (reply is not null)
             {

@@ -221,7 +221,8 @@ internal sealed class LeaderTaskRunner(
         // Every entry carries the time and the feature level, so an otherwise empty change is enough to record them.
         if (NeedsClockUpdate(state, map, nowMs) || featureLevels.NegotiatedLevel > state.ActiveFeatureLevel)
         {
-            changes.Add(new Change { Expire = new Expire() });
+            Change emptyChange = new() { Expire = new Expire() };
+            changes.Add(emptyChange);
         }
 
         // The monitors are recorded in the map once, as soon as all configuration files list the same ones.
@@ -357,7 +358,8 @@ internal sealed class LeaderTaskRunner(
         // that is never reached makes the leader write an entry periodically.
         if (!state.Volumes.Released.IsEmpty)
         {
-            expiries.Add(long.MaxValue);
+            const long Never = long.MaxValue;
+            expiries.Add(Never);
         }
 
         // A mute without an end time does not expire.

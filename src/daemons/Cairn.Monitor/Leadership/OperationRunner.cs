@@ -24,6 +24,9 @@ namespace Cairn.Monitor.Leadership;
 /// </summary>
 internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity identity, TimeProvider time)
 {
+    /// <summary>The value in <see cref="_stopRequests"/> of a request that has not failed.</summary>
+    private const string? NoFailure = null;
+
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(5);
@@ -104,14 +107,23 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
             plan = plan with { Blocker = stopFailure };
         }
 
-        // The operation has made progress if any of these values has changed since its last evaluation.
-        long recoveredBytes = cluster.Pgs.Sum(static pg => (long)(pg.Stat?.RecoveredBytes ?? 0));
-        ProgressMark mark = new(plan.Progress, operation.Phase, recoveredBytes);
+        ProgressMark mark = MeasureProgress(operation, plan, cluster);
         long lastProgressAt = GetLastProgressTimestamp(operation.Id, mark);
 
         // A CA rotation waits for the administrator between its steps, so it never counts as stalled.
         bool isStalled = operation.Kind != OperationKind.RotateCa && time.GetElapsedTime(lastProgressAt) > StallTime;
         return new Evaluation(plan, mark, lastProgressAt, isStalled);
+    }
+
+    /// <summary>Collects the values whose change between two evaluations counts as progress.</summary>
+    private static ProgressMark MeasureProgress(
+        OperationRecord operation,
+        OperationPlan plan,
+        ClusterObservation cluster
+    )
+    {
+        long recoveredBytes = cluster.Pgs.Sum(static pg => (long)(pg.Stat?.RecoveredBytes ?? 0));
+        return new ProgressMark(plan.Progress, operation.Phase, recoveredBytes);
     }
 
     /// <summary>Returns why one of these OSDs cannot be stopped, or null if no request has failed.</summary>
@@ -125,7 +137,7 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     {
         foreach (OsdId osd in osds)
         {
-            if (_stopRequests.TryAdd(osd, null))
+            if (_stopRequests.TryAdd(osd, NoFailure))
             {
                 _ = StopAsync(osd, state.Map!.GetOsd(osd)!.AdminAddress);
             }
@@ -190,8 +202,8 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         }
         catch (RpcException) when (wasEverAccepted)
         {
-            // The OSD accepted the request and no longer responds, so it has stopped. Null means no failure.
-            _stopRequests[osd] = null;
+            // The OSD accepted the request and no longer responds, so it has stopped.
+            _stopRequests[osd] = NoFailure;
         }
         catch (RpcException e)
         {

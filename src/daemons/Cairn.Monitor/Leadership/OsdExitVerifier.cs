@@ -48,22 +48,37 @@ internal sealed class OsdExitVerifier(LeaderState leaderState, Action wakeLeader
 
         try
         {
-            using CancellationTokenSource limit = new(ConnectTimeout, time);
-            using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
-            await socket.ConnectAsync(address.Host, address.Port, limit.Token);
-        }
-        catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionRefused)
-        {
-            leaderState.AddFailureReport(map, report with { Kind = FailureKind.ExitConfirmed });
-            wakeLeaderTasks();
-        }
-        catch (Exception e) when (e is SocketException or OperationCanceledException)
-        {
-            // A timeout or any other socket error does not show whether the process is running.
+            bool hasExited = await IsConnectionRefusedAsync(address);
+            if (hasExited)
+            {
+                leaderState.AddFailureReport(map, report with { Kind = FailureKind.ExitConfirmed });
+                wakeLeaderTasks();
+            }
         }
         finally
         {
             _inProgress.TryRemove(report.Osd, out _);
+        }
+    }
+
+    /// <summary>Whether the host refuses a connection, which proves that no process listens at the address.</summary>
+    private async Task<bool> IsConnectionRefusedAsync(HostPort address)
+    {
+        try
+        {
+            using CancellationTokenSource limit = new(ConnectTimeout, time);
+            using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
+            await socket.ConnectAsync(address.Host, address.Port, limit.Token);
+            return false;
+        }
+        catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionRefused)
+        {
+            return true;
+        }
+        catch (Exception e) when (e is SocketException or OperationCanceledException)
+        {
+            // A timeout or any other socket error does not show whether the process is running.
+            return false;
         }
     }
 }

@@ -53,17 +53,21 @@ internal sealed class StripeCleanupTask(
         List<Task> cleanups = [];
         foreach (Pool pool in client.Map.Pools.Values)
         {
-            Task CleanPoolAsync() =>
-                StripeCollector.CollectAsync(
-                    client.OpenPool(pool.Id),
-                    intent => MonitorLog.StripesRemoved(logger, intent, pool.Name),
-                    cancellationToken
-                );
-
-            cleanups.Add(RunLoggedAsync($"pool '{pool.Name}'", CleanPoolAsync));
+            Task cleanup = RunLoggedAsync($"pool '{pool.Name}'", () => CleanPoolAsync(client, pool, cancellationToken));
+            cleanups.Add(cleanup);
         }
 
         await Task.WhenAll(cleanups);
+    }
+
+    /// <summary>Removes the stripe units that dead writers have left in a pool, and logs each removal.</summary>
+    private Task CleanPoolAsync(CairnClient client, Pool pool, CancellationToken cancellationToken)
+    {
+        return StripeCollector.CollectAsync(
+            client.OpenPool(pool.Id),
+            intent => MonitorLog.StripesRemoved(logger, intent, pool.Name),
+            cancellationToken
+        );
     }
 
     /// <summary>Runs a cleanup, and logs its failure instead of throwing.</summary>

@@ -64,16 +64,31 @@ internal sealed class MembershipProber(
             return;
         }
 
-        // A new monitor that was once listed as joining must exit if its entry disappears, instead of waiting to be
-        // added.
-        if (node.IsNew && members.Local.FindJoining(settings.Name) == self)
+        await HandleNonMemberAsync(newest, self, peers, replies, stop);
+    }
+
+    /// <summary>
+    /// Handles this monitor's absence from the members of the newest map. If it is joining, it fetches the state.
+    /// Otherwise it exits or logs a warning.
+    /// </summary>
+    private async Task HandleNonMemberAsync(
+        MonitorMap newest,
+        MonitorEntry self,
+        MonitorPeer[] peers,
+        ProbeReply?[] replies,
+        CancellationToken stop
+    )
+    {
+        bool isJoiningInOwnState = node.IsNew && members.Local.FindJoining(settings.Name) == self;
+        bool isJoiningInNewestMap = newest.FindJoining(settings.Name) == self;
+        if (isJoiningInOwnState || isJoiningInNewestMap)
         {
+            // If the entry disappears later, this flag makes ExitOrWarn exit instead of waiting to be added.
             _wasJoining = true;
         }
 
-        if (newest.FindJoining(settings.Name) == self)
+        if (isJoiningInNewestMap)
         {
-            _wasJoining = true;
             await FetchStateIfBehindAsync(peers, replies, stop);
             return;
         }
@@ -176,7 +191,8 @@ internal sealed class MembershipProber(
     /// <summary>Waits to be added if this monitor has never been listed, and otherwise exits.</summary>
     private void HandleNotListed(MonitorMap newest, MonitorEntry self)
     {
-        if (node.IsNew && !_wasJoining)
+        bool wasNeverListed = node.IsNew && !_wasJoining;
+        if (wasNeverListed)
         {
             WarnOnce(
                 $"mon.{settings.Name} is not in the monitor map; "

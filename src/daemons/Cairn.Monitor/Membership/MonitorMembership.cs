@@ -109,11 +109,10 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
         OsdMap? map = feed.State.Map;
         if (peer.Name.Type == EntityType.Osd && map is not null)
         {
-            // An OSD that is missing from the map or destroyed is rejected only if it has been revoked too. The reason
-            // then names the OSD's state instead of the revocation.
             string? missingOrDestroyedReason = CertificateValidator.GetRefusalReason(peer.Name, map);
             if (missingOrDestroyedReason is not null)
             {
+                // Such an OSD is rejected only if it is revoked too. The reason then names its state instead.
                 bool isRevoked = peer.GetRevocationReason(map) is not null;
                 return isRevoked ? missingOrDestroyedReason : null;
             }

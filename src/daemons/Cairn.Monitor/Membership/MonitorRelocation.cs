@@ -68,19 +68,31 @@ internal sealed record MonitorRelocation(MonitorMap Monitors)
         MonitorMap current = store.State.Map?.Monitors ?? MonitorMap.None;
         MonitorRelocation relocation = Create(current, hosts, settings.Self);
 
-        // The file is flushed under another name and then renamed, so that a crash cannot leave a partial one.
+        await WriteAtomicallyAsync(directory, relocation.Monitors, cancellationToken);
+        DaemonFileOwnership.ChownToParentOwner(directory);
+        return relocation;
+    }
+
+    /// <summary>Flushes the file under another name and renames it, so that a crash leaves no partial file.</summary>
+    private static async Task WriteAtomicallyAsync(
+        string directory,
+        MonitorMap monitors,
+        CancellationToken cancellationToken
+    )
+    {
+        Maps.Wire.MonitorMap wire = monitors.ToWire()
+            ?? throw new ArgumentException("the monitor map is empty", nameof(monitors));
+
         string staged = Path.Combine(directory, $".{FileName}");
         File.Delete(staged);
         await using (FileStream file = new(staged, FileMode.CreateNew, FileAccess.Write))
         {
-            await file.WriteAsync(relocation.Monitors.ToWire()!.ToByteArray(), cancellationToken);
+            await file.WriteAsync(wire.ToByteArray(), cancellationToken);
             file.Flush(flushToDisk: true);
         }
 
         File.Move(staged, Path.Combine(directory, FileName), overwrite: true);
         DirectorySync.Sync(directory);
-        DaemonFileOwnership.ChownToParentOwner(directory);
-        return relocation;
     }
 
     /// <summary>Returns the map with the new addresses, or the same instance if they do not change it.</summary>

@@ -488,7 +488,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         using LogEntryReader stored = await ReadAsync(firstToCompare, lastToCompare, token);
         foreach (WalEntry entry in stored)
         {
-            if (entry.Term != entries[matching].Term)
+            BufferedLogEntry nextLeaderEntry = entries[matching];
+            if (entry.Term != nextLeaderEntry.Term)
             {
                 break;
             }
@@ -526,7 +527,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
             await FlushAsync(token);
 
             // Any entries that were being overwritten are on disk now, so a restart must no longer truncate them.
-            if (_overwriteMarker.First > 0)
+            bool wasOverwriting = _overwriteMarker.First > 0;
+            if (wasOverwriting)
             {
                 _overwriteMarker.Clear();
             }

@@ -92,12 +92,7 @@ internal sealed class Proposer(
     /// </exception>
     public async Task<ChangeResult> ProposeAsync(Change change, CancellationToken cancellationToken)
     {
-        // The cluster log shows who sent each command. One without a sender comes from this monitor itself.
-        if (change.Command is { } command)
-        {
-            change.Sender ??= new Sender { Entity = Name };
-            change.Sender.CommandLine = CommandFormatter.Format(command, feed.State);
-        }
+        RecordSender(change);
 
         Proposal proposal = new(change);
         if (change.Command is not null && IsLarge(change.Command))
@@ -116,6 +111,19 @@ internal sealed class Proposer(
         return await proposal.Result.WaitAsync(cancellationToken);
     }
 
+    /// <summary>
+    /// Records who sent a command and its command line, for the cluster log. A command without a sender comes from this
+    /// monitor itself. Other changes are not modified.
+    /// </summary>
+    private void RecordSender(Change change)
+    {
+        if (change.Command is not null)
+        {
+            change.Sender ??= new Sender { Entity = Name };
+            change.Sender.CommandLine = CommandFormatter.Format(change.Command, feed.State);
+        }
+    }
+
     /// <summary>Proposes the pending changes, with one entry in flight at a time.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
@@ -125,20 +133,29 @@ internal sealed class Proposer(
             batch.Clear();
             TakePendingProposals(batch);
 
-            // The term is 0 unless this monitor is the leader. The leader refuses changes while its map history is
-            // incomplete. On any other monitor, the batch fails when it is replicated.
-            bool isLeader = getLeaderTerm() != 0;
-            string? refusalReason = isLeader ? await GetRefusalReasonAsync(stop) : null;
-            if (refusalReason is not null)
+            await RemoveRefusedProposalsAsync(batch, stop);
+            if (batch.Count == 0)
             {
-                RefuseAndRemoveProposals(batch, refusalReason);
-                if (batch.Count == 0)
-                {
-                    continue;
-                }
+                continue;
             }
 
             await ProposeBatchAsync(batch, stop);
+        }
+    }
+
+    /// <summary>Refuses proposals and removes them from the batch while the map history is incomplete.</summary>
+    private async Task RemoveRefusedProposalsAsync(List<Proposal> batch, CancellationToken stop)
+    {
+        bool isLeader = getLeaderTerm() != 0;
+        if (!isLeader)
+        {
+            return; // The batch fails later, when it is replicated.
+        }
+
+        string? refusalReason = await GetRefusalReasonAsync(stop);
+        if (refusalReason is not null)
+        {
+            RefuseAndRemoveProposals(batch, refusalReason);
         }
     }
 

@@ -152,12 +152,34 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         HandshakeLog handshakeLog = new("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor"));
         RaftTransport transport = new(tls, handshakeLog, identity.Time);
 
+        RaftCluster.CustomTransportConfiguration configuration = CreateConfiguration(
+            settings,
+            members,
+            self,
+            transport,
+            storage,
+            logs
+        );
+        RaftCluster cluster = new(configuration) { AuditTrail = log };
+        return new RaftNode(log, cluster, machine, storage, peers, identity.Time) { Tls = tls };
+    }
+
+    /// <summary>Configures the Raft library's transport, membership storage and timeouts.</summary>
+    private static RaftCluster.CustomTransportConfiguration CreateConfiguration(
+        RaftSettings settings,
+        IReadOnlyList<MonitorPeer> members,
+        IPEndPoint self,
+        RaftTransport transport,
+        RaftMembershipStorage storage,
+        ILoggerFactory logs
+    )
+    {
         (int lowerTimeoutMs, int upperTimeoutMs) = settings.GetElectionTimeoutRange(members);
-        RaftCluster.CustomTransportConfiguration configuration = new(self, transport, transport)
+        return new RaftCluster.CustomTransportConfiguration(self, transport, transport)
         {
             ColdStart = false,
             // A new monitor does not stand for election until it has caught up with the others.
-            Standby = settings.IsNew && peers.Count > 1,
+            Standby = settings.IsNew && members.Count > 1,
             LowerElectionTimeout = lowerTimeoutMs,
             UpperElectionTimeout = upperTimeoutMs,
             // The threshold is relative to this monitor's own timeout. It is scaled so that all monitors get the same
@@ -168,8 +190,6 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             ConfigurationStorage = storage,
             LoggerFactory = logs,
         };
-        RaftCluster cluster = new(configuration) { AuditTrail = log };
-        return new RaftNode(log, cluster, machine, storage, peers, identity.Time) { Tls = tls };
     }
 
     /// <summary>Restores the snapshot, opens the log, and applies the entries that are known to be committed.</summary>
@@ -465,20 +485,11 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         Dictionary<EndPoint, MonitorPeer> peers = [];
         foreach (MonitorPeer peer in members)
         {
-            // The number of peers so far makes each placeholder address unique.
-            EndPoint endPoint;
-            try
-            {
-                Task<IPEndPoint> resolving = peer.RaftAddress.ResolveAsync(cancellationToken).AsTask();
-                endPoint = await resolving.WaitAsync(ResolveTimeout, time, cancellationToken);
-            }
-            catch (Exception e) when (e is SocketException or TimeoutException)
-            {
-                endPoint = CreatePlaceholderAddress(peers.Count);
-            }
+            EndPoint? endPoint = await TryResolveAsync(peer, time, cancellationToken);
 
-            // The name of a decommissioned monitor may now resolve to another monitor's host.
-            if (peers.ContainsKey(endPoint))
+            // The name of a decommissioned monitor may now resolve to another monitor's host. The number of peers so
+            // far makes each placeholder address unique.
+            if (endPoint is null || peers.ContainsKey(endPoint))
             {
                 endPoint = CreatePlaceholderAddress(peers.Count);
             }
@@ -487,6 +498,24 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         }
 
         return peers.ToImmutableDictionary();
+    }
+
+    /// <summary>Resolves a monitor's Raft address, or returns null if that fails or times out.</summary>
+    private static async Task<IPEndPoint?> TryResolveAsync(
+        MonitorPeer peer,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
+    {
+        try
+        {
+            Task<IPEndPoint> resolving = peer.RaftAddress.ResolveAsync(cancellationToken).AsTask();
+            return await resolving.WaitAsync(ResolveTimeout, time, cancellationToken);
+        }
+        catch (Exception e) when (e is SocketException or TimeoutException)
+        {
+            return null;
+        }
     }
 
     /// <summary>Creates an unroutable address. Each member needs a different one.</summary>

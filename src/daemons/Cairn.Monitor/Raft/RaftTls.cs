@@ -19,6 +19,7 @@ internal sealed class RaftTls
     private readonly EntityIdentity _identity;
     private readonly Func<Credential, bool> _isPeer;
 
+    /// <summary>Prepares mutual TLS for the incoming and outgoing connections between monitors.</summary>
     /// <param name="isPeer">Whether a certificate is accepted.</param>
     public RaftTls(EntityIdentity identity, Func<Credential, bool> isPeer)
     {
@@ -32,8 +33,8 @@ internal sealed class RaftTls
                 ClientCertificateRequired = true,
                 EnabledSslProtocols = SslProtocols.Tls13,
                 CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = (sender, certificate, _, _) =>
-                    TryAcceptPeer(sender, certificate, isIncoming: true),
+                RemoteCertificateValidationCallback = (stream, certificate, _, _) =>
+                    TryAcceptPeer(stream, certificate, isIncoming: true),
             },
             ClientOptions = new SslClientAuthenticationOptions
             {
@@ -42,8 +43,8 @@ internal sealed class RaftTls
                 ClientCertificateContext = identity.TlsContext,
                 EnabledSslProtocols = SslProtocols.Tls13,
                 CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = (sender, certificate, _, _) =>
-                    TryAcceptPeer(sender, certificate, isIncoming: false),
+                RemoteCertificateValidationCallback = (stream, certificate, _, _) =>
+                    TryAcceptPeer(stream, certificate, isIncoming: false),
             },
         };
         identity.Changed += UseCurrentCertificate;

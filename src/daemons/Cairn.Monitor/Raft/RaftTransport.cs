@@ -88,7 +88,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
                 // The process is out of descriptors, or the listener was just closed.
                 if (e.SocketErrorCode != SocketError.OperationAborted)
                 {
-                    log.Write(null, e.Message);
+                    log.Write(remote: null, e.Message);
                 }
 
                 await Task.Delay(AcceptRetryDelay, time);

@@ -37,17 +37,7 @@ internal sealed class WalOverwriteMarker(string directory)
         }
 
         string checkpointPath = Path.Combine(directory, "checkpoint");
-        byte[] checkpoint = File.ReadAllBytes(checkpointPath);
-        bool isSupported =
-            checkpoint.Length == CheckpointBytes
-            && BinaryPrimitives.ReadInt32LittleEndian(checkpoint) == CheckpointVersion;
-        if (!isSupported)
-        {
-            throw new IOException(
-                $"cannot recover from an interrupted overwrite of the log at entry {firstOverwritten}: "
-                    + $"{checkpointPath} is corrupt or has an unsupported format version (expected {CheckpointVersion})"
-            );
-        }
+        byte[] checkpoint = ReadCheckpoint(checkpointPath, firstOverwritten);
 
         long commitIndex = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(CommitIndexOffset));
         long lastIndex = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(LastIndexOffset));
@@ -60,6 +50,25 @@ internal sealed class WalOverwriteMarker(string directory)
         }
 
         marker.Clear();
+    }
+
+    /// <summary>Reads the Raft library's checkpoint file, and requires that it has the supported format.</summary>
+    /// <param name="firstOverwritten">The index at which the overwrite began, for the error message.</param>
+    private static byte[] ReadCheckpoint(string checkpointPath, long firstOverwritten)
+    {
+        byte[] checkpoint = File.ReadAllBytes(checkpointPath);
+        bool isSupported =
+            checkpoint.Length == CheckpointBytes
+            && BinaryPrimitives.ReadInt32LittleEndian(checkpoint) == CheckpointVersion;
+        if (!isSupported)
+        {
+            throw new IOException(
+                $"cannot recover from an interrupted overwrite of the log at entry {firstOverwritten}: "
+                    + $"{checkpointPath} is corrupt or has an unsupported format version (expected {CheckpointVersion})"
+            );
+        }
+
+        return checkpoint;
     }
 
     /// <summary>Durably sets the marker.</summary>

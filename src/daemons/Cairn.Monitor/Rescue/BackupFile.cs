@@ -32,18 +32,12 @@ internal static class BackupFile
     /// <param name="state">The state, which must have a map.</param>
     public static byte[] Encode(MonitorState state, DateTimeOffset createdAt)
     {
-        OsdMap map = state.Map!;
-
-        // The monitors' own secrets are recovery keys, and are left out.
-        using RecoveryKey? key = RecoveryKey.FromPublicKey(map.Encryption.RecoveryKey);
-        IEnumerable<Secret> sealedSecrets = state
-            .Secrets.Without(SecretStore.Monitors)
-            .All.Select(secret => new Secret(secret) { Value = key!.Seal(secret) });
+        OsdMap map = state.Map ?? throw new ArgumentException("the state has no map", nameof(state));
         MonitorState saved = state with
         {
             History = MapHistory.Create(map),
             Commands = CommandResultCache.Empty,
-            Secrets = SecretStore.Create(sealedSecrets),
+            Secrets = SealSecrets(state.Secrets, map),
         };
         byte[] snapshot = MonitorStateCodec.Encode(saved);
 
@@ -53,6 +47,24 @@ internal static class BackupFile
                 + $"cluster {map.Fsid} map {map.Epoch} taken {createdAt.UtcDateTime:u}\n"
         );
         return [.. Encoding.ASCII.GetBytes(header), .. snapshot];
+    }
+
+    /// <summary>Seals the secrets for the recovery key. The monitors' own, the recovery keys, are left out.</summary>
+    private static SecretStore SealSecrets(SecretStore secrets, OsdMap map)
+    {
+        using RecoveryKey? key = RecoveryKey.FromPublicKey(map.Encryption.RecoveryKey);
+        List<Secret> sealedSecrets = [];
+        foreach (Secret secret in secrets.Without(SecretStore.Monitors).All)
+        {
+            if (key is null)
+            {
+                throw new InvalidOperationException("the cluster has secrets, but no recovery key");
+            }
+
+            sealedSecrets.Add(new Secret(secret) { Value = key.Seal(secret) });
+        }
+
+        return SecretStore.Create(sealedSecrets);
     }
 
     /// <summary>Verifies a backup's header and checksum, and decodes the state.</summary>
@@ -83,6 +95,12 @@ internal static class BackupFile
         }
 
         ReadOnlySpan<byte> snapshot = file[(headerLength + 1)..];
+        return DecodeSnapshot(snapshot, expectedCrc, name);
+    }
+
+    /// <summary>Verifies the checksum of a backup's snapshot, and decodes the state.</summary>
+    private static MonitorState DecodeSnapshot(ReadOnlySpan<byte> snapshot, string expectedCrc, string name)
+    {
         string actualCrc = Crc32C.Compute(snapshot).ToString("x8", CultureInfo.InvariantCulture);
         if (actualCrc != expectedCrc)
         {

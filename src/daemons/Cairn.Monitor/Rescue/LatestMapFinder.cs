@@ -72,7 +72,8 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
         );
 
         // The newest OSD comes first, so that the maps are normally fetched only once.
-        var newestFirst = targets.Zip(replies).OrderByDescending(static pair => pair.Second?.Epoch);
+        IEnumerable<(OsdAdminEndpoint Osd, GetNewestMapReply? Reply)> repliesByOsd = targets.Zip(replies);
+        var newestFirst = repliesByOsd.OrderByDescending(static pair => pair.Reply?.Epoch);
         foreach ((OsdAdminEndpoint osd, GetNewestMapReply? reply) in newestFirst)
         {
             if (reply is null)
@@ -80,7 +81,8 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
                 continue;
             }
 
-            uint newestFetchedEpoch = Newest?.Newest.Epoch.Value ?? 0;
+            RecoveredMaps? fetchedMaps = Newest;
+            uint newestFetchedEpoch = fetchedMaps?.Newest.Epoch.Value ?? 0;
             if (reply.Epoch <= newestFetchedEpoch)
             {
                 // This OSD has nothing newer, so only the version of its map is recorded.

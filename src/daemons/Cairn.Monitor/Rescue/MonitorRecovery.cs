@@ -48,15 +48,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             existing = await OfflineMonitorStore.ReadAsync(_dataDirectory, cancellationToken);
         }
 
-        OsdMap? map = existing.State.Map;
-        if (map is not null)
-        {
-            throw new MonitorStartupException(
-                ErrorCode.StoreExists,
-                $"mon.{_settings.Name} still has its data: {_dataDirectory} contains map epoch {map.Epoch}; "
-                    + $"run 'cairn-mon promote --id {_settings.Name}' to make it the only monitor"
-            );
-        }
+        RequireNoMap(existing);
 
         MonitorState unsealed = UnsealSecrets(saved);
         MonitorRecoveryPlan plan = await CreatePlanAsync(unsealed, cancellationToken);
@@ -66,6 +58,20 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         // A missing directory is created only after all checks, so that a refused command leaves nothing behind.
         using DataDirectoryLock? newDirectoryLock = existingDirectoryLock is null ? CreateAndLockDirectory() : null;
         await WriteStateAsync(existing, plan, cancellationToken);
+    }
+
+    /// <summary>Refuses to recreate a monitor whose data directory still contains a map.</summary>
+    private void RequireNoMap(OfflineMonitorStore existing)
+    {
+        OsdMap? map = existing.State.Map;
+        if (map is not null)
+        {
+            throw new MonitorStartupException(
+                ErrorCode.StoreExists,
+                $"mon.{_settings.Name} still has its data: {_dataDirectory} contains map epoch {map.Epoch}; "
+                    + $"run 'cairn-mon promote --id {_settings.Name}' to make it the only monitor"
+            );
+        }
     }
 
     /// <summary>Makes a monitor that still has its data directory the only monitor.</summary>
@@ -296,14 +302,20 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         await mapFinder.QueryOsdsAsync(sources.Osds.Select(ParseOsdOption), cancellationToken);
         await mapFinder.QueryLocalOsdsAsync(sources.RecoveryKeys, cancellationToken);
 
-        // The remaining OSDs are looked up in the newer of two maps: the newest one found so far, and the saved one.
-        OsdMap? newest = mapFinder.Newest?.Newest;
-        if (newest is null || newest.Epoch < saved.Epoch)
+        RecoveredMaps? foundMaps = mapFinder.Newest;
+        OsdMap? newestMap = ChooseNewerMap(foundMaps?.Newest, saved);
+        await mapFinder.QueryOsdsInMapAsync(newestMap, cancellationToken);
+    }
+
+    /// <summary>Returns the newer of the found map and the saved one, or null if neither exists.</summary>
+    private static OsdMap? ChooseNewerMap(OsdMap? found, MonitorState saved)
+    {
+        if (found is null || found.Epoch < saved.Epoch)
         {
-            newest = saved.Map;
+            return saved.Map;
         }
 
-        await mapFinder.QueryOsdsInMapAsync(newest, cancellationToken);
+        return found;
     }
 
     private static OsdAdminEndpoint ParseOsdOption(string value)
@@ -403,16 +415,22 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
 
         if (plan.IsClockLost)
         {
+            PrintLostClockWarnings(plan);
+        }
+    }
+
+    /// <summary>Warns of the expiry times that are delayed because the cluster's clock is lost.</summary>
+    private void PrintLostClockWarnings(MonitorRecoveryPlan plan)
+    {
+        output.WriteLine(
+            "the cluster's clock is lost, so volumes that are in the trash now are purged about 30 days late"
+        );
+        foreach (string client in plan.Map.Blocklist.Keys)
+        {
             output.WriteLine(
-                "the cluster's clock is lost, so volumes that are in the trash now are purged about 30 days late"
+                $"the blocklist entry for {client} lasts about 30 days longer; "
+                    + $"to end it, run 'cairn osd blocklist rm {client}'"
             );
-            foreach (string client in plan.Map.Blocklist.Keys)
-            {
-                output.WriteLine(
-                    $"the blocklist entry for {client} lasts about 30 days longer; "
-                        + $"to end it, run 'cairn osd blocklist rm {client}'"
-                );
-            }
         }
     }
 

@@ -56,53 +56,8 @@ internal static class MonitorRecoveryCommands
     /// <param name="guard">Runs a command, and converts its exceptions into a message and an exit code.</param>
     public static IEnumerable<Command> Create(Func<ParseResult, CairnConfig> load, Func<Func<Task>, Task<int>> guard)
     {
-        Argument<string> file = new("file")
-        {
-            Description = "Backup file created by 'cairn mon backup', or - for standard input.",
-        };
-        Command restore = new("restore", "Restore a monitor from a backup after all monitors have been lost.") { file };
-        SetOptionsAndAction(restore, (recovery, parsed, stop) =>
-            RestoreAsync(recovery, parsed.GetRequiredValue(file), stop)
-        );
-
-        Option<bool> confirm = new("--yes-i-really-mean-it")
-        {
-            Description = "Confirm that recent changes may be lost.",
-        };
-        Command promote = new(
-            "promote",
-            "Make a surviving monitor the only monitor after all the others have been lost."
-        )
-        {
-            confirm,
-        };
-        SetOptionsAndAction(promote, (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
-
-        Command rebuild = new("rebuild", "Rebuild a monitor from the OSDs' maps after all monitors have been lost.");
-        SetOptionsAndAction(rebuild, (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop));
-
-        return [restore, promote, rebuild];
-
-        void SetOptionsAndAction(Command command, Func<MonitorRecovery, ParseResult, CancellationToken, Task> run)
-        {
-            foreach (Option option in CommonOptions)
-            {
-                command.Options.Add(option);
-            }
-
-            command.SetAction((parsed, stop) => guard(() => RunAsync(run, parsed, stop)));
-        }
-
-        async Task RunAsync(
-            Func<MonitorRecovery, ParseResult, CancellationToken, Task> run,
-            ParseResult parsed,
-            CancellationToken stop
-        )
-        {
-            RecoverySources sources = ReadSources(parsed);
-            MonitorRecovery recovery = new(load(parsed), sources, TimeProvider.System, Console.Out);
-            await run(recovery, parsed, stop);
-        }
+        CommandFactory factory = new(load, guard);
+        return [factory.CreateRestore(), factory.CreatePromote(), factory.CreateRebuild()];
     }
 
     private static RecoverySources ReadSources(ParseResult parsed)
@@ -139,6 +94,72 @@ internal static class MonitorRecoveryCommands
         using MemoryStream bytes = new();
         await input.CopyToAsync(bytes, cancellationToken);
         return bytes.ToArray();
+    }
+
+    /// <summary>Creates the commands. They share their options, and the way in which they are run.</summary>
+    private sealed class CommandFactory(Func<ParseResult, CairnConfig> load, Func<Func<Task>, Task<int>> guard)
+    {
+        /// <summary>The work that is specific to one command.</summary>
+        private delegate Task RecoveryAction(MonitorRecovery recovery, ParseResult parsed, CancellationToken stop);
+
+        public Command CreateRestore()
+        {
+            Argument<string> file = new("file")
+            {
+                Description = "Backup file created by 'cairn mon backup', or - for standard input.",
+            };
+            Command restore = new("restore", "Restore a monitor from a backup after all monitors have been lost.")
+            {
+                file,
+            };
+            Configure(restore, (recovery, parsed, stop) => RestoreAsync(recovery, parsed.GetRequiredValue(file), stop));
+            return restore;
+        }
+
+        public Command CreatePromote()
+        {
+            Option<bool> confirm = new("--yes-i-really-mean-it")
+            {
+                Description = "Confirm that recent changes may be lost.",
+            };
+            Command promote = new(
+                "promote",
+                "Make a surviving monitor the only monitor after all the others have been lost."
+            )
+            {
+                confirm,
+            };
+            Configure(promote, (recovery, parsed, stop) => recovery.PromoteAsync(parsed.GetValue(confirm), stop));
+            return promote;
+        }
+
+        public Command CreateRebuild()
+        {
+            Command rebuild = new(
+                "rebuild",
+                "Rebuild a monitor from the OSDs' maps after all monitors have been lost."
+            );
+            Configure(rebuild, (recovery, _, stop) => recovery.RestoreAsync(MonitorState.Empty, stop));
+            return rebuild;
+        }
+
+        /// <summary>Adds the common options to a command, and sets its action.</summary>
+        private void Configure(Command command, RecoveryAction action)
+        {
+            foreach (Option option in CommonOptions)
+            {
+                command.Options.Add(option);
+            }
+
+            command.SetAction((parsed, stop) => guard(() => RunAsync(action, parsed, stop)));
+        }
+
+        private async Task RunAsync(RecoveryAction action, ParseResult parsed, CancellationToken stop)
+        {
+            RecoverySources sources = ReadSources(parsed);
+            MonitorRecovery recovery = new(load(parsed), sources, TimeProvider.System, Console.Out);
+            await action(recovery, parsed, stop);
+        }
     }
 }
 

@@ -61,6 +61,7 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
         CancellationToken cancellationToken
     )
     {
+        Maps.OsdMap map = state.Map ?? throw new ArgumentException("the state has no map", nameof(state));
         string staged = DataDirectoryReplacer.GetScratchPath(directory, "made");
 
         // The new log starts beyond the end of any lost log, whose length is estimated from the map epoch.
@@ -69,19 +70,27 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
         // The term is derived from the clock, so that it is higher than that of any old monitor.
         long term = Math.Max(Term + 1, now.ToUnixTimeMilliseconds() * MaxTermsPerMillisecond);
 
-        // The new directory consists of a snapshot of the state and an empty log that records the term.
-        await MonitorStateMachine.WriteSnapshotAsync(staged, state, index, term, cancellationToken);
-        await using (MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(staged, cancellationToken))
-        await using (DurableRaftLog log = await DurableRaftLog.OpenAsync(staged, machine, cancellationToken))
-        {
-            await ((IPersistentState)log).UpdateTermAsync(term, resetLastVote: true, cancellationToken);
-        }
-
-        MonitorDirectory.WriteIdentity(staged, state.Map!.Fsid, name);
+        await WriteSnapshotAndEmptyLogAsync(staged, state, index, term, cancellationToken);
+        MonitorDirectory.WriteIdentity(staged, map.Fsid, name);
 
         // The old contents are kept only if they include a map.
         DateTimeOffset? backupTime = State.Map is null ? null : now;
         return DataDirectoryReplacer.Replace(directory, staged, backupTime);
+    }
+
+    /// <summary>Fills a new data directory with a snapshot of the state and a log that only records the term.</summary>
+    private static async Task WriteSnapshotAndEmptyLogAsync(
+        string directory,
+        MonitorState state,
+        long index,
+        long term,
+        CancellationToken cancellationToken
+    )
+    {
+        await MonitorStateMachine.WriteSnapshotAsync(directory, state, index, term, cancellationToken);
+        await using MonitorStateMachine machine = await MonitorStateMachine.OpenAsync(directory, cancellationToken);
+        await using DurableRaftLog log = await DurableRaftLog.OpenAsync(directory, machine, cancellationToken);
+        await ((IPersistentState)log).UpdateTermAsync(term, resetLastVote: true, cancellationToken);
     }
 
     private static void CopyStateFiles(string directory, string copy)

@@ -60,7 +60,8 @@ internal static class OfflineOsdReader
         start.RedirectStandardError = true;
         try
         {
-            using Process process = Process.Start(start)!;
+            using Process process = Process.Start(start)
+                ?? throw new InvalidOperationException($"cannot start {start.FileName}");
             await process.StandardInput.WriteAsync(input);
             process.StandardInput.Close();
 

@@ -137,7 +137,7 @@ internal sealed class CommandRpcHandler(
     {
         if (command.ConfigSet is not null)
         {
-            (ErrorCode Code, string Message)? error = ValidateOption(command.ConfigSet, feed.State.Map!);
+            (ErrorCode Code, string Message)? error = ValidateOption(command.ConfigSet, GetMap());
             if (error is not null)
             {
                 return ChangeResult.Invalid(error.Value.Code, error.Value.Message);
@@ -183,20 +183,29 @@ internal sealed class CommandRpcHandler(
             return ChangeResult.Refused(membershipError.Value.Code, membershipError.Value.Message);
         }
 
-        if (command.AuthSetTrustedCas?.TrustedCas is not null)
+        return CheckTrustedCas(command);
+    }
+
+    /// <summary>Returns why a command's list of trusted CAs is refused, or null if it is valid or absent.</summary>
+    private ChangeResult? CheckTrustedCas(Command command)
+    {
+        if (command.AuthSetTrustedCas?.TrustedCas is null)
         {
-            (ErrorCode Code, string Message)? caError = CertificateIssuer.ValidateTrustedCas(
-                command.AuthSetTrustedCas,
-                feed.State.Map!,
-                identity
-            );
-            if (caError is not null)
-            {
-                return ChangeResult.Refused(caError.Value.Code, caError.Value.Message);
-            }
+            return null;
         }
 
-        return null;
+        (ErrorCode Code, string Message)? error = CertificateIssuer.ValidateTrustedCas(
+            command.AuthSetTrustedCas,
+            GetMap(),
+            identity
+        );
+        return error is null ? null : ChangeResult.Refused(error.Value.Code, error.Value.Message);
+    }
+
+    /// <summary>Returns the current map. It exists, because every command waits for the first epoch.</summary>
+    private OsdMap GetMap()
+    {
+        return feed.State.Map ?? throw new InvalidOperationException("the cluster has no map yet");
     }
 
     /// <returns>The refusal, or null if the health check is active or can be muted in advance.</returns>
@@ -227,8 +236,7 @@ internal sealed class CommandRpcHandler(
         CancellationToken cancellationToken
     )
     {
-        // IsForced is true if the check is overridden, null if the command is not destructive, and otherwise false.
-        bool needsSafetyCheck = SafetyPolicy.IsForced(command) == false;
+        bool needsSafetyCheck = IsDestructiveAndNotForced(command);
 
         // A client may send copies of a command through several monitors. They must all get the same result, although
         // each is checked at a different moment.
@@ -246,6 +254,12 @@ internal sealed class CommandRpcHandler(
         }
 
         return await proposer.ProposeAsync(change, cancellationToken);
+    }
+
+    private static bool IsDestructiveAndNotForced(Command command)
+    {
+        // IsForced returns null for a command that is not destructive.
+        return SafetyPolicy.IsForced(command) == false;
     }
 
     /// <summary>

@@ -44,20 +44,17 @@ internal sealed class HealthReportBuilder(
     )
     {
         long now = time.GetUtcNow().ToUnixTimeMilliseconds();
-        HealthReport report = leaderState.ReadStats((stats, _) => Evaluate(stats));
+        bool hasCertificateExpiry = caller.EndsUnixMs > 0;
+        HealthReport report = leaderState.ReadStats(
+            (stats, _) =>
+            {
+                HealthInput input = BuildHealthInput(state, map, pgs, stats, now);
+                return HealthEvaluator.Evaluate(input with { Caller = hasCertificateExpiry ? caller : null });
+            }
+        );
         report.IsProvisional = isProvisional;
         history.SetStartTimes(report, now, state.Log);
         return report;
-
-        HealthReport Evaluate(ClusterStats stats)
-        {
-            bool hasCertificateExpiry = caller.EndsUnixMs > 0;
-            HealthInput input = BuildHealthInput(state, map, pgs, stats, now) with
-            {
-                Caller = hasCertificateExpiry ? caller : null,
-            };
-            return HealthEvaluator.Evaluate(input);
-        }
     }
 
     /// <returns>The cluster metrics, or null if this monitor has not received all reports yet.</returns>

@@ -78,6 +78,13 @@ internal sealed class HealthWatcher(
             exitReports.ClearMonitorReports();
         }
 
+        RecordAndPublishChanges(report, isWatched, isLeader);
+        await recorder.RecordAsync(report, isLeader, stop);
+    }
+
+    /// <summary>Adds a report to the history, and publishes how it differs from the previous one.</summary>
+    private void RecordAndPublishChanges(HealthReport report, bool isWatched, bool isLeader)
+    {
         bool wasHealthy = history.IsHealthy;
         ImmutableArray<HealthChange> changes = history.Record(report);
         foreach (HealthChange change in changes)
@@ -92,7 +99,6 @@ internal sealed class HealthWatcher(
         }
 
         _hasPolled = true;
-        await recorder.RecordAsync(report, isLeader, stop);
     }
 
     /// <summary>

@@ -160,15 +160,15 @@ internal sealed class LeaderGateway(
         {
             try
             {
-                (bool isAnswered, TReply reply) = await TryForwardAsync(
+                RouteAttempt<TReply> attempt = await TryForwardAsync(
                     context,
                     remote,
                     context.Deadline,
                     context.CancellationToken
                 );
-                if (isAnswered)
+                if (attempt.IsAnswered)
                 {
-                    return reply;
+                    return attempt.Reply;
                 }
             }
             catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e) || !IsTransient(e.StatusCode))
@@ -244,15 +244,14 @@ internal sealed class LeaderGateway(
 
             if (IsForwarded(context))
             {
-                return Unanswered(problem: null);
+                return Unanswered<TReply>(problem: null);
             }
 
-            (bool isAnswered, TReply reply) = await TryForwardAsync(context, remote, deadline, cancellationToken);
-            return new RouteAttempt<TReply>(isAnswered, reply);
+            return await TryForwardAsync(context, remote, deadline, cancellationToken);
         }
         catch (NotRaftLeaderException e)
         {
-            return Unanswered(e.Message);
+            return Unanswered<TReply>(e.Message);
         }
         catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e))
         {
@@ -262,17 +261,19 @@ internal sealed class LeaderGateway(
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable)
         {
-            return Unanswered(e.Status.Detail);
+            return Unanswered<TReply>(e.Status.Detail);
         }
-
-        static RouteAttempt<TReply> Unanswered(string? problem) => new(IsAnswered: false, Reply: default!, problem);
     }
+
+    /// <summary>Returns an attempt that got no reply. Its <c>Reply</c> must not be read.</summary>
+    private static RouteAttempt<TReply> Unanswered<TReply>(string? problem) =>
+        new(IsAnswered: false, Reply: default!, problem);
 
     /// <summary>
     /// Forwards a request to the leader. It is not answered if no other monitor is the leader, or if that monitor loses
     /// its leadership before it replies. This monitor cancels the call then, because a hung leader would not end it.
     /// </summary>
-    private async Task<(bool IsAnswered, TReply Reply)> TryForwardAsync<TReply>(
+    private async Task<RouteAttempt<TReply>> TryForwardAsync<TReply>(
         ServerCallContext context,
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<TReply>> remote,
         DateTime deadline,
@@ -284,7 +285,7 @@ internal sealed class LeaderGateway(
         MonitorPeer? leader = GetRemoteLeader();
         if (leader is null)
         {
-            return (IsAnswered: false, default!);
+            return Unanswered<TReply>(problem: null);
         }
 
         using CancellationTokenSource callCancellation = CancellationTokenSource.CreateLinkedTokenSource(
@@ -295,17 +296,24 @@ internal sealed class LeaderGateway(
         {
             CallOptions options = CreateForwardingOptions(context, deadline, callCancellation.Token);
             TReply reply = await remote(GetClient(leader), options);
-            return (IsAnswered: true, reply);
+            return new RouteAttempt<TReply>(IsAnswered: true, reply);
         }
-        catch (RpcException e) when (IsCanceledByLeaderChange(e))
+        catch (RpcException e) when (IsCanceledByLeaderChange(e, leaderChange, cancellationToken))
         {
-            return (IsAnswered: false, default!);
+            return Unanswered<TReply>(problem: null);
         }
+    }
 
-        bool IsCanceledByLeaderChange(RpcException e) =>
-            e.StatusCode == StatusCode.Cancelled
+    /// <summary>Whether a forwarded call was canceled by a change of leader, and not by its caller.</summary>
+    private static bool IsCanceledByLeaderChange(
+        RpcException e,
+        CancellationToken leaderChange,
+        CancellationToken callerCancellation
+    )
+    {
+        return e.StatusCode == StatusCode.Cancelled
             && leaderChange.IsCancellationRequested
-            && !cancellationToken.IsCancellationRequested;
+            && !callerCancellation.IsCancellationRequested;
     }
 
     /// <summary>Creates the options of a forwarded call, with the headers that identify the original caller.</summary>

@@ -75,11 +75,12 @@ internal sealed class LeaderTracker : IDisposable
     {
         long now = _time.GetUtcNow().ToUnixTimeMilliseconds();
         Volatile.Write(ref _sinceUnixMs, now);
+        const int NoOsd = -1;
         ClusterEvent leaderEvent = new()
         {
             UnixMs = now,
             Kind = EventKind.Leader,
-            Osd = -1,
+            Osd = NoOsd,
         };
 
         MonitorPeer? leader = _node.Leader;

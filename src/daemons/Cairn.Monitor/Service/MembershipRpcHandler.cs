@@ -181,22 +181,7 @@ internal sealed class MembershipRpcHandler(
     /// <summary>Streams a snapshot of the leader's state to another monitor.</summary>
     public async Task SendStateAsync(IServerStreamWriter<StatePart> stream, CancellationToken cancellationToken)
     {
-        try
-        {
-            await node.ConfirmLeadershipAsync(cancellationToken);
-            if (node.StateMachine.LastApplied is null)
-            {
-                // The snapshot needs the index and term of an applied entry. This monitor has applied nothing since
-                // startup, so it proposes a harmless one.
-                await proposer.ProposeAsync(new Change { Expire = new Expire() }, cancellationToken);
-            }
-        }
-        catch (Exception e) when (e is NotRaftLeaderException or TimeoutException)
-        {
-            throw new RpcException(new Status(StatusCode.Unavailable, e.Message));
-        }
-
-        AppliedState applied = node.StateMachine.LastApplied!;
+        AppliedState applied = await GetConfirmedStateAsync(cancellationToken);
         ReadOnlyMemory<byte> snapshot = MonitorStateCodec.Encode(applied.State);
         for (int offset = 0; offset < snapshot.Length; offset += PartBytes)
         {
@@ -212,5 +197,27 @@ internal sealed class MembershipRpcHandler(
 
             await stream.WriteAsync(part, cancellationToken);
         }
+    }
+
+    /// <summary>Confirms this monitor's leadership, and returns its state with its position in the log.</summary>
+    /// <exception cref="RpcException">Unavailable, if this monitor is not the leader or has no quorum.</exception>
+    private async Task<AppliedState> GetConfirmedStateAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            await node.ConfirmLeadershipAsync(cancellationToken);
+            if (node.StateMachine.LastApplied is null)
+            {
+                // The snapshot needs the index and term of an applied entry. This monitor has applied nothing since
+                // startup, so it proposes a harmless one.
+                await proposer.ProposeAsync(new Change { Expire = new Expire() }, cancellationToken);
+            }
+        }
+        catch (Exception e) when (e is NotRaftLeaderException or TimeoutException)
+        {
+            throw new RpcException(new Status(StatusCode.Unavailable, e.Message));
+        }
+
+        return node.StateMachine.LastApplied ?? throw new InvalidOperationException("no log entry has been applied");
     }
 }

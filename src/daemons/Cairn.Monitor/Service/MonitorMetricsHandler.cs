@@ -122,6 +122,7 @@ internal sealed class MonitorMetricsHandler(
 
         return page;
 
+        // Each gauge has one sample, which is labeled with this monitor's name.
         void AddGauge(string metric, string help, double value) =>
             page.AddGauge(metric, help).Add(value, ("ceph_daemon", name));
     }
@@ -182,21 +183,30 @@ internal sealed class MonitorMetricsHandler(
         using (Utf8JsonWriter writer = new(json))
         {
             writer.WriteStartArray();
-            writer.WriteStartObject();
-            writer.WriteStartArray("targets");
-            foreach (string target in targets.Where(static t => t.Length > 0))
-            {
-                writer.WriteStringValue(target);
-            }
-
-            writer.WriteEndArray();
-            writer.WriteStartObject("labels");
-            writer.WriteString("cluster", settings.Current.Fsid.ToString());
-            writer.WriteEndObject();
-            writer.WriteEndObject();
+            WriteTargetGroup(writer, targets);
             writer.WriteEndArray();
         }
 
         return new MetricsReply(HttpOk, "application/json", json.ToArray());
+    }
+
+    /// <summary>Writes an object with the non-empty addresses and the label of the cluster.</summary>
+    private void WriteTargetGroup(Utf8JsonWriter writer, IEnumerable<string> targets)
+    {
+        writer.WriteStartObject();
+
+        writer.WriteStartArray("targets");
+        foreach (string target in targets.Where(static t => t.Length > 0))
+        {
+            writer.WriteStringValue(target);
+        }
+
+        writer.WriteEndArray();
+
+        writer.WriteStartObject("labels");
+        writer.WriteString("cluster", settings.Current.Fsid.ToString());
+        writer.WriteEndObject();
+
+        writer.WriteEndObject();
     }
 }

@@ -47,7 +47,8 @@ internal sealed class MuteExpiryTask(
     /// <summary>Unmutes the health checks that got worse or cleared, unless their mutes are sticky.</summary>
     private async Task PollAsync(CancellationToken stop)
     {
-        if (!node.IsLeader || leaderState.Term != node.Term)
+        bool hasBegunTermAsLeader = node.IsLeader && leaderState.Term == node.Term;
+        if (!hasBegunTermAsLeader)
         {
             // This monitor is not leading, so what it has observed would be outdated by its next term.
             _tracker.Clear();

@@ -53,6 +53,12 @@ internal sealed class OsdRpcHandler(
         MapVersion newestMap = request.Newest.ToMapVersion() ?? new MapVersion(new Epoch(request.BootEpoch), Digest: 0);
         await historyGuard.RecordOsdMapAsync(new OsdId(request.Osd), newestMap, cancellationToken);
 
+        return await CommitBootAsync(boot, cancellationToken);
+    }
+
+    /// <summary>Proposes an OSD's boot until it is committed, or is refused for longer than one epoch.</summary>
+    private async Task<OsdBootReply> CommitBootAsync(OsdBooted boot, CancellationToken cancellationToken)
+    {
         while (true)
         {
             ChangeResult result = await proposer.ProposeAsync(new Change { OsdBooted = boot }, cancellationToken);
@@ -62,7 +68,8 @@ internal sealed class OsdRpcHandler(
             }
 
             // The leader retries only if the boot has to wait for the next epoch. The OSD handles longer delays.
-            if (!result.Retry || result.RetryAfterMs > 0)
+            bool needsLongerDelay = result.RetryAfterMs > 0;
+            if (!result.Retry || needsLongerDelay)
             {
                 throw CreateBootRefusal(result);
             }

@@ -41,28 +41,34 @@ internal sealed class SafetyRpcHandler(
             needsHosts: request.Buckets.Count > 0,
             cancellationToken
         );
-        OsdMap map = state.Map!;
+        OsdMap map = state.Map ?? throw new InvalidOperationException("the observed state has no map");
         OsdId[] osds = ResolveOsds(request, map);
 
         // Monitors can be stopped but not destroyed, so only a stop check includes them.
         string[] monitorNames = request.Kind == SafetyCheckKind.Stop ? ResolveMonitors(request, map, observation) : [];
 
-        SafetyVerdict verdict;
-        if (request.Kind != SafetyCheckKind.Destroy)
-        {
-            verdict = SafetyPolicy.CheckOkToStop(state, osds, monitorNames, observation);
-        }
-        else if (request.Discard)
+        SafetyVerdict verdict =
+            request.Kind == SafetyCheckKind.Destroy
+                ? CheckDestroy(request, map, osds, observation)
+                : SafetyPolicy.CheckOkToStop(state, osds, monitorNames, observation);
+        return CreateReply(verdict, osds, monitorNames);
+    }
+
+    /// <summary>Determines whether OSDs can lose their data, or only some writes if the request says so.</summary>
+    private static SafetyVerdict CheckDestroy(
+        SafetyRequest request,
+        OsdMap map,
+        OsdId[] osds,
+        ClusterObservation observation
+    )
+    {
+        if (request.Discard)
         {
             // The OSDs lose some of their writes, but stay in the cluster and recover them.
-            verdict = SafeToDestroyChecker.CheckOfflineDiscard(map, osds, observation.Pgs);
-        }
-        else
-        {
-            verdict = SafeToDestroyChecker.Check(map, osds, observation.Pgs);
+            return SafeToDestroyChecker.CheckOfflineDiscard(map, osds, observation.Pgs);
         }
 
-        return CreateReply(verdict, osds, monitorNames);
+        return SafeToDestroyChecker.Check(map, osds, observation.Pgs);
     }
 
     /// <summary>Converts a verdict into a reply that also lists the daemons that were checked.</summary>
@@ -183,7 +189,7 @@ internal sealed class SafetyRpcHandler(
     /// </summary>
     /// <param name="needsPgs">Whether the verdict depends on the statistics of all PGs.</param>
     /// <param name="needsHosts">Whether the verdict depends on the hosts on which the monitors run.</param>
-    private async Task<(MonitorState State, ClusterObservation Seen)> ObserveAsync(
+    private async Task<(MonitorState State, ClusterObservation Observation)> ObserveAsync(
         bool needsPgs,
         bool needsHosts,
         CancellationToken cancellationToken
@@ -198,8 +204,7 @@ internal sealed class SafetyRpcHandler(
         ObservedMonitor[] observedMonitors = [.. monitors.GetMonStat().Monitors.Select(ObserveMonitor)];
 
         bool lacksPgStats = needsPgs && pgs.Any(static pg => pg.Stat is null);
-        bool lacksHosts =
-            needsHosts && observedMonitors.Any(m => m.IsInQuorum && !statPoller.Stats.ContainsKey(m.Name));
+        bool lacksHosts = needsHosts && observedMonitors.Any(IsInQuorumWithoutReport);
         bool isNewLeader = status.IsProvisional;
         if (isNewLeader && (lacksPgStats || lacksHosts))
         {
@@ -208,6 +213,10 @@ internal sealed class SafetyRpcHandler(
 
         return (state, new ClusterObservation(pgs, osds, observedMonitors));
     }
+
+    /// <summary>Whether a monitor is in the quorum, but has not yet sent the statistics that name its host.</summary>
+    private bool IsInQuorumWithoutReport(ObservedMonitor monitor) =>
+        monitor.IsInQuorum && !statPoller.Stats.ContainsKey(monitor.Name);
 
     private ObservedMonitor ObserveMonitor(MonitorInfo monitor)
     {
@@ -222,29 +231,35 @@ internal sealed class SafetyRpcHandler(
     private static string[] ResolveMonitors(SafetyRequest request, OsdMap map, ClusterObservation observation)
     {
         string[] members = [.. observation.Monitors.Select(m => m.Name)];
-        List<string> monitorAndHostNames = [.. request.Monitors];
+        List<string> selected = [.. request.Monitors.Intersect(members)];
 
         // A name that is not a monitor's must be that of a monitor's host.
         foreach (string host in request.Monitors.Except(members))
         {
-            string[] onHost = [.. observation.GetMonitorsOnHost(host)];
-            if (onHost.Length == 0)
-            {
-                throw CreateNotFoundException(
-                    ErrorCode.MonitorNotFound,
-                    $"'{host}' is neither a monitor nor a monitor host"
-                );
-            }
-
-            monitorAndHostNames.AddRange(onHost);
+            selected.AddRange(RequireMonitorsOnHost(host, observation));
         }
 
         List<OsdId> osdsInBuckets = GetOsdsInBuckets(request.Buckets, map);
-        monitorAndHostNames.AddRange(request.Buckets.SelectMany(observation.GetMonitorsOnHost));
-        monitorAndHostNames.AddRange(observation.GetColocatedMonitors(map, osdsInBuckets));
+        selected.AddRange(request.Buckets.SelectMany(observation.GetMonitorsOnHost));
+        selected.AddRange(observation.GetColocatedMonitors(map, osdsInBuckets));
 
-        // The intersection removes the host names and the duplicates.
-        return [.. monitorAndHostNames.Intersect(members)];
+        // The intersection lists each monitor only once.
+        return [.. selected.Intersect(members)];
+    }
+
+    /// <summary>Returns the names of the monitors on a host, and throws if it has none.</summary>
+    private static string[] RequireMonitorsOnHost(string host, ClusterObservation observation)
+    {
+        string[] onHost = [.. observation.GetMonitorsOnHost(host)];
+        if (onHost.Length == 0)
+        {
+            throw CreateNotFoundException(
+                ErrorCode.MonitorNotFound,
+                $"'{host}' is neither a monitor nor a monitor host"
+            );
+        }
+
+        return onHost;
     }
 
     /// <summary>Returns the OSDs that were specified by ID or by bucket, without duplicates.</summary>

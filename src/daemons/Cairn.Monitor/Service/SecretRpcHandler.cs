@@ -29,13 +29,7 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         // been locked out.
         await node.ConfirmLeadershipAsync(cancellationToken);
         MonitorState state = feed.State;
-        string? denial = RpcAuthorizer.GetDenialReason(caller, state.Map, Access.Read | Access.Write, static caps =>
-            caps.IsService
-        );
-        if (denial is not null)
-        {
-            throw RpcAuthorizer.CreateDeniedException(caller, state.Map, denial);
-        }
+        RequireSecretAccess(caller, state);
 
         string owner = $"{caller.Name}";
         IEnumerable<Secret> owned = state.Secrets.Of(owner).Values;
@@ -48,6 +42,18 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         }
 
         return reply;
+    }
+
+    /// <summary>Requires that the caller has read and write access, or the capabilities of a service.</summary>
+    private static void RequireSecretAccess(RpcCaller caller, MonitorState state)
+    {
+        string? denial = RpcAuthorizer.GetDenialReason(caller, state.Map, Access.Read | Access.Write, static caps =>
+            caps.IsService
+        );
+        if (denial is not null)
+        {
+            throw RpcAuthorizer.CreateDeniedException(caller, state.Map, denial);
+        }
     }
 
     /// <summary>

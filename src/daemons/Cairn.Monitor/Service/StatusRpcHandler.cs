@@ -224,12 +224,7 @@ internal sealed class StatusRpcHandler(
             reply.AvailableBytes += osd.AvailableBytes;
         }
 
-        reply.ReadOpsPerSecond = stats.Rates.ReadOps.GetRate(now);
-        reply.WriteOpsPerSecond = stats.Rates.WriteOps.GetRate(now);
-        reply.ReadBytesPerSecond = stats.Rates.ReadBytes.GetRate(now);
-        reply.WriteBytesPerSecond = stats.Rates.WriteBytes.GetRate(now);
-        reply.RecoveredObjectsPerSecond = stats.Rates.RecoveredObjects.GetRate(now);
-        reply.RecoveredBytesPerSecond = stats.Rates.RecoveredBytes.GetRate(now);
+        AddRates(reply, stats, now);
 
         RecoveryEstimate? estimate = stats.Recovery.Estimate(now);
         if (estimate is not null)
@@ -242,6 +237,17 @@ internal sealed class StatusRpcHandler(
         }
 
         return reply;
+    }
+
+    /// <summary>Adds the current rates of client I/O and of recovery to a reply.</summary>
+    private static void AddRates(StatusReply reply, ClusterStats stats, long now)
+    {
+        reply.ReadOpsPerSecond = stats.Rates.ReadOps.GetRate(now);
+        reply.WriteOpsPerSecond = stats.Rates.WriteOps.GetRate(now);
+        reply.ReadBytesPerSecond = stats.Rates.ReadBytes.GetRate(now);
+        reply.WriteBytesPerSecond = stats.Rates.WriteBytes.GetRate(now);
+        reply.RecoveredObjectsPerSecond = stats.Rates.RecoveredObjects.GetRate(now);
+        reply.RecoveredBytesPerSecond = stats.Rates.RecoveredBytes.GetRate(now);
     }
 
     private (MonitorState State, OsdMap Map) GetCurrentState()

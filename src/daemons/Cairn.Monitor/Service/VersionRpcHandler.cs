@@ -135,7 +135,8 @@ internal sealed class VersionRpcHandler(
             }
 
             MonitorMap reported = MonitorMap.FromWire(probe.Monitors);
-            if (!reported.Members.AsSpan().SequenceEqual(own.Members.AsSpan()))
+            bool hasSameMembers = reported.Members.AsSpan().SequenceEqual(own.Members.AsSpan());
+            if (!hasSameMembers)
             {
                 differing.Add($"mon.{other.Name}");
             }

@@ -110,7 +110,7 @@ internal sealed class VolumeDirectorySynchronizer(
     private async Task LoadAsync(PoolContext context, MonitorState state, CancellationToken stop)
     {
         _savedCatalog = null;
-        OsdMap map = state.Map!;
+        OsdMap map = state.Map ?? throw new InvalidOperationException("the cluster has no map yet");
         Dictionary<string, byte[]> entries = await ReadAllAsync(context, stop);
         IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool, entries);
         PoolCatalog? knownCatalog = state.Volumes.Pools.GetValueOrDefault(pool);
@@ -139,44 +139,59 @@ internal sealed class VolumeDirectorySynchronizer(
     /// </summary>
     private async Task SaveAsync(PoolContext context, CancellationToken stop)
     {
-        PoolCatalog? current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
-        IReadOnlyDictionary<string, byte[]?>? changes = null;
-        byte[] expectedVersion = [];
-
-        // If the last saved catalog is known, the journal has the changes since then. It yields null if it is too
-        // short.
-        PoolCatalog? lastSaved = _savedCatalog;
-        if (lastSaved is not null)
-        {
-            changes = current?.GetDirectoryChanges(lastSaved);
-            expectedVersion = VolumeDirectory.EncodeVersion(lastSaved.Version);
-        }
-
-        // Otherwise, the entire directory is read and compared with the catalog.
-        if (changes is null)
-        {
-            Dictionary<string, byte[]> stored = await ReadAllAsync(context, stop);
-
-            // Leadership is confirmed after the read, so what was read cannot be newer than this monitor's state.
-            await node.ConfirmLeadershipAsync(stop);
-            current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
-            changes = current?.GetDirectoryChanges(stored);
-            expectedVersion = stored.GetValueOrDefault(VolumeDirectory.VersionKey) ?? [];
-        }
-
-        if (current is null || changes is null)
+        SavePlan? plan = TryPlanFromJournal();
+        plan ??= await TryPlanFromDirectoryAsync(context, stop);
+        if (plan is null)
         {
             return; // The pool has been removed.
         }
 
-        Queue<KeyValuePair<string, byte[]?>> pending = OrderChanges(changes, current.Version);
+        Queue<KeyValuePair<string, byte[]?>> pending = OrderChanges(plan.Changes, plan.Catalog.Version);
         while (pending.Count > 0)
         {
-            ObjectOperation write = TakeNextWrite(pending, expectedVersion);
+            ObjectOperation write = TakeNextWrite(pending, plan.ExpectedVersion);
             await context.ExecuteAsync(VolumeDirectory.ObjectName, write, stop);
         }
 
-        _savedCatalog = current;
+        _savedCatalog = plan.Catalog;
+    }
+
+    /// <summary>Plans a save from the catalog's journal, which has the changes since the last save.</summary>
+    /// <returns>Null if the last save is unknown, the journal is too short, or the pool has been removed.</returns>
+    private SavePlan? TryPlanFromJournal()
+    {
+        PoolCatalog? current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
+        PoolCatalog? lastSaved = _savedCatalog;
+        if (current is null || lastSaved is null)
+        {
+            return null;
+        }
+
+        IReadOnlyDictionary<string, byte[]?>? changes = current.GetDirectoryChanges(lastSaved);
+        if (changes is null)
+        {
+            return null;
+        }
+
+        return new SavePlan(current, changes, VolumeDirectory.EncodeVersion(lastSaved.Version));
+    }
+
+    /// <summary>Plans a save by reading the entire directory and comparing it with the catalog.</summary>
+    /// <returns>Null if the pool has been removed.</returns>
+    private async Task<SavePlan?> TryPlanFromDirectoryAsync(PoolContext context, CancellationToken stop)
+    {
+        Dictionary<string, byte[]> stored = await ReadAllAsync(context, stop);
+
+        // Leadership is confirmed after the read, so what was read cannot be newer than this monitor's state.
+        await node.ConfirmLeadershipAsync(stop);
+        PoolCatalog? current = feed.State.Volumes.Pools.GetValueOrDefault(pool);
+        if (current is null)
+        {
+            return null;
+        }
+
+        byte[] storedVersion = stored.GetValueOrDefault(VolumeDirectory.VersionKey) ?? [];
+        return new SavePlan(current, current.GetDirectoryChanges(stored), storedVersion);
     }
 
     /// <summary>Queues the updates, then the removals, whose value is null, and finally the version entry.</summary>
@@ -228,4 +243,13 @@ internal sealed class VolumeDirectorySynchronizer(
             throw new IOException(result.Message);
         }
     }
+
+    /// <summary>The changes that make the directory match a catalog.</summary>
+    /// <param name="Changes">The new values by key. A null value removes the entry.</param>
+    /// <param name="ExpectedVersion">The version entry of the directory against which they were computed.</param>
+    private sealed record SavePlan(
+        PoolCatalog Catalog,
+        IReadOnlyDictionary<string, byte[]?> Changes,
+        byte[] ExpectedVersion
+    );
 }

@@ -207,7 +207,8 @@ internal sealed class VolumeDirectoryTask(
             return false;
         }
 
-        if (!state.Map!.Pools.ContainsKey(pool))
+        bool poolExists = state.Map is not null && state.Map.Pools.ContainsKey(pool);
+        if (!poolExists)
         {
             return false;
         }

@@ -38,7 +38,9 @@ internal static class ServeCommand
         {
             foreach (Socket socket in listening)
             {
-                options.Tls.ValidateListener(socket.LocalEndPoint!);
+                options.Tls.ValidateListener(
+                    socket.LocalEndPoint ?? throw new InvalidOperationException("the listening socket has no address")
+                );
             }
 
             // Report a missing key before anything waits for the cluster.
@@ -47,15 +49,21 @@ internal static class ServeCommand
         }
         finally
         {
-            foreach (Socket socket in listening)
-            {
-                socket.Dispose();
-            }
+            CloseListeners(listening, socketPaths);
+        }
+    }
 
-            foreach (string path in socketPaths)
-            {
-                ListenerSocketFactory.RemoveIfStale(path); // The next server may already be listening there.
-            }
+    /// <summary>Closes the listening sockets, and removes the paths that were created for them.</summary>
+    private static void CloseListeners(List<Socket> listening, IReadOnlyList<string> socketPaths)
+    {
+        foreach (Socket socket in listening)
+        {
+            socket.Dispose();
+        }
+
+        foreach (string path in socketPaths)
+        {
+            ListenerSocketFactory.RemoveIfStale(path); // The next server may already be listening there.
         }
     }
 
@@ -115,7 +123,7 @@ internal static class ServeCommand
             logger
         );
 
-        // The devices have been waiting for the cluster, and can now open their volumes.
+        // The devices have been waiting for volumeProvider, and can now open their volumes.
         if (attachServer is not null)
         {
             LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id);
@@ -162,7 +170,8 @@ internal static class ServeCommand
 
         IReadOnlyList<string> paths = options.Sockets;
         bool hasAddress = listening.Count > 0 || options.Sockets.Count > 0 || options.Addresses.Count > 0;
-        if (!hasAddress && !options.AllowsAttach)
+        bool needsDefaultSocket = !hasAddress && !options.AllowsAttach;
+        if (needsDefaultSocket)
         {
             bool isRoot = Environment.IsPrivilegedProcess;
             paths = [ListenerSocketFactory.GetDefaultPath(isRoot, Environment.GetEnvironmentVariable)];

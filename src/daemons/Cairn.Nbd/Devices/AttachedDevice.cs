@@ -265,8 +265,8 @@ internal sealed class AttachedDevice
         // stopped, they are not.
         CancellationToken processStopping = _context.Stopping;
         CancellationToken deviceStopping = _stopping.Token;
-        using (processStopping.UnsafeRegister(static s => NbdConnection.ShutdownReceive((Socket)s!), socket))
-        using (deviceStopping.UnsafeRegister(static c => ((LoopChannel)c!).Abort(), channel))
+        using (processStopping.UnsafeRegister(_ => NbdConnection.ShutdownReceive(socket), state: null))
+        using (deviceStopping.UnsafeRegister(_ => channel.Abort(), state: null))
         {
             try
             {

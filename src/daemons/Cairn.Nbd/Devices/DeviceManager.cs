@@ -120,9 +120,7 @@ internal sealed class DeviceManager(
                     context.Logger.DeviceAttached(device.Number, volume);
                 }
 
-                AddGuest(device.Number, guest);
-                await links.AddAsync(device.Number, device.Backend).ConfigureAwait(false);
-                return GetStatus(device.Number, device.Backend);
+                return await PublishDeviceAsync(device, guest).ConfigureAwait(false);
             }
             finally
             {
@@ -137,6 +135,14 @@ internal sealed class DeviceManager(
                 await volumes.CloseAsync(export).ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>Records a device's virtual machine if there is one, adds its symlink, and returns its status.</summary>
+    private async Task<DeviceStatus> PublishDeviceAsync(AttachedDevice device, Guest? guest)
+    {
+        AddGuest(device.Number, guest);
+        await links.AddAsync(device.Number, device.Backend).ConfigureAwait(false);
+        return GetStatus(device.Number, device.Backend);
     }
 
     /// <summary>Ends a virtual machine's use of its devices, and detaches those that no other one uses.</summary>
@@ -157,6 +163,17 @@ internal sealed class DeviceManager(
             );
         }
 
+        List<Task> volumesClosed = await RemoveGuestFromDevicesAsync(guest, volume).ConfigureAwait(false);
+
+        // Closing a volume may wait for the cluster, so it is awaited outside the gate.
+        await Task.WhenAll(volumesClosed).ConfigureAwait(false);
+    }
+
+    /// <summary>Removes a virtual machine from its devices, and disconnects those that no other one uses.</summary>
+    /// <param name="volume">The name under which one volume was attached, or an empty string for all.</param>
+    /// <returns>For each disconnected device, a task that completes when its volume has been closed.</returns>
+    private async Task<List<Task>> RemoveGuestFromDevicesAsync(string guest, string volume)
+    {
         List<Task> volumesClosed = [];
         await _attachGate.WaitAsync().ConfigureAwait(false);
         try
@@ -178,8 +195,7 @@ internal sealed class DeviceManager(
             _attachGate.Release();
         }
 
-        // Closing a volume may wait for the cluster, so it is awaited outside the gate.
-        await Task.WhenAll(volumesClosed).ConfigureAwait(false);
+        return volumesClosed;
     }
 
     /// <summary>Detaches a device.</summary>
@@ -207,14 +223,24 @@ internal sealed class DeviceManager(
             throw new AttachException(ErrorCode.VolumeNotAttached, $"volume {volume} is not attached to this host");
         }
 
-        // The claim keeps the device from being mounted between the flush and the disconnect.
-        IDisposable? exclusiveClaim = null;
-        if (!force)
+        if (force)
         {
-            RequireNoGuests(volume, device);
-            exclusiveClaim = await FlushAndClaimAsync(volume, device).ConfigureAwait(false);
+            // The task that DisconnectAsync returns waits for the cluster, so it is dropped.
+            cancellationToken.ThrowIfCancellationRequested();
+            _ = await DisconnectAsync(device.Number, device.Backend).ConfigureAwait(false);
+            return;
         }
 
+        await FlushAndDetachAsync(volume, device, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Flushes and detaches a device that is not in use, and waits until its volume is closed.</summary>
+    private async Task FlushAndDetachAsync(string volume, KernelDevice device, CancellationToken cancellationToken)
+    {
+        RequireNoGuests(volume, device);
+
+        // The claim keeps the device from being mounted between the flush and the disconnect.
+        IDisposable exclusiveClaim = await FlushAndClaimAsync(volume, device).ConfigureAwait(false);
         Task volumeClosed;
         using (exclusiveClaim)
         {
@@ -223,10 +249,7 @@ internal sealed class DeviceManager(
             volumeClosed = await DisconnectAsync(device.Number, device.Backend).ConfigureAwait(false);
         }
 
-        if (!force)
-        {
-            await volumeClosed.ConfigureAwait(false);
-        }
+        await volumeClosed.ConfigureAwait(false);
     }
 
     /// <summary>
@@ -286,28 +309,38 @@ internal sealed class DeviceManager(
             return [];
         }
 
-        bool breakLock = takeOver;
         if (guest is not null && backend.IsExclusive && !takeOver)
         {
-            // The volume is already open here, so of two hosts that start the same guest at once, at least one sees the
-            // other.
-            VolumeHandle[] otherWriters = await volumes.ListOtherWritersAsync(export, token).ConfigureAwait(false);
-            string[] ownerEndpoints =
-            [
-                .. export.Volume.Objects.GetLock().Owners.Select(static owner => owner.Endpoint),
-            ];
-            if (guest.IsIncoming)
-            {
-                RequireMigrationSource(guest, backend, otherWriters, ownerEndpoints);
-                return ownerEndpoints;
-            }
-
-            // If no process on another host has the volume open for writing, its lock can safely be taken over.
-            RequireNoOtherWriter(export, backend, otherWriters);
-            breakLock = true;
+            return await LockOrPlanHandoverForGuestAsync(volumes, export, backend, guest, token).ConfigureAwait(false);
         }
 
-        await AcquireLockAsync(volumes, export, backend, breakLock, token).ConfigureAwait(false);
+        await AcquireLockAsync(volumes, export, backend, breakLock: takeOver, token).ConfigureAwait(false);
+        return [];
+    }
+
+    /// <summary>Acquires the lock for a virtual machine's exclusive device, unless it is migrating here.</summary>
+    /// <returns>The endpoints from which a migrating virtual machine takes over the lock later, or else none.</returns>
+    private static async Task<string[]> LockOrPlanHandoverForGuestAsync(
+        IDeviceVolumeProvider volumes,
+        Export export,
+        DeviceBackendId backend,
+        Guest guest,
+        CancellationToken token
+    )
+    {
+        // The volume is already open here, so of two hosts that start the same guest at once, at least one sees the
+        // other.
+        VolumeHandle[] otherWriters = await volumes.ListOtherWritersAsync(export, token).ConfigureAwait(false);
+        string[] ownerEndpoints = [.. export.Volume.Objects.GetLock().Owners.Select(static owner => owner.Endpoint)];
+        if (guest.IsIncoming)
+        {
+            RequireMigrationSource(guest, backend, otherWriters, ownerEndpoints);
+            return ownerEndpoints;
+        }
+
+        // If no process on another host has the volume open for writing, its lock can safely be taken over.
+        RequireNoOtherWriter(export, backend, otherWriters);
+        await AcquireLockAsync(volumes, export, backend, breakLock: true, token).ConfigureAwait(false);
         return [];
     }
 
@@ -558,6 +591,24 @@ internal sealed class DeviceManager(
         CancellationToken cancellationToken
     )
     {
+        RequireValidAndExpectedVolume(volume, backend, guest);
+
+        // The volume may have a device from the previous process, which is not served until it has been resumed.
+        Task resuming = _resuming.GetValueOrDefault(backend.Key, Task.CompletedTask);
+        await resuming.WaitAsync(cancellationToken).ConfigureAwait(false);
+
+        AttachedDevice? existing = FindServed(backend);
+        if (existing is { IsLockLost: true })
+        {
+            throw new AttachException(ErrorCode.VolumeFenced, $"volume {volume} {existing.Problem}");
+        }
+
+        RequireCompatible(FindServed(backend), backend, guest);
+    }
+
+    /// <summary>Throws unless the volume has a valid path, and is the one that the virtual machine expects.</summary>
+    private static void RequireValidAndExpectedVolume(string volume, DeviceBackendId backend, Guest? guest)
+    {
         if (!backend.HasSafeName)
         {
             throw new AttachException(
@@ -576,18 +627,6 @@ internal sealed class DeviceManager(
                     + $"replace the disk with the output of 'cairn vm disk {backend.Volume}', and restart {guest.Name}"
             );
         }
-
-        // The volume may have a device from the previous process, which is not served until it has been resumed.
-        Task resuming = _resuming.GetValueOrDefault(backend.Key, Task.CompletedTask);
-        await resuming.WaitAsync(cancellationToken).ConfigureAwait(false);
-
-        AttachedDevice? existing = FindServed(backend);
-        if (existing is { IsLockLost: true })
-        {
-            throw new AttachException(ErrorCode.VolumeFenced, $"volume {volume} {existing.Problem}");
-        }
-
-        RequireCompatible(FindServed(backend), backend, guest);
     }
 
     private AttachedDevice? FindServed(DeviceBackendId backend) =>
@@ -648,17 +687,21 @@ internal sealed class DeviceManager(
                 await Task.Delay(RetryDelay, context.Time, context.Stopping).ConfigureAwait(false);
             }
 
-            // The device may have been registered as its volume's writer at startup, which is undone if it is not
-            // served.
-            bool isServed = ReferenceEquals(_served.GetValueOrDefault(number)?.Backend, backend);
-            if (!isServed)
-            {
-                context.Writers.RemoveDevice(backend);
-            }
+            UnregisterWriterUnlessServed(number, backend);
         }
         catch (OperationCanceledException)
         {
             // The next process resumes the device.
+        }
+    }
+
+    /// <summary>Undoes a device's registration at startup as its volume's writer, unless it is now served.</summary>
+    private void UnregisterWriterUnlessServed(int number, DeviceBackendId backend)
+    {
+        bool isServed = ReferenceEquals(_served.GetValueOrDefault(number)?.Backend, backend);
+        if (!isServed)
+        {
+            context.Writers.RemoveDevice(backend);
         }
     }
 
@@ -721,21 +764,19 @@ internal sealed class DeviceManager(
         IDeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
         Export export = await volumes.OpenAsync(backend, context.Stopping).ConfigureAwait(false);
 
-        string[] handoverSources = [];
+        bool wasLockLost = markers.Lost.Contains(number);
+        string[] handoverSources = wasLockLost ? [] : markers.Incoming.Get(number);
+
+        // If a migration to this host is still in progress, the device acquires the lock through its handover.
+        bool isMigrating = handoverSources.Length > 0;
         string? lockLostReason = null;
-        if (markers.Lost.Contains(number))
+        if (wasLockLost)
         {
             lockLostReason = "was taken over by another process";
         }
-        else
+        else if (!backend.IsReadOnly && !isMigrating)
         {
-            // If a migration to this host is still in progress, the device acquires the lock through its handover.
-            handoverSources = markers.Incoming.Get(number);
-            bool isMigrating = handoverSources.Length > 0;
-            if (!backend.IsReadOnly && !isMigrating)
-            {
-                lockLostReason = await ReacquireLockAsync(volumes, export).ConfigureAwait(false);
-            }
+            lockLostReason = await ReacquireLockAsync(volumes, export).ConfigureAwait(false);
         }
 
         // A device that has lost its lock is served too, but all of its requests fail.
@@ -799,12 +840,14 @@ internal sealed class DeviceManager(
         }
 
         // The number of a device that is no longer served may already belong to another, which must not be marked.
-        if (device.IsLockLost && _served.GetValueOrDefault(device.Number) == device)
+        if (device.IsLockLost && IsStillServed(device))
         {
             markers.Lost.Add(device.Number);
             context.Writers.RemoveDevice(device.Backend);
         }
     }
+
+    private bool IsStillServed(AttachedDevice device) => _served.GetValueOrDefault(device.Number) == device;
 
     private async Task CloseWhenStoppedAsync(IDeviceVolumeProvider volumes, AttachedDevice device)
     {

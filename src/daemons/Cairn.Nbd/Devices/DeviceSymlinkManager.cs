@@ -39,12 +39,15 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        string path = GetLinkPath(backend);
-        if (LinkPointsToDevice(device, backend))
+        if (!LinkPointsToDevice(device, backend))
         {
-            return;
+            CreateLinkOrLog(device, backend);
         }
+    }
 
+    private void CreateLinkOrLog(int device, DeviceBackendId backend)
+    {
+        string path = GetLinkPath(backend);
         try
         {
             Directory.CreateDirectory(Path.GetDirectoryName(path)!);

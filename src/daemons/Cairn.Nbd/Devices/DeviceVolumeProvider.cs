@@ -29,25 +29,28 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
         CancellationToken cancellationToken
     )
     {
-        string? DisplaceStaleClientsAndFindConflict(NamespaceLock state)
-        {
-            // Acquiring the lock erases what the monitors know about its former writers, so this has to come first.
-            exportManager.WriterAdmissionPolicy.DisplaceStaleClients(export.Volume, state);
-            return force ? null : FindAcquireConflict(state, export.Volume.IsShared, localClientIds);
-        }
-
-        string? conflict = await AcquireLockOrGetConflictAsync(
+        string? conflict = await AcquireUnlessConflictAsync(
                 export,
-                DisplaceStaleClientsAndFindConflict,
+                findConflict: state => DisplaceStaleClientsAndFindConflict(export.Volume, state, force),
                 cancellationToken
             )
             .ConfigureAwait(false);
-        if (conflict is null)
+        bool isAcquired = conflict is null;
+        if (isAcquired)
         {
             exportManager.WriterAdmissionPolicy.DisplaceAbsentWriters(export.Volume);
         }
 
         return conflict;
+    }
+
+    /// <summary>Prepares to acquire a lock, and returns the conflict that prevents it, if there is one.</summary>
+    /// <param name="force">Whether to ignore the lock's other owners.</param>
+    private string? DisplaceStaleClientsAndFindConflict(Volume volume, NamespaceLock state, bool force)
+    {
+        // Acquiring the lock erases what the monitors know about its former writers, so this has to come first.
+        exportManager.WriterAdmissionPolicy.DisplaceStaleClients(volume, state);
+        return force ? null : FindAcquireConflict(state, volume.IsShared, localClientIds);
     }
 
     public async Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken)
@@ -59,7 +62,7 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
     }
 
     public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
-        AcquireLockOrGetConflictAsync(
+        AcquireUnlessConflictAsync(
             export,
             state => FindResumeConflict(state, export.Volume.IsShared, localClientIds),
             cancellationToken
@@ -99,7 +102,7 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
 
     /// <summary>Acquires the lock, unless <paramref name="findConflict"/> objects to its current state.</summary>
     /// <returns>Null if the lock was acquired. Otherwise the conflict for which it was refused.</returns>
-    private static async Task<string?> AcquireLockOrGetConflictAsync(
+    private static async Task<string?> AcquireUnlessConflictAsync(
         Export export,
         Func<NamespaceLock, string?> findConflict,
         CancellationToken cancellationToken

@@ -32,19 +32,30 @@ internal sealed partial class HostVolumesService
         await FreezeGate.WaitAsync(context.CancellationToken);
         try
         {
-            List<string> mountPoints = await TranslateErrorsAsync(() => Task.FromResult(FindMounts(volumes)));
-            using FreezeSession frozen = await TranslateErrorsAsync(() => FreezeAsync(mountPoints));
-            await responseStream.WriteAsync(new FreezeReply { MountPoints = { mountPoints } });
-
-            // The file systems stay frozen until the caller is done or has disconnected.
-            await requestStream.MoveNext(context.CancellationToken);
-            bool stayedFrozen = frozen.Thaw();
-            await responseStream.WriteAsync(new FreezeReply { StayedFrozen = stayedFrozen });
+            await FreezeUntilNextRequestAsync(volumes, requestStream, responseStream, context.CancellationToken);
         }
         finally
         {
             FreezeGate.Release();
         }
+    }
+
+    /// <summary>Freezes the volumes' file systems and thaws them again, with one reply after each step.</summary>
+    private async Task FreezeUntilNextRequestAsync(
+        IReadOnlyList<string> volumes,
+        IAsyncStreamReader<FreezeRequest> requestStream,
+        IServerStreamWriter<FreezeReply> responseStream,
+        CancellationToken cancellationToken
+    )
+    {
+        List<string> mountPoints = await TranslateErrorsAsync(() => Task.FromResult(FindMounts(volumes)));
+        using FreezeSession frozen = await TranslateErrorsAsync(() => FreezeAsync(mountPoints));
+        await responseStream.WriteAsync(new FreezeReply { MountPoints = { mountPoints } });
+
+        // The file systems stay frozen until the caller is done or has disconnected.
+        await requestStream.MoveNext(cancellationToken);
+        bool stayedFrozen = frozen.Thaw();
+        await responseStream.WriteAsync(new FreezeReply { StayedFrozen = stayedFrozen });
     }
 
     private Task<FreezeSession> FreezeAsync(List<string> mountPoints) =>
@@ -58,17 +69,7 @@ internal sealed partial class HostVolumesService
         List<string> mountPoints = [];
         foreach (string volume in volumes)
         {
-            DeviceStatus? device = devices.List().FirstOrDefault(d => d.Backend.Volume == volume);
-            if (device is null)
-            {
-                throw new AttachException(
-                    ErrorCode.VolumeNotAttached,
-                    $"cannot freeze {volume}: it is not attached to this host; freeze it where it is in use, "
-                        + "for example with the virtual machine's guest agent"
-                );
-            }
-
-            string disk = Path.GetFileName(DeviceSymlinkManager.GetDevicePath(device.Number));
+            string disk = GetAttachedDiskName(volume);
             IReadOnlyList<string> mounts = table.FindMounts(disk);
             if (mounts.Count == 0)
             {
@@ -82,5 +83,21 @@ internal sealed partial class HostVolumesService
         }
 
         return mountPoints;
+    }
+
+    /// <summary>Returns the name of the device, such as "nbd0", of a volume that is to be frozen.</summary>
+    private string GetAttachedDiskName(string volume)
+    {
+        DeviceStatus? device = devices.List().FirstOrDefault(d => d.Backend.Volume == volume);
+        if (device is null)
+        {
+            throw new AttachException(
+                ErrorCode.VolumeNotAttached,
+                $"cannot freeze {volume}: it is not attached to this host; freeze it where it is in use, "
+                    + "for example with the virtual machine's guest agent"
+            );
+        }
+
+        return Path.GetFileName(DeviceSymlinkManager.GetDevicePath(device.Number));
     }
 }

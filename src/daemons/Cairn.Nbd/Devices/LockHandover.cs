@@ -51,26 +51,25 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
     /// <returns>True if the lock was acquired or is lost, and false if the attempt has to be repeated.</returns>
     private async Task<bool> TryFinishAsync(bool hasGuestWritten, Action onAcquired)
     {
-        // This flag describes the state of the lock that was checked last, either here or by AcquireLockAsync.
+        // AcquireLockAsync may check a newer state of the lock. The last state checked explains its exception.
         bool isLostToThirdHost = false;
-        string? FindRefusal(NamespaceLock state)
+        string? RecheckLock(NamespaceLock latest)
         {
-            isLostToThirdHost = IsOwnedByThirdHost(state);
-            bool isStillMigrating = !hasGuestWritten && IsOwnedBySource(state);
-            return isLostToThirdHost || isStillMigrating ? "is locked by another host" : null;
+            isLostToThirdHost = IsOwnedByThirdHost(latest);
+            return isLostToThirdHost || IsStillMigrating(latest, hasGuestWritten) ? "is locked by another host" : null;
         }
 
         try
         {
-            // If the lock is lost, the attempt is made anyway, and its exception fails the waiting writes.
-            string? refusal = FindRefusal(volume.Objects.GetLock());
-            bool mustWaitForMigration = refusal is not null && !isLostToThirdHost;
-            if (mustWaitForMigration)
+            NamespaceLock state = volume.Objects.GetLock();
+            isLostToThirdHost = IsOwnedByThirdHost(state);
+            if (!isLostToThirdHost && IsStillMigrating(state, hasGuestWritten))
             {
                 return false;
             }
 
-            await volume.AcquireLockAsync(FindRefusal).ConfigureAwait(false);
+            // If the lock is lost, this throws, and its exception fails the waiting writes.
+            await volume.AcquireLockAsync(RecheckLock).ConfigureAwait(false);
             onAcquired();
             _acquired.SetResult();
             return true;
@@ -86,6 +85,9 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
             return false;
         }
     }
+
+    private bool IsStillMigrating(NamespaceLock state, bool hasGuestWritten) =>
+        !hasGuestWritten && IsOwnedBySource(state);
 
     private bool IsOwnedBySource(NamespaceLock state) => state.Owners.Any(owner => sources.Contains(owner.Endpoint));
 

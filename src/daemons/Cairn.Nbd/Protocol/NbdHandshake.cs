@@ -277,11 +277,16 @@ internal sealed class NbdHandshake(bool requiresTls)
             );
         }
 
-        // Each snapshot has a dirty bitmap context, so the snapshots are needed if the reply may include those.
+        FindExportStep lookup = BeginExportLookup(name, isForTransmission: false);
+        return lookup with { IncludeSnapshots = MayMatchDirtyBitmaps(queries) };
+    }
+
+    /// <summary>Whether the reply may include dirty bitmap contexts, of which each snapshot has one.</summary>
+    private bool MayMatchDirtyBitmaps(List<string> queries)
+    {
         bool queriesDirtyBitmaps = queries.Exists(static q => q.StartsWith("qemu:", StringComparison.Ordinal));
         bool listsAllContexts = queries.Count == 0 && _option == OptionCode.ListMetaContext;
-        FindExportStep lookup = BeginExportLookup(name, isForTransmission: false);
-        return lookup with { IncludeSnapshots = queriesDirtyBitmaps || listsAllContexts };
+        return queriesDirtyBitmaps || listsAllContexts;
     }
 
     /// <summary>Reads a count, followed by that many queries.</summary>
@@ -361,6 +366,23 @@ internal sealed class NbdHandshake(bool requiresTls)
             AddContextReply(replies, AllocationContext, ReplyEncoder.AllocationId);
         }
 
+        List<DirtyBitmapContext> dirtyBitmaps = AddMatchingDirtyBitmaps(replies, export);
+
+        bool selectsContexts = _option != OptionCode.ListMetaContext;
+        if (selectsContexts)
+        {
+            _selectedContextsExport = _exportName;
+            _hasAllocation = hasAllocation;
+            _dirtyBitmaps = dirtyBitmaps.Count > 0 ? [.. dirtyBitmaps] : default;
+        }
+
+        replies.AddReply(_option, OptionReplyType.Ack);
+        return ReplyAndContinue(replies);
+    }
+
+    /// <summary>Adds a reply for each dirty bitmap context that matches the queries, and returns them.</summary>
+    private List<DirtyBitmapContext> AddMatchingDirtyBitmaps(OptionWriter replies, ExportInfo export)
+    {
         // Each snapshot has one context. Their IDs follow that of the allocation context, whether or not they match.
         List<DirtyBitmapContext> dirtyBitmaps = [];
         uint contextId = ReplyEncoder.AllocationId;
@@ -375,16 +397,7 @@ internal sealed class NbdHandshake(bool requiresTls)
             }
         }
 
-        bool selectsContexts = _option != OptionCode.ListMetaContext;
-        if (selectsContexts)
-        {
-            _selectedContextsExport = _exportName;
-            _hasAllocation = hasAllocation;
-            _dirtyBitmaps = dirtyBitmaps.Count > 0 ? [.. dirtyBitmaps] : default;
-        }
-
-        replies.AddReply(_option, OptionReplyType.Ack);
-        return ReplyAndContinue(replies);
+        return dirtyBitmaps;
     }
 
     /// <summary>

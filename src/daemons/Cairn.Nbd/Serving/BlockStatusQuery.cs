@@ -55,8 +55,8 @@ internal static class BlockStatusQuery
         )
         {
             // The gap before a change is clean. The change is dirty, whether it is new data or has become zeros.
-            CoverUpTo(change.Offset, Clean);
-            CoverUpTo(change.Offset + change.Length, ReplyEncoder.Dirty);
+            coveredEnd = CoverUpTo(extents, coveredEnd, end: change.Offset, Clean);
+            coveredEnd = CoverUpTo(extents, coveredEnd, end: change.Offset + change.Length, ReplyEncoder.Dirty);
             if (extents.Count >= maxExtents)
             {
                 break;
@@ -66,20 +66,24 @@ internal static class BlockStatusQuery
         // If the limit was not reached, all changes have been seen, so the rest of the range is clean.
         if (extents.Count < maxExtents)
         {
-            CoverUpTo(offset + length, Clean);
+            CoverUpTo(extents, coveredEnd, end: offset + length, Clean);
         }
 
         // A change can add two extents, so the last one may have exceeded the limit.
         return extents.Count > maxExtents ? extents[..maxExtents] : extents;
+    }
 
-        void CoverUpTo(long end, uint status)
+    /// <summary>Extends the extents, which stop at <paramref name="coveredEnd"/>, with the given status.</summary>
+    /// <returns>The offset at which the extents now stop.</returns>
+    private static long CoverUpTo(List<BlockStatusExtent> extents, long coveredEnd, long end, uint status)
+    {
+        if (end <= coveredEnd)
         {
-            if (end > coveredEnd)
-            {
-                AppendOrMerge(extents, (uint)(end - coveredEnd), status);
-                coveredEnd = end;
-            }
+            return coveredEnd;
         }
+
+        AppendOrMerge(extents, (uint)(end - coveredEnd), status);
+        return end;
     }
 
     /// <summary>Appends an extent, or lengthens the last one if it has the same status.</summary>

@@ -60,25 +60,31 @@ internal static class ClientProcess
     {
         try
         {
-            if (connection.LocalEndPoint is not IPEndPoint local)
+            if (connection.LocalEndPoint is IPEndPoint local)
             {
-                return FindStartTime(GetCredentials(connection).Process);
+                return FindTcpPeerStartTime(connection, local.Port);
             }
 
-            if (connection.RemoteEndPoint is not IPEndPoint remote || !IPAddress.IsLoopback(remote.Address))
-            {
-                return null;
-            }
-
-            // TCP does not report the peer's process, so /proc is searched for the process that has the peer's socket.
-            string? inode = FindSocketInode(remote.Port, local.Port);
-            return inode is null ? null : FindSocketOwnerStartTime($"socket:[{inode}]");
+            return FindStartTime(GetCredentials(connection).Process);
         }
         catch (Exception e)
             when (e is SocketException or ObjectDisposedException or IOException or UnauthorizedAccessException)
         {
             return null;
         }
+    }
+
+    /// <returns>The start time of the peer's process, or null if it is not found on this host.</returns>
+    private static TimeSpan? FindTcpPeerStartTime(Socket connection, int localPort)
+    {
+        if (connection.RemoteEndPoint is not IPEndPoint remote || !IPAddress.IsLoopback(remote.Address))
+        {
+            return null;
+        }
+
+        // TCP does not report the peer's process, so /proc is searched for the process that has the peer's socket.
+        string? inode = FindSocketInode(remote.Port, localPort);
+        return inode is null ? null : FindSocketOwnerStartTime($"socket:[{inode}]");
     }
 
     private static TimeSpan? FindStartTime(int process)

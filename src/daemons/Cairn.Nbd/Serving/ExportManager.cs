@@ -109,10 +109,7 @@ internal sealed class ExportManager(
             .FindAsync(name, caller, resumed, cancellationToken)
             .ConfigureAwait(false);
 
-        // A client asks for the same name when it reconnects, even if that is one from before a move.
-        // For one that is resuming, the volume's current name is used instead.
-        ExportName? requestedName = resumed is null ? ExportName.Parse(name) : null;
-        string path = requestedName?.ToString() ?? found.Info.ToString();
+        string path = GetReconnectName(name, found.Info, isResuming: resumed is not null);
         VolumeMode mode = GetMode(_resolver.IsReadOnly(found.Info, caller), found.IsShared);
         OpenRequest request = new(found.Pool, found.Info, path, mode, isNewClient);
         Export export = await ReuseOrCreateExportAsync(request, cancellationToken).ConfigureAwait(false);
@@ -140,9 +137,22 @@ internal sealed class ExportManager(
     }
 
     /// <summary>
+    /// Returns the name that a client is expected to ask for when it reconnects. That is the name it has requested,
+    /// even one from before a move. For a client that is resuming, the volume's current name is used instead.
+    /// </summary>
+    private static string GetReconnectName(string name, VolumeInfo info, bool isResuming)
+    {
+        ExportName? requestedName = isResuming ? null : ExportName.Parse(name);
+        return requestedName?.ToString() ?? info.ToString();
+    }
+
+    /// <summary>
     /// Opens the volume of a device that an earlier process has served, regardless of its current name.
     /// </summary>
+    /// <param name="poolId">The ID of the volume's pool.</param>
+    /// <param name="id">The volume's ID.</param>
     /// <param name="snapshot">The snapshot ID, or 0 for the live volume.</param>
+    /// <param name="shares">Whether other hosts may write to the volume at the same time.</param>
     /// <exception cref="VolumeNotFoundException">
     /// The volume or the snapshot no longer exists, or its content has been replaced.
     /// </exception>
@@ -308,16 +318,22 @@ internal sealed class ExportManager(
             }
 
             Export opened = await CreateExportAsync(request, cancellationToken).ConfigureAwait(false);
-            lock (_lock)
+            if (TryRegister(key, opened))
             {
-                if (_open.TryAdd(key, opened))
-                {
-                    return opened;
-                }
+                return opened;
             }
 
             // Another client has opened the volume at the same time, so the next iteration finds its export.
             await opened.Volume.DisposeAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Adds an export to the table, unless another one already has its key.</summary>
+    private bool TryRegister(ExportKey key, Export export)
+    {
+        lock (_lock)
+        {
+            return _open.TryAdd(key, export);
         }
     }
 
@@ -417,13 +433,20 @@ internal sealed class ExportManager(
                 _open.Remove(key);
             }
 
-            // The shared and the exclusive export of a volume use the same lock, so a close of the other one counts
-            // too.
-            ExportKey otherModeKey = key with { Mode = key.Mode ^ VolumeMode.Shared };
-            Export? otherMode = _open.GetValueOrDefault(otherModeKey);
-            closing = otherMode?.ReferenceCount == 0 ? otherMode : null;
+            closing = FindClosingExportInOtherMode(key);
             return false;
         }
+    }
+
+    /// <summary>
+    /// Returns the volume's exclusive export for a shared key, or the reverse, if that export is being closed. Both use
+    /// the same volume lock. The caller holds <see cref="_lock"/>.
+    /// </summary>
+    private Export? FindClosingExportInOtherMode(ExportKey key)
+    {
+        ExportKey otherModeKey = key with { Mode = key.Mode ^ VolumeMode.Shared };
+        Export? otherMode = _open.GetValueOrDefault(otherModeKey);
+        return otherMode?.ReferenceCount == 0 ? otherMode : null;
     }
 
     /// <summary>Removes an export from the table, unless a newer one has taken its place.</summary>

@@ -54,12 +54,7 @@ internal sealed class ExportResolver(
     {
         ExportName wanted = ParseName(name) ?? throw CreateUnknownExportException(name);
 
-        // Access to a volume includes its snapshots.
-        string nameWithoutSnapshot = wanted.ToString().Split('@')[0];
-        ExportName[] matchingExports =
-        [
-            .. allowedExports.Where(export => export.ToString() == nameWithoutSnapshot || export == wanted),
-        ];
+        ExportName[] matchingExports = FindAllowedExports(wanted);
         if (!ExportsAllVolumes && matchingExports.Length == 0)
         {
             throw CreateUnknownExportException(name);
@@ -83,6 +78,14 @@ internal sealed class ExportResolver(
             // The real error could reveal whether the volume exists.
             throw CreateAccessDeniedException($"'{name}'", caller);
         }
+    }
+
+    /// <summary>Returns the configured exports that cover this volume or snapshot.</summary>
+    private ExportName[] FindAllowedExports(ExportName wanted)
+    {
+        // Access to a volume includes its snapshots.
+        string nameWithoutSnapshot = wanted.ToString().Split('@')[0];
+        return [.. allowedExports.Where(export => export.ToString() == nameWithoutSnapshot || export == wanted)];
     }
 
     /// <summary>Finds a volume or one of its snapshots, regardless of the volume's current name.</summary>
@@ -198,7 +201,8 @@ internal sealed class ExportResolver(
     {
         try
         {
-            string[] parts = name.Volume.Split('@', 2);
+            // The name has the form VOLUME or VOLUME@SNAPSHOT.
+            string[] parts = name.Volume.Split('@', count: 2);
             string volumeName = parts[0];
             string? snapshotName = parts.ElementAtOrDefault(1);
 
@@ -281,7 +285,7 @@ internal sealed class ExportResolver(
         {
             VolumePool volumes = await VolumePool.OpenAsync(client, pool, cancellationToken).ConfigureAwait(false);
             VolumeCommand list = new() { List = new VolumeList { AfterId = afterId } };
-            VolumeReply page = await volumes.SendAsync(default, list, cancellationToken).ConfigureAwait(false);
+            VolumeReply page = await volumes.SendAsync(volume: default, list, cancellationToken).ConfigureAwait(false);
 
             List<string> names = [];
             foreach (VolumeDescription description in page.Volumes)

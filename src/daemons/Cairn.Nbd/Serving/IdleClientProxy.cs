@@ -84,8 +84,10 @@ internal sealed class IdleClientProxy(
             .ConfigureAwait(false);
         VolumeClient client = RegisterAsClient(export);
 
-        if (binding.Role == ClientRole.Writer && !export.Volume.IsReadOnly)
+        bool needsLock = binding.Role == ClientRole.Writer && !export.Volume.IsReadOnly;
+        if (needsLock)
         {
+            // The volume is kept open even if the lock is refused.
             await exports
                 .WriterAdmissionPolicy.AdmitAsync(client)
                 .WaitAsync(stopping)

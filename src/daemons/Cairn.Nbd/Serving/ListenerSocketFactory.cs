@@ -173,13 +173,7 @@ internal static class ListenerSocketFactory
         // Each network namespace has its own loopback interface.
         string? network = endPoint is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
 
-        bool isUnixSocket = endPoint is not (null or IPEndPoint);
-        string address = isUnixSocket ? Path.GetFullPath($"{endPoint}") : $"{endPoint}";
-        if (address.Length > MaxAddressLength)
-        {
-            byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(address));
-            address = Convert.ToHexString(hash);
-        }
+        string address = FormatAddressField(endPoint);
 
         // Without a machine ID and a socket, as in a pod, the entity's name distinguishes the servers.
         if (machine.Length == 0 && address.Length == 0)
@@ -188,6 +182,20 @@ internal static class ListenerSocketFactory
         }
 
         return $"{Environment.MachineName} {machine} {network} {address}";
+    }
+
+    /// <summary>Returns a socket's address or absolute path, or its hash if it is too long.</summary>
+    private static string FormatAddressField(EndPoint? endPoint)
+    {
+        bool isUnixSocket = endPoint is not (null or IPEndPoint);
+        string address = isUnixSocket ? Path.GetFullPath($"{endPoint}") : $"{endPoint}";
+        if (address.Length <= MaxAddressLength)
+        {
+            return address;
+        }
+
+        byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(address));
+        return Convert.ToHexString(hash);
     }
 
     /// <summary>Binds a socket and starts listening on it. After a socket error, the socket is disposed.</summary>
@@ -201,7 +209,7 @@ internal static class ListenerSocketFactory
                 // Only the owner and the group may use the volumes, subject to the directory's permissions. Nobody can
                 // connect yet.
                 File.SetUnixFileMode(
-                    address.ToString()!,
+                    path: $"{address}",
                     UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite
                 );
             }

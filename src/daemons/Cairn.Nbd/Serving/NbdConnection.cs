@@ -87,9 +87,9 @@ internal sealed class NbdConnection(
     private async Task CloseAsync(CancellationToken stopping)
     {
         // During a shutdown, the registry's file may already belong to the next server.
-        if (_binding is not null && !stopping.IsCancellationRequested)
+        if (reconnects is not null && _binding is not null && !stopping.IsCancellationRequested)
         {
-            reconnects!.Remove(_binding, _mayReconnect);
+            reconnects.Remove(_binding, _mayReconnect);
         }
 
         _channel.Dispose();
@@ -119,7 +119,7 @@ internal sealed class NbdConnection(
         CancellationToken stopping
     )
     {
-        Export export = _export!;
+        Export export = _export ?? throw new InvalidOperationException("the handshake has not opened an export");
         logger.ClientConnected(_client, export.Volume.Info.ToString());
         _channel.MarkEstablished();
 
@@ -143,22 +143,22 @@ internal sealed class NbdConnection(
         );
 
         // On shutdown, reading stops, but requests that were already received are completed.
-        using (stopping.UnsafeRegister(static s => ShutdownReceive((Socket)s!), socket))
+        using CancellationTokenRegistration stopReading = stopping.UnsafeRegister(
+            _ => ShutdownReceive(socket),
+            state: null
+        );
+        try
         {
-            try
-            {
-                await transmission.RunAsync().ConfigureAwait(false);
-                Invariant.Require(
-                    budgetShare.Requests == 0 && budgetShare.Bytes == 0,
-                    $"the connection of {_client} has ended without exactly one reply to each request"
-                );
-            }
-            finally
-            {
-                exportManager.WriterAdmissionPolicy.Unregister(client, transmission.DisconnectedCleanly);
-
-                RecordWhetherClientMayReconnect(transmission.DisconnectedCleanly, stopping);
-            }
+            await transmission.RunAsync().ConfigureAwait(false);
+            Invariant.Require(
+                budgetShare.Requests == 0 && budgetShare.Bytes == 0,
+                $"the connection of {_client} has ended without exactly one reply to each request"
+            );
+        }
+        finally
+        {
+            exportManager.WriterAdmissionPolicy.Unregister(client, transmission.DisconnectedCleanly);
+            RecordWhetherClientMayReconnect(transmission.DisconnectedCleanly, stopping);
         }
     }
 
@@ -381,23 +381,26 @@ internal sealed class NbdConnection(
     /// <summary>Switches the connection to TLS, and records the identity in the client's certificate.</summary>
     private async Task StartTlsAsync(CancellationToken cancellationToken)
     {
+        EntityIdentity server = identity ?? throw new InvalidOperationException("this connection does not offer TLS");
         TlsChannel channel = new(_channel);
         _channel = channel;
 
         // The validation callback stores the client's identity here during the TLS handshake.
         Credential peer = default;
+        bool RecordAndCheckPeer(Credential presented)
+        {
+            peer = presented;
+
+            // A daemon's certificate would grant access to all volumes, and no daemon needs that.
+            return presented.Name.Type == EntityType.Client;
+        }
+
         SslServerAuthenticationOptions options = new()
         {
-            ServerCertificateContext = identity!.TlsContext,
+            ServerCertificateContext = server.TlsContext,
             ClientCertificateRequired = true,
             EnabledSslProtocols = SslProtocols.Tls13,
-            RemoteCertificateValidationCallback = identity.CreatePeerValidator(holder =>
-            {
-                peer = holder;
-
-                // A daemon's certificate would grant access to all volumes, and no daemon needs that.
-                return holder.Name.Type == EntityType.Client;
-            }),
+            RemoteCertificateValidationCallback = server.CreatePeerValidator(RecordAndCheckPeer),
         };
         await channel.Tls.AuthenticateAsServerAsync(options, cancellationToken).ConfigureAwait(false);
 

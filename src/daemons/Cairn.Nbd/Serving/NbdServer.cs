@@ -76,7 +76,7 @@ internal sealed class NbdServer(
     /// <summary>Accepts connections on one socket until the server is stopped, and then closes the socket.</summary>
     private async Task AcceptLoopAsync(Socket listening, CancellationToken stopping)
     {
-        string address = listening.LocalEndPoint!.ToString()!;
+        string address = $"{listening.LocalEndPoint}";
         logger.Listening(address);
 
         // Only a Unix socket has a record of the previous server's clients. Their volumes are reopened first.
@@ -137,21 +137,13 @@ internal sealed class NbdServer(
     /// <summary>Configures an accepted socket, and starts serving it in the background.</summary>
     private void StartConnection(Socket socket, ReconnectRegistry? reconnects, CancellationToken stopping)
     {
-        if (socket.LocalEndPoint is IPEndPoint)
-        {
-            socket.NoDelay = true;
-            socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        }
-        else
-        {
-            // With the default buffer size, the reply to a large read is sent in many fragments.
-            LocalSocket.Configure(socket);
-        }
+        ConfigureAcceptedSocket(socket);
 
         bool requiresTls = tls.IsRequired(socket.LocalEndPoint!);
         ConnectionLimiter.Ticket ticket = _limiter.BeginHandshake(PeerName.Of(socket), stopping);
         if (!requiresTls)
         {
+            // Without TLS, the name derived from the socket is the only identity that the client has.
             ticket.SetAuthenticated(ticket.Client);
         }
 
@@ -170,6 +162,20 @@ internal sealed class NbdServer(
         // is accepted.
         ticket.HandshakeCanceled.Register(connection.Abort);
         Track(Task.Run(() => connection.RunAsync(stopping), CancellationToken.None));
+    }
+
+    private static void ConfigureAcceptedSocket(Socket socket)
+    {
+        if (socket.LocalEndPoint is IPEndPoint)
+        {
+            socket.NoDelay = true;
+            socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        }
+        else
+        {
+            // With the default buffer size, the reply to a large read is sent in many fragments.
+            LocalSocket.Configure(socket);
+        }
     }
 
     /// <summary>Records a task for which a shutdown has to wait.</summary>

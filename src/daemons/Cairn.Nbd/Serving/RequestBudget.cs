@@ -65,6 +65,8 @@ internal sealed class RequestBudget(long maxBytes)
         lock (_lock)
         {
             long fromReserve = Math.Min(bytes, share.ReserveBytes);
+
+            // A negative charge is a refund.
             Charge(share, -requests, -bytes, -fromReserve);
             granted = AcquireForWaiters();
         }

@@ -98,11 +98,7 @@ internal sealed class RequestExecutor(
         }
         catch (Exception e) when (e is ObjectDisposedException or OperationCanceledException)
         {
-            // This process is shutting down while the cluster cannot complete the request, as in an outage, or the
-            // client has disconnected. An error would reach the device's user, so disconnect as in a crash, and the
-            // client will resend the request to the next process.
-            sender.Abort();
-            SendStatusReply(request, reservedBytes, NbdError.ShuttingDown, reason: "");
+            DisconnectWithoutError(request, reservedBytes);
         }
         catch (Exception e)
         {
@@ -119,6 +115,19 @@ internal sealed class RequestExecutor(
             writePayload.Abandon();
             DecrementInFlight();
         }
+    }
+
+    /// <summary>
+    /// Ends a request that was interrupted, because the client has disconnected or this process is shutting down during
+    /// an outage. An error would reach the device's user, so the connection is broken as in a crash, and the client
+    /// resends the request to the next process.
+    /// </summary>
+    private void DisconnectWithoutError(NbdRequest request, long reservedBytes)
+    {
+        sender.Abort();
+
+        // The reply is dropped, but that releases the request's share of the budget.
+        SendStatusReply(request, reservedBytes, NbdError.ShuttingDown, reason: "");
     }
 
     /// <summary>Replies with an error. The connection's first I/O error is also reported.</summary>

@@ -101,7 +101,7 @@ internal sealed class TransmissionLoop(
             error = await ValidateAsync(request).ConfigureAwait(false);
             if (error == NbdError.None)
             {
-                writePayload = request.PayloadLength > 0 ? WritePayload.Rent((int)request.PayloadLength) : default;
+                writePayload = RentPayload(request);
                 isPayloadReceived = await input
                     .ReadAsync(writePayload.Memory, CancellationToken.None)
                     .ConfigureAwait(false);
@@ -128,6 +128,16 @@ internal sealed class TransmissionLoop(
             return false;
         }
 
+        StartOrReject(request, reservedBytes, writePayload, error);
+
+        return true;
+    }
+
+    private static WritePayload RentPayload(NbdRequest request) =>
+        request.PayloadLength > 0 ? WritePayload.Rent((int)request.PayloadLength) : default;
+
+    private void StartOrReject(NbdRequest request, long reservedBytes, WritePayload writePayload, NbdError error)
+    {
         if (error == NbdError.None)
         {
             _executor.Start(request, reservedBytes, writePayload);
@@ -136,8 +146,6 @@ internal sealed class TransmissionLoop(
         {
             _executor.SendStatusReply(request, reservedBytes, error, reason: "");
         }
-
-        return true;
     }
 
     /// <summary>Returns how much memory the data of a request or of its reply can use.</summary>

@@ -40,19 +40,28 @@ internal static class UnixSocketDiagnostics
     public static bool IsOpen(uint inode) => inode != 0 && Query(inode) is not null;
 
     /// <summary>
-    /// Asks the kernel for the peer of the Unix socket with this inode number, with a sock_diag(7) netlink request. The
-    /// request and the reply are C structures, which are accessed as arrays of 32-bit words.
+    /// Asks the kernel for the peer of the Unix socket with this inode number, with a sock_diag(7) netlink request.
     /// </summary>
     /// <returns>The peer's inode number, 0 if there is no peer, or null if the socket was not found.</returns>
-    private static unsafe uint? Query(uint inode)
+    private static uint? Query(uint inode)
     {
         using SafeFileHandle kernel = new(
             Libc.socket(NetlinkFamily, RawCloseOnExec, SockDiagProtocol),
             ownsHandle: true
         );
+        if (kernel.IsInvalid || !TrySendRequest(kernel, inode))
+        {
+            return null;
+        }
+
+        return ReceivePeerInode(kernel);
+    }
+
+    /// <summary>Sends an nlmsghdr and a unix_diag_req, which are C structures, as 32-bit words.</summary>
+    private static unsafe bool TrySendRequest(SafeFileHandle kernel, uint inode)
+    {
         const uint Any = uint.MaxValue;
         const int RequestBytes = 40;
-        const int ReplyWords = 32;
         uint* request = stackalloc uint[]
         {
             RequestBytes, // nlmsg_len
@@ -66,11 +75,14 @@ internal static class UnixSocketDiagnostics
             Any, // udiag_cookie[0]
             Any, // udiag_cookie[1]
         };
-        if (kernel.IsInvalid || Libc.send(kernel, (byte*)request, RequestBytes, 0) != RequestBytes)
-        {
-            return null;
-        }
+        return Libc.send(kernel, (byte*)request, RequestBytes, 0) == RequestBytes;
+    }
 
+    /// <summary>Receives the kernel's reply, and reads its C structures as 32-bit words.</summary>
+    /// <returns>The peer's inode number, 0 if there is no peer, or null if the socket was not found.</returns>
+    private static unsafe uint? ReceivePeerInode(SafeFileHandle kernel)
+    {
+        const int ReplyWords = 32;
         uint* reply = stackalloc uint[ReplyWords];
         nint receivedBytes = Libc.recv(kernel, (byte*)reply, ReplyWords * sizeof(uint), DontWait);
         bool isFound = receivedBytes >= AttributeWord * sizeof(uint) && (ushort)reply[TypeWord] == SockDiagByFamily;

@@ -143,7 +143,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     public void Unregister(VolumeClient client, bool disconnectedCleanly)
     {
         writers.RemoveClient(client);
-        (long, string) volume = client.VolumeId;
+        (long Pool, string Id) volume = client.VolumeId;
         bool isDisplaced = client.IsDisplaced;
 
         // Identifying the process is expensive, and is needed only if it may have to be added to or removed from the
@@ -221,29 +221,42 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     /// </summary>
     private string? RefuseOrDisplaceOthers(VolumeClient client, NamespaceLock state)
     {
+        string? refusal = GetStaleCacheReason(client, state);
+        if (refusal is null)
+        {
+            DisplaceStaleClients(client.Volume, state);
+        }
+
+        return refusal;
+    }
+
+    /// <summary>Returns why the data that a client has cached may be stale, or null if it is current.</summary>
+    private string? GetStaleCacheReason(VolumeClient client, NamespaceLock state)
+    {
         if (IsFromStaleProcess(client))
         {
             return DisplacedReason;
         }
 
         ClientRole role = client.Role;
-        if (IsStale(role, endpointId, state))
+        if (!IsStale(role, endpointId, state))
         {
-            if (role != ClientRole.Unknown)
-            {
-                return DisplacedReason;
-            }
-
-            // A client that is older than this server may have had the volume open through the previous server.
-            if (!StartedAfterThisServer(client))
-            {
-                return "another client has written to the volume, so this client's cached data may be stale; "
-                    + "restart this client, and if the error persists, run 'cairn volume break-lock'";
-            }
+            return null;
         }
 
-        DisplaceStaleClients(client.Volume, state);
-        return null;
+        if (role != ClientRole.Unknown)
+        {
+            return DisplacedReason;
+        }
+
+        // Only a client that is older than this server can have had the volume open through the previous server.
+        if (StartedAfterThisServer(client))
+        {
+            return null;
+        }
+
+        return "another client has written to the volume, so this client's cached data may be stale; "
+            + "restart this client, and if the error persists, run 'cairn volume break-lock'";
     }
 
     /// <summary>Whether the client's process had the volume open when its lock was lost.</summary>

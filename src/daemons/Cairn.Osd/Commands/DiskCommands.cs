@@ -51,25 +51,30 @@ internal static class DiskCommands
         Task<int> RunAsync(ParseResult parsed)
         {
             Guid fsid = GetFsidIfConfigured(parsed, conf);
-            DiskInventory inventory = DiskInventory.CreateForLocalHost(fsid);
-            if (parsed.GetValue(encoded))
-            {
-                WriteEncoded(inventory.List());
-            }
-            else if (parsed.GetValue(json))
-            {
-                PrintJson(inventory.Inspect(), fsid);
-            }
-            else if (parsed.GetValue(free))
-            {
-                PrintFreePaths(inventory.List());
-            }
-            else
-            {
-                PrintTable(inventory.List());
-            }
-
+            PrintDisks(fsid, parsed.GetValue(encoded), parsed.GetValue(json), parsed.GetValue(free));
             return Task.FromResult(0);
+        }
+    }
+
+    /// <summary>Prints the disks of this host in the first format that is selected, or as a table.</summary>
+    private static void PrintDisks(Guid fsid, bool asEncoded, bool asJson, bool onlyFreePaths)
+    {
+        DiskInventory inventory = DiskInventory.CreateForLocalHost(fsid);
+        if (asEncoded)
+        {
+            WriteEncoded(inventory.List());
+        }
+        else if (asJson)
+        {
+            PrintJson(inventory.Inspect(), fsid);
+        }
+        else if (onlyFreePaths)
+        {
+            PrintFreePaths(inventory.List());
+        }
+        else
+        {
+            PrintTable(inventory.List());
         }
     }
 
@@ -102,15 +107,23 @@ internal static class DiskCommands
         {
             string path = parsed.GetRequiredValue(store);
             Guid fsid = KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid;
-            StoreIdentity? owner = DiskTool.Inspect(KernelPath.ResolveParents(path)).Owner;
-            if (owner is null || owner.Fsid != fsid)
-            {
-                throw new OsdStartException(ErrorCode.NotFound, $"{path} contains no OSD of cluster {fsid}");
-            }
+            StoreIdentity owner = GetStoreOwner(path, fsid);
 
             Console.WriteLine(parsed.GetValue(uuid) ? $"{owner.OsdUuid}" : $"{owner.OsdId}");
             return Task.FromResult(0);
         }
+    }
+
+    /// <summary>Returns the OSD that a store belongs to, and throws unless it is one of this cluster.</summary>
+    private static StoreIdentity GetStoreOwner(string path, Guid fsid)
+    {
+        StoreIdentity? owner = DiskTool.Inspect(KernelPath.ResolveParents(path)).Owner;
+        if (owner is null || owner.Fsid != fsid)
+        {
+            throw new OsdStartException(ErrorCode.NotFound, $"{path} contains no OSD of cluster {fsid}");
+        }
+
+        return owner;
     }
 
     /// <summary>Creates the command that wipes a disk, after checking that the cluster no longer needs it.</summary>
@@ -139,18 +152,28 @@ internal static class DiskCommands
         {
             string path = parsed.GetRequiredValue(diskArgument);
 
-            // From here on, no other process can open the disk, so it cannot change between the check and the wipe.
-            using LockedDisk disk = DiskTool.OpenExclusive(KernelPath.ResolveParents(path));
-            if (!parsed.GetValue(confirm))
-            {
-                CairnConfig config = KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName);
-                await ThrowIfUnsafeToWipeAsync(path, disk.Content, config, stopping);
-            }
-
-            disk.Wipe();
-            PrintWiped(path, disk.Content);
+            await ZapAsync(path, parsed.GetValue(conf), skipSafetyCheck: parsed.GetValue(confirm), stopping);
             return 0;
         }
+    }
+
+    private static async Task ZapAsync(
+        string path,
+        string? configFile,
+        bool skipSafetyCheck,
+        CancellationToken stopping
+    )
+    {
+        // From here on, no other process can open the disk, so it cannot change between the check and the wipe.
+        using LockedDisk disk = DiskTool.OpenExclusive(KernelPath.ResolveParents(path));
+        if (!skipSafetyCheck)
+        {
+            CairnConfig config = KnownOptions.LoadConfig(configFile, ClientName);
+            await ThrowIfUnsafeToWipeAsync(path, disk.Content, config, stopping);
+        }
+
+        disk.Wipe();
+        PrintWiped(path, disk.Content);
     }
 
     /// <summary>

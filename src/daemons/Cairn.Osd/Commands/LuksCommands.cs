@@ -53,21 +53,10 @@ internal static class LuksCommands
         Func<Func<Task<int>>, Task<int>> runWithErrorHandling
     )
     {
-        Command encrypt = new(
-            "encrypt",
-            "Format the OSD's empty LUKS devices with a new key, and unlock them for mkfs."
-        )
-        {
-            UuidOption,
-        };
+        Command encrypt = CreateEncryptCommand();
         Configure(encrypt, EncryptAsync);
 
-        Command unlock = new("unlock", "Unlock the OSD's encrypted devices with its key from the monitors.")
-        {
-            RecoveryKeyOption,
-            OfflineOption,
-            RetryOption,
-        };
+        Command unlock = CreateUnlockCommand();
         Configure(unlock, UnlockAsync);
 
         Command lockDevices = new("lock", "Lock the encrypted devices of a stopped OSD.");
@@ -86,6 +75,24 @@ internal static class LuksCommands
                 (parsed, stop) => runWithErrorHandling(() => RunAsync(handler, loadConfig(parsed), parsed, stop))
             );
         }
+    }
+
+    private static Command CreateUnlockCommand()
+    {
+        return new Command("unlock", "Unlock the OSD's encrypted devices with its key from the monitors.")
+        {
+            RecoveryKeyOption,
+            OfflineOption,
+            RetryOption,
+        };
+    }
+
+    private static Command CreateEncryptCommand()
+    {
+        return new Command("encrypt", "Format the OSD's empty LUKS devices with a new key, and unlock them for mkfs.")
+        {
+            UuidOption,
+        };
     }
 
     private static async Task<int> RunAsync(
@@ -142,7 +149,7 @@ internal static class LuksCommands
         {
             try
             {
-                await WithMonitorsAsync(config, FetchKeysAndUnlockAsync);
+                await WithMonitorsAsync(config, monitors => FetchKeysAndUnlockAsync(config, disks, monitors, stop));
             }
             catch (Exception e) when (shouldRetry && OsdCommandLine.IsOperationalError(e))
             {
@@ -155,13 +162,18 @@ internal static class LuksCommands
                 await Task.Delay(RetryDelay, TimeProvider.System, stop);
             }
         }
+    }
 
-        async Task FetchKeysAndUnlockAsync(MonitorSession monitors)
-        {
-            DiskKeyManager manager = disks.OpenKeys(GetId(config), new MonitorDiskKeyStore(monitors));
-            Secret[] keys = await manager.FetchKeysAsync(stop);
-            await disks.UnlockAsync(manager, keys, stop);
-        }
+    private static async Task FetchKeysAndUnlockAsync(
+        CairnConfig config,
+        EncryptedDisks disks,
+        MonitorSession monitors,
+        CancellationToken stop
+    )
+    {
+        DiskKeyManager manager = disks.OpenKeys(GetId(config), new MonitorDiskKeyStore(monitors));
+        Secret[] keys = await manager.FetchKeysAsync(stop);
+        await disks.UnlockAsync(manager, keys, stop);
     }
 
     /// <summary>

@@ -168,7 +168,7 @@ internal static class RunCommand
         Task sendingCrashReports = SendCrashReportsAsync(crashes, monitors, shutdown.Token);
         await WaitForShutdownOrExitAsync(serving, daemon, crashes, reportExitReason, loggers);
 
-        // WhenAny ignores a failure of the task. Unsent crash reports are sent after the next start.
+        // WhenAny waits for the task without throwing if it fails. Unsent crash reports are sent after the next start.
         await Task.WhenAny(sendingCrashReports);
         await daemon.DisposeAsync();
         await host.StopAsync(CancellationToken.None);
@@ -192,13 +192,12 @@ internal static class RunCommand
             string reason = await daemon.RestartRequired;
             loggers.CreateLogger("Cairn.Osd").Restarting(reason);
             crashes.Dispose(); // The restart must not be reported as a crash.
-            CurrentProcess.Reexecute(); // This call returns only if it fails, and the process then exits below.
+            CurrentProcess.Reexecute(); // This call returns only if it fails.
+            await ExitImmediatelyAsync(reason, daemon, crashes, reportExitReason);
         }
-
-        if (completed != serving)
+        else if (completed == daemon.FatalError)
         {
-            // The result of both FatalError and RestartRequired is the reason.
-            string reason = await (Task<string>)completed;
+            string reason = await daemon.FatalError;
             await ExitImmediatelyAsync(reason, daemon, crashes, reportExitReason);
         }
 

@@ -422,6 +422,17 @@ internal static class StoreCommands
         int writers = parsed.GetValue(WritersOption);
         int seconds = parsed.GetValue(SecondsOption);
 
+        ValidateBenchOptions(bytes, writers, seconds);
+
+        TimeSpan duration = TimeSpan.FromSeconds(seconds);
+        Task<StoreBenchResult> running = StoreTool.BenchAsync(directory, bytes, writers, duration, stopping);
+        StoreBenchResult result = await TranslatePgErrorAsync(running, ErrorCode.AlreadyExists);
+        Console.WriteLine(FormatBenchResult(result, bytes));
+        return 0;
+    }
+
+    private static void ValidateBenchOptions(int bytes, int writers, int seconds)
+    {
         bool isValidSize = bytes is >= 1 and <= MaxBenchBytes;
         bool isValidConcurrency = writers is >= 1 and <= MaxBenchWriters;
         bool isValidDuration = seconds is >= 1 and <= MaxBenchSeconds;
@@ -433,12 +444,6 @@ internal static class StoreCommands
                     + $"and --seconds between 1 and {MaxBenchSeconds}"
             );
         }
-
-        TimeSpan duration = TimeSpan.FromSeconds(seconds);
-        Task<StoreBenchResult> running = StoreTool.BenchAsync(directory, bytes, writers, duration, stopping);
-        StoreBenchResult result = await TranslatePgErrorAsync(running, ErrorCode.AlreadyExists);
-        Console.WriteLine(FormatBenchResult(result, bytes));
-        return 0;
     }
 
     private static string FormatBenchResult(StoreBenchResult result, int bytesPerWrite)

@@ -143,7 +143,8 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         // Partitions, and devices that are built on others ("slaves"), are listed only if they contain a store.
         bool isPartition = IsPartition(sysfsPath);
         bool isEntireDisk = !isPartition && !HasEntries(sysfsPath, "slaves");
-        if (!isEntireDisk && content.Owner is null)
+        bool containsStore = content.Owner is not null;
+        if (!isEntireDisk && !containsStore)
         {
             return null;
         }

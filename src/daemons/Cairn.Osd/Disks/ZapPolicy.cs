@@ -32,15 +32,20 @@ internal static class ZapPolicy
             return $"contains {content} of another cluster ({owner.Fsid})";
         }
 
-        // A replacement reuses the ID of an OSD, but has a new UUID.
-        OsdState? osd = map!.GetOsd(new OsdId(owner.OsdId));
-        bool isInCluster = osd is not null && !osd.Destroyed && osd.Uuid == owner.OsdUuid;
-        if (isInCluster)
+        ArgumentNullException.ThrowIfNull(map);
+        if (IsInCluster(owner, map))
         {
             return $"contains {content}, which is still part of the cluster; "
                 + $"run 'cairn osd replace {owner.OsdId}' or 'cairn osd retire {owner.OsdId}' first";
         }
 
         return null;
+    }
+
+    private static bool IsInCluster(StoreIdentity owner, OsdMap map)
+    {
+        // A replacement reuses the ID of an OSD, but has a new UUID.
+        OsdState? osd = map.GetOsd(new OsdId(owner.OsdId));
+        return osd is not null && !osd.Destroyed && osd.Uuid == owner.OsdUuid;
     }
 }

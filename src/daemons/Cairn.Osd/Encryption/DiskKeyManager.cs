@@ -130,8 +130,7 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
         Secret? oldKey = Array.Find(keys, key => key.Name != newestKey.Name);
         if (oldKey is not null)
         {
-            var removal = new Secret { Owner = Name, Name = oldKey.Name };
-            await store.ApplyAsync(new Command { SecretRemove = removal }, token);
+            await RemoveStoredKeyAsync(oldKey, token);
             return true;
         }
 
@@ -143,6 +142,12 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
         }
 
         return false;
+    }
+
+    private async Task RemoveStoredKeyAsync(Secret key, CancellationToken token)
+    {
+        var removal = new Secret { Owner = Name, Name = key.Name };
+        await store.ApplyAsync(new Command { SecretRemove = removal }, token);
     }
 
     /// <summary>Makes one change to the first header that does not have only the wanted key yet.</summary>
@@ -186,6 +191,8 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
     {
         (int[] slots, (int Id, JsonNode Json)[] headerTokens) = await device.ReadHeaderAsync(cancellationToken);
         List<KeyToken> keyTokens = ParseTokens(headerTokens);
+
+        // A keyslot does not name its key, so the wanted key is tried on each one.
         List<int> wantedSlots = await WhereAsync(slots, slot =>
             device.TestAsync(wanted.Value.Memory, slot, cancellationToken)
         );

@@ -105,17 +105,20 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         OperateReply reply = await Operate(new OperateRequest { Op = op }, context);
         if (reply.Reply is null || reply.Reply.Results.Count != 1)
         {
-            // The client was redirected or the operation failed, so there is no page.
-            return new ListReply
-            {
-                Redirect = reply.Redirect,
-                Status = reply.Reply?.Status ?? 0,
-                Message = reply.Reply?.Message ?? "",
-            };
+            return CreateReplyWithoutPage(reply);
         }
 
         return CreateListReply(reply.Reply.Results[0], position, pg);
     }
+
+    /// <summary>Creates the reply to a listing whose operation was redirected or has failed.</summary>
+    private static ListReply CreateReplyWithoutPage(OperateReply reply) =>
+        new()
+        {
+            Redirect = reply.Redirect,
+            Status = reply.Reply?.Status ?? 0,
+            Message = reply.Reply?.Message ?? "",
+        };
 
     private static void ValidateRequest(OperateRequest request, ServerCallContext context)
     {
@@ -264,11 +267,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         ServerCallContext context
     )
     {
-        request.Op.PgSeed = pg.Seed;
-        request.Op.MapEpoch = map.Epoch.Value;
-
-        // This allows the shard to reject the operation when memory is low, in which case this gateway retries it.
-        request.Op.Backoff = OsdOp.NoBackoff;
+        SetRoutingFields(request.Op, map, pg);
 
         // The copy of the payload and the expected reply both count against the client's memory budget.
         ClientReceiveBudget budget = daemon.RequestBudget.GetClientBudget(context.GetPeerCredential());
@@ -290,6 +289,16 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         }
 
         return result;
+    }
+
+    /// <summary>Fills in the fields that a client with its own map would have set.</summary>
+    private static void SetRoutingFields(OsdOpRequest op, OsdMap map, PgId pg)
+    {
+        op.PgSeed = pg.Seed;
+        op.MapEpoch = map.Epoch.Value;
+
+        // This allows the shard to reject the operation when memory is low, in which case this gateway retries it.
+        op.Backoff = OsdOp.NoBackoff;
     }
 
     /// <summary>Creates the stand-in for a data-plane connection, which receives the shard's reply.</summary>

@@ -52,7 +52,8 @@ internal sealed class HeartbeatTable(long graceMs, long intervalMs)
         foreach ((OsdId osd, Epoch upFrom) in wanted)
         {
             bool isOnClusterNetwork = hasTwoNetworks is not null && hasTwoNetworks(osd);
-            PeerNetworkState[] paths = isOnClusterNetwork ? [new(nowMs), new(nowMs)] : [new(nowMs)];
+            PeerNetworkState publicPath = new(nowMs);
+            PeerNetworkState[] paths = isOnClusterNetwork ? [publicPath, new PeerNetworkState(nowMs)] : [publicPath];
             _peers.TryAdd(osd, new Peer(upFrom, paths));
         }
     }

@@ -93,6 +93,16 @@ internal sealed class MapDistributor(
             return;
         }
 
+        bool mustStartFetchLoop = RecordRequestAndClaimFetchLoop(epoch);
+        if (mustStartFetchLoop)
+        {
+            _ = FetchRequestedMapsAsync();
+        }
+    }
+
+    /// <returns>True if a map is missing and no loop was running. The caller must then start the loop.</returns>
+    private bool RecordRequestAndClaimFetchLoop(Epoch epoch)
+    {
         lock (_lock)
         {
             if (epoch > _highestRequestedEpoch)
@@ -103,13 +113,12 @@ internal sealed class MapDistributor(
             bool isMapMissing = !mapCache.IsEmpty && _highestRequestedEpoch > mapCache.Newest.Epoch;
             if (_isFetchLoopRunning || !isMapMissing)
             {
-                return;
+                return false;
             }
 
             _isFetchLoopRunning = true;
+            return true;
         }
-
-        _ = FetchRequestedMapsAsync();
     }
 
     /// <summary>

@@ -43,8 +43,8 @@ internal sealed class MapFetcher(MonitorSession monitors)
         var request = new GetMapsRequest { FirstEpoch = first.Value, LastEpoch = last.Value };
         while (true)
         {
-            OsdMap? baseMap = fetched.LastOrDefault();
-            (List<OsdMap> maps, MapUpdate update) = await FetchAsync(request, baseMap, local, stopping);
+            OsdMap? lastFetched = fetched.LastOrDefault();
+            (List<OsdMap> maps, MapUpdate update) = await FetchAsync(request, baseMap: lastFetched, local, stopping);
             if (maps.Count == 0)
             {
                 return fetched;
@@ -68,11 +68,9 @@ internal sealed class MapFetcher(MonitorSession monitors)
         }
     }
 
-    /// <summary>
-    /// Sends one request and decodes the maps in the reply. Incrementals without a full map are applied to <paramref
-    /// name="baseMap"/>. The maps must descend from <paramref name="local"/>, the newest map that this OSD has seen, if
-    /// it has seen any.
-    /// </summary>
+    /// <summary>Sends one request and decodes the maps in the reply.</summary>
+    /// <param name="baseMap">The map to which incrementals are applied if the reply has no full map.</param>
+    /// <param name="local">The newest map that this OSD has seen, if any. Later maps must descend from it.</param>
     private async Task<(List<OsdMap> Maps, MapUpdate Update)> FetchAsync(
         GetMapsRequest request,
         OsdMap? baseMap,

@@ -44,6 +44,7 @@ internal sealed class PersistentMapStore(IObjectStore store) : ICommitSink
             return null;
         }
 
+        // The digest of the full map is stored together with that map, so without a digest there is no map.
         byte[]? digest = catalog.GetMeta(MetaCollection, DigestKey);
         if (digest is null)
         {

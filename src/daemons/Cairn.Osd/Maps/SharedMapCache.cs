@@ -67,7 +67,23 @@ internal sealed class SharedMapCache
     /// </summary>
     public MapUpdate ToMapUpdate()
     {
-        // The loop walks backward from the newest map, so it collects the incrementals in reverse order.
+        (OsdMap oldest, List<ByteString> incrementals) = EncodeRecentIncrementals();
+        return new MapUpdate
+        {
+            Full = UnsafeByteOperations.UnsafeWrap(oldest.Encode()),
+            FullEpoch = oldest.Epoch.Value,
+            LastEpoch = oldest.Epoch.Value + (uint)incrementals.Count,
+            Incrementals = { incrementals },
+        };
+    }
+
+    /// <summary>
+    /// Encodes the differences between consecutive maps. It walks backward from the newest map, until the size limit is
+    /// reached or a map is not cached.
+    /// </summary>
+    /// <returns>The oldest map that was reached, and the incrementals that lead from it to the newest one.</returns>
+    private (OsdMap Oldest, List<ByteString> Incrementals) EncodeRecentIncrementals()
+    {
         OsdMap oldest = Newest;
         List<ByteString> incrementals = [];
         long bytes = 0;
@@ -86,12 +102,6 @@ internal sealed class SharedMapCache
         }
 
         incrementals.Reverse();
-        return new MapUpdate
-        {
-            Full = UnsafeByteOperations.UnsafeWrap(oldest.Encode()),
-            FullEpoch = oldest.Epoch.Value,
-            LastEpoch = oldest.Epoch.Value + (uint)incrementals.Count,
-            Incrementals = { incrementals },
-        };
+        return (oldest, incrementals);
     }
 }

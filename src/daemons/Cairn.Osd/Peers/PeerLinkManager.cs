@@ -47,15 +47,12 @@ internal sealed class PeerLinkManager(
     /// </summary>
     private List<PeerLink> RemoveStaleLinks(OsdMap map)
     {
-        Epoch ownUpFrom = GetUpFrom(map, whoami) ?? Epoch.None;
-        bool hasOwnIncarnationChanged = ownUpFrom != _upFrom;
-        _upFrom = ownUpFrom;
-
+        bool hasOwnUpFromChanged = UpdateOwnUpFrom(map);
         List<PeerLink> stale = [];
         foreach ((OsdId peer, LinkEntry entry) in _links.ToList())
         {
             bool isPeerDownOrRestarted = GetUpFrom(map, peer) != entry.UpFrom;
-            if (hasOwnIncarnationChanged || isPeerDownOrRestarted)
+            if (hasOwnUpFromChanged || isPeerDownOrRestarted)
             {
                 stale.Add(entry.Link);
                 _links.Remove(peer);
@@ -67,6 +64,16 @@ internal sealed class PeerLinkManager(
         }
 
         return stale;
+    }
+
+    /// <summary>Records the epoch at which this OSD was marked up. The caller holds the lock.</summary>
+    /// <returns>Whether this OSD has been marked down or up since the previous map.</returns>
+    private bool UpdateOwnUpFrom(OsdMap map)
+    {
+        Epoch ownUpFrom = GetUpFrom(map, whoami) ?? Epoch.None;
+        bool hasChanged = ownUpFrom != _upFrom;
+        _upFrom = ownUpFrom;
+        return hasChanged;
     }
 
     /// <summary>

@@ -67,16 +67,8 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
     /// </summary>
     private async Task SendAsync(CancellationToken stopping)
     {
-        Epoch upThru;
-        List<OsdPgTempRequest> pgTempRequests;
         uint upFrom = maps.Newest.GetOsd(whoami)?.UpFrom.Value ?? 0;
-        lock (_lock)
-        {
-            upThru = _upThru;
-            _upThru = Epoch.None;
-            pgTempRequests = CreatePgTempRequests(upFrom);
-            _pgTemps.Clear();
-        }
+        (Epoch upThru, List<OsdPgTempRequest> pgTempRequests) = TakePendingRequests(upFrom);
 
         bool isUpThruRequested = upThru > Epoch.None;
         if (isUpThruRequested)
@@ -93,6 +85,20 @@ internal sealed class MonitorRequestBatcher(OsdId whoami, MonitorSession monitor
         foreach (OsdPgTempRequest request in pgTempRequests)
         {
             await monitors.CallAsync((client, options) => client.OsdPgTempAsync(request, options), stopping);
+        }
+    }
+
+    /// <summary>Removes and returns everything that has been requested since the previous call.</summary>
+    /// <param name="upFrom">The epoch at which this OSD was marked up.</param>
+    private (Epoch UpThru, List<OsdPgTempRequest> PgTemps) TakePendingRequests(uint upFrom)
+    {
+        lock (_lock)
+        {
+            Epoch upThru = _upThru;
+            _upThru = Epoch.None;
+            List<OsdPgTempRequest> pgTemps = CreatePgTempRequests(upFrom);
+            _pgTemps.Clear();
+            return (upThru, pgTemps);
         }
     }
 

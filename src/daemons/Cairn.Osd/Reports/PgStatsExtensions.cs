@@ -43,6 +43,8 @@ internal static class PgStatsExtensions
             RecoveredBytes = (ulong)stats.RecoveredBytes,
             LastActiveUnixMs = stats.LastActiveUnixMs,
             LastCleanUnixMs = stats.LastCleanUnixMs,
+
+            // A PG tracks one epoch for both kinds of removal.
             NamespacesRemovedThrough = stats.TrimmedThrough.Value,
             SnapshotsTrimmedThrough = stats.TrimmedThrough.Value,
         };

@@ -58,8 +58,7 @@ internal sealed class CommitDelayPolicy
     public bool ShouldDelay()
     {
         bool hasTransactions = _transactionCount > 0;
-        bool hasOnlySmallWrites = _transactionCount == _smallWriteCount;
-        bool isEligible = _transactionCount >= MinWrites && hasOnlySmallWrites;
+        bool isEligible = HasOnlySeveralSmallWrites();
         _transactionCount = 0;
         _smallWriteCount = 0;
 
@@ -76,7 +75,17 @@ internal sealed class CommitDelayPolicy
             return false;
         }
 
-        // After useless delays, some eligible iterations are skipped before the next attempt.
+        return TryBeginDelay();
+    }
+
+    /// <summary>Whether this iteration has submitted several small client writes, and no other transaction.</summary>
+    private bool HasOnlySeveralSmallWrites() => _transactionCount >= MinWrites && _transactionCount == _smallWriteCount;
+
+    /// <summary>
+    /// Begins a delay in an eligible iteration. After useless delays, some eligible iterations are skipped first.
+    /// </summary>
+    private bool TryBeginDelay()
+    {
         _iterationsUntilDelay--;
         _isCommitDelayed = _iterationsUntilDelay <= 0;
         return _isCommitDelayed;

@@ -121,13 +121,14 @@ internal sealed class FairClientQueue<T>
     /// <returns>The state of the client, which is created for its first request.</returns>
     private ClientState RecordArrival(EntityName client, long nowUs)
     {
-        if (_latestClient is not null)
+        if (_latestClient is not null && _latestClient.Client == client)
         {
-            if (_latestClient.Client == client)
-            {
-                return _latestClient;
-            }
+            return _latestClient;
+        }
 
+        bool followsAnotherClient = _latestClient is not null;
+        if (followsAnotherClient)
+        {
             _contendedUntilUs = nowUs + ContentionWindowUs;
         }
 

@@ -41,12 +41,7 @@ internal sealed class SchedulingPolicyTuner
     {
         try
         {
-            using var stat = new StreamReader("/proc/stat");
-            (long idleTime, long totalTime) = ParseCpuTimes(stat.ReadLine()!);
-            double idleFraction = (double)(idleTime - _lastIdleTime) / Math.Max(1, totalTime - _lastTotalTime);
-            _lastIdleTime = idleTime;
-            _lastTotalTime = totalTime;
-
+            double idleFraction = MeasureIdleFraction();
             bool wasBatch = _isBatch;
             _isBatch = ShouldUseSchedBatch(wasBatch, idleFraction);
             if (_isBatch != wasBatch)
@@ -95,5 +90,17 @@ internal sealed class SchedulingPolicyTuner
                 _ = Libc.sched_setscheduler(threadId, newPolicy, &priority);
             }
         }
+    }
+
+    /// <summary>Returns the fraction of the host's CPU time that has been idle since the previous call.</summary>
+    private double MeasureIdleFraction()
+    {
+        // The first line has the times of all CPUs together, accumulated since the host started.
+        using var stat = new StreamReader("/proc/stat");
+        (long idleTime, long totalTime) = ParseCpuTimes(stat.ReadLine()!);
+        double idleFraction = (double)(idleTime - _lastIdleTime) / Math.Max(1, totalTime - _lastTotalTime);
+        _lastIdleTime = idleTime;
+        _lastTotalTime = totalTime;
+        return idleFraction;
     }
 }

@@ -234,7 +234,8 @@ internal sealed class WorkScheduler<T>
         _virtualTime = Math.Max(_virtualTime, queue.WeightTag);
         if (!byReservation)
         {
-            // Work served by weight does not count toward the reservation, so its advance of that tag is undone.
+            // The reservation tag was already advanced for this item. The item runs by weight instead, which does
+            // not use up the reservation, so the tag is moved back.
             queue.ReservationTag -= queue.GetReservationTagIncrement(taken.Cost);
         }
 

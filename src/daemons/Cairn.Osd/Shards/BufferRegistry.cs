@@ -64,12 +64,8 @@ internal sealed class BufferRegistry
         RefCountedBufferGroup? group = null;
         for (int i = 0; i < slices.Count; i++)
         {
-            if (slices[i].Length == 0)
-            {
-                continue;
-            }
-
-            RefCountedBuffer? buffer = Retain(slices[i]);
+            ReadOnlyMemory<byte> slice = slices[i];
+            RefCountedBuffer? buffer = slice.IsEmpty ? null : Retain(slice);
             if (buffer is null)
             {
                 continue;

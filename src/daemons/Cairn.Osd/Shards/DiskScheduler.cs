@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Osd.Scheduling;
@@ -146,7 +147,8 @@ internal sealed class DiskScheduler(
                 return true;
             }
 
-            StartRead(work.Pg, work.Read!);
+            Invariant.Require(work.Read is not null, "scheduled work is either a request or a read");
+            StartRead(work.Pg, work.Read);
         }
 
         ScheduleWakeupForQueuedWork(nowUs);

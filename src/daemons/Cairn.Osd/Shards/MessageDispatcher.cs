@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Pg;
 using Cairn.Pg.Effects;
@@ -62,13 +63,15 @@ internal sealed class MessageDispatcher(
             return;
         }
 
-        Dispatch(work, host!);
+        Invariant.Require(host is not null, "a deliverable message has a PG");
+        Dispatch(work, host);
     }
 
     /// <summary>Passes the result of a read to its PG, if the shard still has the PG.</summary>
     public void DeliverReadResult(ReadCompletedWorkItem read)
     {
-        if (read.Error is not null && read.Read.Purpose != ReadPurpose.Scrub)
+        bool isScrub = read.Read.Purpose == ReadPurpose.Scrub;
+        if (read.Error is not null && !isScrub)
         {
             ReadErrors++;
         }
@@ -81,11 +84,12 @@ internal sealed class MessageDispatcher(
         }
 
         // The buffer is registered while the PG handles the result, so that frames and transactions can retain it.
-        ReadOnlyMemory<byte>? data = read.Buffer?.Memory;
+        ReadOnlyMemory<byte>? data = null;
         RefCountedBuffer? buffer = null;
         if (read.Buffer is not null)
         {
-            buffer = buffers.Register(data!.Value, read.Buffer);
+            data = read.Buffer.Memory;
+            buffer = buffers.Register(data.Value, read.Buffer);
         }
 
         shard.HandleInput(host, new DataRead(read.Read.Token, data, read.Error));

@@ -30,14 +30,10 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     public BackoffNotice? MaybeIssueBackoff(ClientRequest request, ReceiveBudget budget)
     {
         OsdOp op = request.Op;
-        if (_backoffs is not null && _backoffs.TryGetValue(request.Connection, out BackoffTracker? tracker))
+        BackoffNotice? earlierBackoff = CheckEarlierBackoffs(request);
+        if (earlierBackoff is not null)
         {
-            // A request must not overtake the requests of its client that were rejected earlier.
-            BackoffNotice? backoff = tracker.CheckRequest(op);
-            if (backoff is not null)
-            {
-                return backoff;
-            }
+            return earlierBackoff;
         }
 
         bool supportsBackoff = op.Backoff != 0;
@@ -62,6 +58,18 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     /// <summary>Issues a backoff for a request that was admitted and that the PG now rejects.</summary>
     public uint IssueBackoff(ClientRequest request) =>
         GetBackoffTracker(request).Issue(request.Op, isPerObject: false).Number;
+
+    /// <summary>Keeps a request from overtaking the requests of its client that were rejected earlier.</summary>
+    /// <returns>The backoff that rejects the request too, or null if none applies.</returns>
+    private BackoffNotice? CheckEarlierBackoffs(ClientRequest request)
+    {
+        if (_backoffs is null || !_backoffs.TryGetValue(request.Connection, out BackoffTracker? tracker))
+        {
+            return null;
+        }
+
+        return tracker.CheckRequest(request.Op);
+    }
 
     private BackoffTracker GetBackoffTracker(ClientRequest request)
     {

@@ -76,7 +76,8 @@ internal sealed class RequestDispatcher(
 
         if (routingResult == RoutingResult.Deliverable)
         {
-            DispatchToPg(request, host!, caps);
+            Invariant.Require(host is not null, "a deliverable request has a PG");
+            DispatchToPg(request, host, caps);
         }
         else if (refusal is not null)
         {
@@ -272,15 +273,22 @@ internal sealed class RequestDispatcher(
             space.RefreshFullness();
         }
 
+        AdmitAndStart(request, host, caps);
+    }
+
+    /// <summary>Registers a request as in flight, starts it in its PG, and accounts for its transactions.</summary>
+    private void AdmitAndStart(ClientRequest request, PgHost host, ClientPermissions caps)
+    {
         long requestToken = inFlightRequests.Add(request);
 
         // The zero-copy setting applies to the reads that the PG starts for this request, and is reset afterward.
         disk.UseZeroCopyReads = TryClaimZeroCopyRead(request);
-        ulong commitTokenBefore = host.LastToken;
-        StartInPg(request, requestToken, host, caps);
 
-        // The PG's commit token increases by one with each transaction that it submits.
-        ulong submittedTransactions = host.LastToken - commitTokenBefore;
+        // The PG numbers its transactions consecutively, and LastToken is the number of the latest one.
+        ulong lastTransactionBefore = host.LastToken;
+        StartInPg(request, requestToken, host, caps);
+        ulong submittedTransactions = host.LastToken - lastTransactionBefore;
+
         AccountForDispatchedRequest(request, host, submittedTransactions);
         disk.UseZeroCopyReads = false;
     }

@@ -233,8 +233,14 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             LoopIteration.End();
         }
 
-        // The shard is now marked as idle, with a full memory barrier: either a concurrent Post sees that and schedules
-        // the shard, or the check below sees its work.
+        MarkIdleOrRequeue();
+    }
+
+    /// <summary>Marks the shard as idle, and queues it again if work is waiting.</summary>
+    private void MarkIdleOrRequeue()
+    {
+        // The exchange is a full memory barrier: either a concurrent Post sees that the shard is idle and schedules it,
+        // or the check below sees the posted work.
         Interlocked.Exchange(ref _scheduled, 0);
         if (!_queue.IsEmpty && TryMarkScheduled())
         {

@@ -51,7 +51,8 @@ internal sealed class ShardTracer(ShardServices services)
         }
 
         span.AddEvent(new ActivityEvent("reached pg"));
-        span.SetStartTime(span.StartTimeUtc.AddMicroseconds(request.ArrivedUs - request.StartedUs));
+        long queuedUs = request.StartedUs - request.ArrivedUs;
+        span.SetStartTime(span.StartTimeUtc.AddMicroseconds(-queuedUs));
         span.SetTag("cairn.client", request.Connection.Peer.ToString());
         span.SetTag("cairn.pg", op.Pg.ToString());
         span.SetTag("cairn.object", op.Object?.ToString());

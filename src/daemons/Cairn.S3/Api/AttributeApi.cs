@@ -93,15 +93,7 @@ internal static class AttributeApi
         XElement xml = await call.Body.ReadXmlAsync("Retention", MaxDocumentBytes);
         xml.Allow("Mode", "RetainUntilDate");
 
-        // An empty document removes the retention.
-        string mode = "";
-        long untilMs = 0;
-        if (xml.HasElements)
-        {
-            mode = xml.GetChoice("Mode", VersionRules.Governance, VersionRules.Compliance);
-            untilMs = TryParseIsoTime(xml.Get("RetainUntilDate").Value) ?? 0;
-            Require(untilMs > call.NowMs, InvalidArgument, "The retention date must be in the future, in ISO 8601.");
-        }
+        (string mode, long untilMs) = ParseRetention(call, xml);
 
         // The change is authorized when it is applied, and the conditions of a policy can test the new values.
         call.PolicyContext.Values["s3:object-lock-mode"] = mode;
@@ -147,25 +139,45 @@ internal static class AttributeApi
         XElement result = Element("GetObjectAttributesResponse");
         foreach (string name in requested.Split(',', StringSplitOptions.TrimEntries).Distinct())
         {
-            XElement? attribute = name switch
-            {
-                "ETag" => Element(name, version.Etag),
-                "Checksum" => version.Checksum is null
-                    ? null
-                    : Element(name, ObjectAttributes.DescribeChecksum(version)),
-                "ObjectParts" => await DescribePartsAsync(call, version),
-                "StorageClass" => Element(name, ObjectAttributes.StorageClass),
-                "ObjectSize" => Element(name, version.Size),
-                _ => throw new S3Exception(
-                    InvalidArgument,
-                    "x-amz-object-attributes is missing, or names an unknown attribute."
-                ),
-            };
+            XElement? attribute = await DescribeAttributeAsync(call, version, name);
             result.Add(attribute);
         }
 
         call.Response.SetHeader("last-modified", FormatHttpTime(version.ModifiedMs));
         await call.Response.WriteAsync(result);
+    }
+
+    /// <summary>Describes one of the attributes that GetObjectAttributes can return.</summary>
+    /// <returns>Null if the object does not have the attribute.</returns>
+    private static async Task<XElement?> DescribeAttributeAsync(S3Call call, ObjectRecord version, string name)
+    {
+        return name switch
+        {
+            "ETag" => Element(name, version.Etag),
+            "Checksum" => version.Checksum is null ? null : Element(name, ObjectAttributes.DescribeChecksum(version)),
+            "ObjectParts" => await DescribePartsAsync(call, version),
+            "StorageClass" => Element(name, ObjectAttributes.StorageClass),
+            "ObjectSize" => Element(name, version.Size),
+            _ => throw new S3Exception(
+                InvalidArgument,
+                "x-amz-object-attributes is missing, or names an unknown attribute."
+            ),
+        };
+    }
+
+    /// <summary>Parses the mode and the end of a retention.</summary>
+    /// <returns>An empty mode and the time 0 for an empty document, which removes the retention.</returns>
+    private static (string Mode, long UntilMs) ParseRetention(S3Call call, XElement xml)
+    {
+        if (!xml.HasElements)
+        {
+            return ("", 0);
+        }
+
+        string mode = xml.GetChoice("Mode", VersionRules.Governance, VersionRules.Compliance);
+        long untilMs = TryParseIsoTime(xml.Get("RetainUntilDate").Value) ?? 0;
+        Require(untilMs > call.NowMs, InvalidArgument, "The retention date must be in the future, in ISO 8601.");
+        return (mode, untilMs);
     }
 
     /// <summary>Changes the retention of a version, unless that would weaken a retention that still applies.</summary>
@@ -192,20 +204,20 @@ internal static class AttributeApi
         }
 
         string? marker = call.Request["x-amz-part-number-marker"];
-        long after = S3Request.ParseCount("x-amz-part-number-marker", marker) ?? 0;
+        long afterPartNumber = S3Request.ParseCount("x-amz-part-number-marker", marker) ?? 0;
         long? requestedMax = S3Request.ParseCount("x-amz-max-parts", call.Request["x-amz-max-parts"]);
-        int max = (int)Math.Min(requestedMax ?? MaxListedParts, MaxListedParts);
+        int pageSize = (int)Math.Min(requestedMax ?? MaxListedParts, MaxListedParts);
 
         IReadOnlyList<Blob> parts = await call.Bucket.GetBlobsAsync(version.Content, call.Token);
-        Blob[] remaining = [.. parts.Where(part => part.PartNumber > after)];
-        Blob[] page = [.. remaining.Take(max)];
+        Blob[] remaining = [.. parts.Where(part => part.PartNumber > afterPartNumber)];
+        Blob[] page = [.. remaining.Take(pageSize)];
         return Element(
             "ObjectParts",
             Element("PartsCount", version.Parts),
-            Element("PartNumberMarker", after),
-            Element("MaxParts", max),
+            Element("PartNumberMarker", afterPartNumber),
+            Element("MaxParts", pageSize),
             Optional("NextPartNumberMarker", page.LastOrDefault()?.PartNumber),
-            Element("IsTruncated", remaining.Length > max),
+            Element("IsTruncated", remaining.Length > pageSize),
             page.Select(part => DescribePart(version, part))
         );
     }

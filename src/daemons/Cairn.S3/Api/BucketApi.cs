@@ -1,6 +1,7 @@
 using System.Net;
 using System.Text;
 using Cairn.Buckets.Catalog;
+using Cairn.Common;
 using Cairn.S3.Config;
 using Microsoft.AspNetCore.Http;
 
@@ -157,23 +158,7 @@ internal static class BucketApi
         // The policy is JSON, so it has no root element and is stored as it was sent. All other documents are XML.
         XElement? xml = kind.Root is null ? null : ParseXml(document, kind.Root);
 
-        switch (name)
-        {
-            case "lifecycle":
-                AssignMissingRuleIds(xml!);
-                break;
-
-            case "policy":
-                BucketPolicy policy = new(Encoding.UTF8.GetString(document));
-                policy.RequireEnforceable();
-                break;
-
-            case "encryption":
-                // The master key is created now. Otherwise the first upload would be the one to find out that it
-                // cannot be stored.
-                await call.Gateway.MasterKeys.GetCurrentAsync(call.View, call.Token);
-                break;
-        }
+        await PrepareDocumentAsync(call, name, document, xml);
 
         await UpdateAsync(call, bucket =>
         {
@@ -225,6 +210,30 @@ internal static class BucketApi
 
         SetCorsHeaders(call, rule);
         return true;
+    }
+
+    /// <summary>Does what certain kinds of documents need before they are stored.</summary>
+    /// <param name="xml">The parsed document, which may be modified. It is null for a policy, which is JSON.</param>
+    private static async Task PrepareDocumentAsync(S3Call call, string name, byte[] document, XElement? xml)
+    {
+        switch (name)
+        {
+            case "lifecycle":
+                Invariant.Require(xml is not null, "a lifecycle configuration is XML");
+                AssignMissingRuleIds(xml);
+                break;
+
+            case "policy":
+                BucketPolicy policy = new(Encoding.UTF8.GetString(document));
+                policy.RequireEnforceable();
+                break;
+
+            case "encryption":
+                // The master key is created now. Otherwise the first upload would be the one to find out that it
+                // cannot be stored.
+                await call.Gateway.MasterKeys.GetCurrentAsync(call.View, call.Token);
+                break;
+        }
     }
 
     /// <summary>

@@ -8,19 +8,19 @@ internal static class CopyApi
     /// </summary>
     public static async Task CopyObjectAsync(S3Call call)
     {
-        bool replacesMetadata = IsReplaced(call, "x-amz-metadata-directive");
-        bool replacesTags = IsReplaced(call, "x-amz-tagging-directive");
+        bool inheritsMetadata = !IsReplaced(call, "x-amz-metadata-directive");
+        bool inheritsTags = !IsReplaced(call, "x-amz-tagging-directive");
         CopySource.Name sourceName = CopySource.Identify(call);
         CopySource source = await CopySource.OpenAsync(call, sourceName);
 
         // What the copy inherits must be known before the write is authorized, because policies can depend on it.
-        if (!replacesTags)
+        if (inheritsTags)
         {
             call.Request.Headers.Remove("x-amz-tagging");
             call.PolicyContext.NewTags = [.. source.Version.Tags];
         }
 
-        if (!replacesMetadata)
+        if (inheritsMetadata)
         {
             SupplyMetadataToPolicies(call, source.Version);
         }
@@ -29,25 +29,19 @@ internal static class CopyApi
         string? checksumAlgorithm = S3Checksum.ParseAlgorithm(call.Request["x-amz-checksum-algorithm"]);
 
         // S3 refuses to copy an object onto itself if that would change nothing.
-        if (source.IsTarget && !replacesMetadata && !replacesTags)
+        if (source.IsTarget && inheritsMetadata && inheritsTags)
         {
             RequireSelfCopyChangesSomething(call.Request, source.Version, attributes, checksumAlgorithm);
         }
 
-        if (!replacesMetadata)
+        if (inheritsMetadata)
         {
             attributes.Headers.Clear();
             attributes.Headers.Add(source.Version.Headers);
         }
 
         ObjectRecord created = await StoreCopyAsync(call, source, attributes, checksumAlgorithm);
-        ObjectAttributes.DescribeVersion(call, created);
-        XElement result = Element(
-            "CopyObjectResult",
-            Describe(created.Etag, created.ModifiedMs),
-            ObjectAttributes.DescribeChecksum(created)
-        );
-        await call.Response.WriteAsync(result);
+        await RespondWithCopyAsync(call, created);
     }
 
     /// <summary>Serves UploadPartCopy, which stores a range of an existing object as a part of an upload.</summary>
@@ -78,6 +72,17 @@ internal static class CopyApi
 
         Task<PartRecord> StoreAsync(Payload payload, Func<(string ETag, ChecksumRecord Checksum)> getDigests) =>
             call.Bucket.Uploads.PutPartAsync(call.Key, template.Id, target.Number, payload, getDigests, call.Token);
+    }
+
+    private static async Task RespondWithCopyAsync(S3Call call, ObjectRecord created)
+    {
+        ObjectAttributes.DescribeVersion(call, created);
+        XElement result = Element(
+            "CopyObjectResult",
+            Describe(created.Etag, created.ModifiedMs),
+            ObjectAttributes.DescribeChecksum(created)
+        );
+        await call.Response.WriteAsync(result);
     }
 
     /// <summary>
@@ -120,19 +125,27 @@ internal static class CopyApi
             checksumAlgorithm ?? source.Version.Checksum?.Algorithm,
             attributes.Encryption,
             targetKey,
-            store: StoreAsync
+            store: (payload, getDigests) => PutObjectAsync(call, attributes, conditions, payload, getDigests)
         );
+    }
 
-        Task<ObjectRecord> StoreAsync(Payload payload, Func<(string ETag, ChecksumRecord Checksum)> getDigests)
+    /// <summary>Stores a payload as a new version of the request's key.</summary>
+    /// <param name="getDigests">Returns the ETag and the checksum, once the payload has been read.</param>
+    private static Task<ObjectRecord> PutObjectAsync(
+        S3Call call,
+        ObjectRecord attributes,
+        Preconditions conditions,
+        Payload payload,
+        Func<(string ETag, ChecksumRecord Checksum)> getDigests
+    )
+    {
+        return call.Bucket.PutAsync(call.Key, payload, CompleteAttributes, conditions.CheckWrite, call.Token);
+
+        // The bucket calls this function after it has read the payload.
+        ObjectRecord CompleteAttributes()
         {
-            return call.Bucket.PutAsync(call.Key, payload, CompleteAttributes, conditions.CheckWrite, call.Token);
-
-            // The bucket calls this function after it has read the payload, when the digests are known.
-            ObjectRecord CompleteAttributes()
-            {
-                (attributes.Etag, attributes.Checksum) = getDigests();
-                return ObjectAttributes.ApplyDefaultRetention(call, attributes);
-            }
+            (attributes.Etag, attributes.Checksum) = getDigests();
+            return ObjectAttributes.ApplyDefaultRetention(call, attributes);
         }
     }
 
@@ -145,23 +158,25 @@ internal static class CopyApi
             return (0, size);
         }
 
-        long? first = null;
-        long? last = null;
-        if (header.Split('=', '-') is ["bytes", var from, var to])
+        (long first, long last) = ParseInclusiveRange(header);
+        Require(last < size, InvalidRange, $"The source has only {size} bytes.");
+        return (first, last - first + 1);
+    }
+
+    /// <summary>Parses bytes=FIRST-LAST, and refuses any other form.</summary>
+    private static (long First, long Last) ParseInclusiveRange(string header)
+    {
+        if (header.Split('=', '-') is ["bytes", var firstText, var lastText])
         {
-            first = TryParseNumber(from);
-            last = TryParseNumber(to);
+            long? first = TryParseNumber(firstText);
+            long? last = TryParseNumber(lastText);
+            if (first is not null && last is not null && last.Value >= first.Value)
+            {
+                return (first.Value, last.Value);
+            }
         }
 
-        Require(
-            first is not null && last is not null && last >= first,
-            InvalidArgument,
-            "x-amz-copy-source-range must be bytes=FIRST-LAST."
-        );
-        Require(last < size, InvalidRange, $"The source has only {size} bytes.");
-
-        // The range includes its last byte.
-        return (first.Value, last.Value - first.Value + 1);
+        throw new S3Exception(InvalidArgument, "x-amz-copy-source-range must be bytes=FIRST-LAST.");
     }
 
     private static XElement[] Describe(string etag, long modifiedMs) =>

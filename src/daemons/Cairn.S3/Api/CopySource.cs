@@ -110,18 +110,26 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
             .GetAsyncEnumerator();
 
         // The bucket may ask for the digests several times, but a hash can be finished only once.
-        Lazy<(string ETag, ChecksumRecord Checksum)> digests = new(FinishDigests);
+        Lazy<(string ETag, ChecksumRecord Checksum)> digests = new(() =>
+            FinishDigests(md5, checksum, encryption, targetKey)
+        );
         CopyStream hashedData = new(chunks, md5, checksum);
         Payload payload = new(hashedData, length, targetKey);
         Task<T> storing = store(payload, () => digests.Value);
         return await call.Response.KeepAliveAsync(storing);
+    }
 
-        (string ETag, ChecksumRecord Checksum) FinishDigests()
-        {
-            string etag = ObjectEncryption.GetETag(md5.Finish(), encryption, targetKey);
-            ByteString value = ByteString.CopyFrom(checksum.Finish());
-            return (etag, new ChecksumRecord { Algorithm = checksum.Algorithm, Value = value });
-        }
+    /// <summary>Finishes the hashes of the copied data, and returns the ETag and the checksum of the target.</summary>
+    private static (string ETag, ChecksumRecord Checksum) FinishDigests(
+        S3Checksum md5,
+        S3Checksum checksum,
+        EncryptionRecord? encryption,
+        byte[]? targetKey
+    )
+    {
+        string etag = ObjectEncryption.GetETag(md5.Finish(), encryption, targetKey);
+        ByteString value = ByteString.CopyFrom(checksum.Finish());
+        return (etag, new ChecksumRecord { Algorithm = checksum.Algorithm, Value = value });
     }
 
     /// <summary>Returns whether the target of a copy inherits the tags of its source. A part has no tags.</summary>

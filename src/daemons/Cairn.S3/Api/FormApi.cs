@@ -29,11 +29,7 @@ internal static class FormApi
         await call.Authenticator.AuthenticateAsync(PostPolicy.GetSignature(fields));
         (long minLength, long maxLength) = CheckPolicyAndGetLengthLimits(call, fields);
 
-        // From here on, the form is treated like a PUT whose headers are its fields.
-        ReplaceHeaders(call.Request.Headers, fields);
-        S3Router.CheckHeaders(call.Request);
-        call.PolicyContext.NewTags = ParseTags(fields);
-        ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
+        ObjectRecord attributes = await AuthorizeAsPutAsync(call, fields);
 
         // If the file can be large, the quotas are applied before it is received.
         if (maxLength > ObjectApi.SmallBodyBytes)
@@ -52,6 +48,16 @@ internal static class FormApi
         {
             await reader.CompleteAsync();
         }
+    }
+
+    /// <summary>Turns the request into a PUT whose headers are the fields of the form, and authorizes it.</summary>
+    /// <returns>The attributes of the new object.</returns>
+    private static async Task<ObjectRecord> AuthorizeAsPutAsync(S3Call call, Dictionary<string, string> fields)
+    {
+        ReplaceHeaders(call.Request.Headers, fields);
+        S3Router.CheckHeaders(call.Request);
+        call.PolicyContext.NewTags = ParseTags(fields);
+        return await ObjectAttributes.FromRequestAsync(call);
     }
 
     /// <summary>Checks the fields against the form's policy, unless the form is anonymous.</summary>
@@ -180,8 +186,10 @@ internal static class FormApi
                 return (fields, ToFileSection(section, disposition, name));
             }
 
-            // A value that fills the buffer exceeds the limit. The extra byte makes even an empty field count.
+            // A value that is too long for the buffer is cut off, but it then fails the size check below.
             int length = await section.Body.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, token);
+
+            // Each field counts one extra byte, so that the limit also bounds the number of empty fields.
             totalBytes += length + name.Length + 1;
             Require(
                 totalBytes < MaxFieldBytes,

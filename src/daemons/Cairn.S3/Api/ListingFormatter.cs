@@ -1,4 +1,5 @@
 using Cairn.Buckets.Index;
+using Cairn.Common;
 
 namespace Cairn.S3.Api;
 
@@ -95,7 +96,8 @@ internal sealed class ListingFormatter(
     /// <summary>Describes a listed version. A delete marker has no data, so it has no ETag, size or checksum.</summary>
     private XElement DescribeObject(string elementName, ListedItem item, bool hasOwner)
     {
-        ObjectRecord version = item.Object!;
+        Invariant.Require(item.Object is not null, "the item is not a common prefix");
+        ObjectRecord version = item.Object;
         XElement result = new(elementName);
         result.Add(Element("Key", Encode(item.Key)));
         result.Add(Element("LastModified", FormatIsoSeconds(version.ModifiedMs)));

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Cairn.Common;
 
 namespace Cairn.S3.Api;
 
@@ -64,7 +65,8 @@ internal static class MultipartApi
         // The bucket calls this function after the entire body has been read and verified.
         (string ETag, ChecksumRecord Checksum) GetDigests()
         {
-            string etag = ObjectEncryption.GetETag(body.Verifier.Md5!, template.Encryption, target.CipherKey);
+            Invariant.Require(body.Verifier.Md5 is not null, "the body has been verified");
+            string etag = ObjectEncryption.GetETag(body.Verifier.Md5, template.Encryption, target.CipherKey);
             return (etag, body.Verifier.Checksum);
         }
     }
@@ -112,6 +114,9 @@ internal static class MultipartApi
         );
         PartRecord[] page = [.. parts.Take(max)];
 
+        // A request for zero parts is never reported as truncated.
+        bool isTruncated = parts.Count > max && max > 0;
+
         Func<string, XElement[]> describeUser = await S3Users.DescribeAsync(call, [upload.Initiator, template.Owner]);
         XElement result = Element(
             "ListPartsResult",
@@ -124,7 +129,7 @@ internal static class MultipartApi
             Element("PartNumberMarker", after),
             Element("NextPartNumberMarker", page.LastOrDefault()?.Blob.PartNumber ?? 0),
             Element("MaxParts", max),
-            Element("IsTruncated", parts.Count > max && max > 0),
+            Element("IsTruncated", isTruncated),
             page.Select(part => DescribePart(template, part))
         );
         await call.Response.WriteAsync(result);

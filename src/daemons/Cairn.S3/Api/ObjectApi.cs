@@ -1,4 +1,5 @@
 using Cairn.Buckets.Index;
+using Cairn.Common;
 using Cairn.S3.Config;
 using Microsoft.AspNetCore.Http;
 
@@ -43,38 +44,7 @@ internal static class ObjectApi
             return;
         }
 
-        // A HEAD needs the blobs only to find the offset and the length of a part.
-        bool sendsData = request.Method == "GET";
-        IReadOnlyList<Blob> blobs = [];
-        if (sendsData || request.GetQuery("partNumber") is not null)
-        {
-            blobs = await call.Bucket.GetBlobsAsync(version.Content, call.Token);
-        }
-
-        Selection selection = SelectDataAndSetStatus(call, version, blobs);
-        long readLength = sendsData ? selection.Length : 0;
-        await using IAsyncEnumerator<ReadOnlyMemory<byte>> chunks = call
-            .Bucket.ReadAsync(blobs, selection.Offset, readLength, cipherKey, call.Token)
-            .GetAsyncEnumerator();
-
-        // The first chunk is read before the response starts. If the data is unavailable, the client then gets an
-        // error instead of a truncated response.
-        bool hasData = await chunks.MoveNextAsync();
-        DescribeSelection(call, version, selection);
-
-        while (hasData)
-        {
-            // A chunk is written in slices, because the server copies whatever it is given.
-            ReadOnlyMemory<byte> chunk = chunks.Current;
-            for (int offset = 0; offset < chunk.Length; offset += WriteSliceBytes)
-            {
-                int length = Math.Min(WriteSliceBytes, chunk.Length - offset);
-                await call.Http.Response.BodyWriter.WriteAsync(chunk.Slice(offset, length), call.Token);
-            }
-
-            call.Response.BytesSent += chunk.Length;
-            hasData = await chunks.MoveNextAsync();
-        }
+        await SendSelectedDataAsync(call, version, cipherKey);
     }
 
     public static async Task PutAsync(S3Call call)
@@ -105,7 +75,7 @@ internal static class ObjectApi
         ObjectRecord created = await call.Bucket.PutAsync(
             call.Key,
             payload,
-            CompleteAttributes,
+            () => CompleteAttributes(call, attributes, body.Verifier, minLength, cipherKey),
             conditions.CheckWrite,
             call.Token
         );
@@ -113,21 +83,6 @@ internal static class ObjectApi
         ObjectAttributes.DescribeVersion(call, created);
         ObjectAttributes.SetChecksumHeaders(call, created);
         return created;
-
-        // The bucket calls this function after the entire body has been read and verified.
-        ObjectRecord CompleteAttributes()
-        {
-            call.Body.BytesReceived = body.Verifier.Received;
-            Require(
-                call.Body.BytesReceived >= minLength,
-                EntityTooSmall,
-                $"The file is shorter than {minLength} bytes."
-            );
-
-            attributes.Etag = ObjectEncryption.GetETag(body.Verifier.Md5!, attributes.Encryption, cipherKey);
-            attributes.Checksum = body.Verifier.Checksum;
-            return ObjectAttributes.ApplyDefaultRetention(call, attributes);
-        }
     }
 
     /// <summary>Refuses a body that exceeds S3's limit or a quota, before it is sent.</summary>
@@ -195,6 +150,14 @@ internal static class ObjectApi
         );
         bool isQuiet = xml.IsTrue("Quiet");
 
+        XElement?[] results = await DeleteAllAsync(call, deletions, isQuiet);
+        await call.Response.WriteAsync(Element("DeleteResult", results));
+    }
+
+    /// <summary>Carries out the deletions of different keys in parallel.</summary>
+    /// <returns>The outcomes in the order of the request. If it is quiet, those of successes are null.</returns>
+    private static async Task<XElement?[]> DeleteAllAsync(S3Call call, Deletion[] deletions, bool isQuiet)
+    {
         // The versions of one key are deleted in order, because concurrent writes to it would conflict.
         XElement?[] results = new XElement?[deletions.Length];
         ParallelOptions parallel = new()
@@ -205,8 +168,73 @@ internal static class ObjectApi
         await Parallel.ForEachAsync(deletions.GroupBy(static deletion => deletion.Key), parallel, (ofOneKey, _) =>
             DeleteInOrderAsync(call, ofOneKey, isQuiet, results)
         );
+        return results;
+    }
 
-        await call.Response.WriteAsync(Element("DeleteResult", results));
+    /// <summary>
+    /// Checks the length of a body, and adds its ETag, its checksum and the default retention to the attributes. The
+    /// bucket calls this after the entire body has been read and verified.
+    /// </summary>
+    private static ObjectRecord CompleteAttributes(
+        S3Call call,
+        ObjectRecord attributes,
+        PayloadVerifier verifier,
+        long minLength,
+        byte[]? cipherKey
+    )
+    {
+        call.Body.BytesReceived = verifier.Received;
+        Require(call.Body.BytesReceived >= minLength, EntityTooSmall, $"The file is shorter than {minLength} bytes.");
+
+        Invariant.Require(verifier.Md5 is not null, "the body has been verified");
+        attributes.Etag = ObjectEncryption.GetETag(verifier.Md5, attributes.Encryption, cipherKey);
+        attributes.Checksum = verifier.Checksum;
+        return ObjectAttributes.ApplyDefaultRetention(call, attributes);
+    }
+
+    /// <summary>
+    /// Sends the part or range of a version that the request selects. A HEAD request gets only the headers.
+    /// </summary>
+    private static async Task SendSelectedDataAsync(S3Call call, ObjectRecord version, byte[]? cipherKey)
+    {
+        S3Request request = call.Request;
+
+        // A HEAD needs the blobs only to find the offset and the length of a part.
+        bool sendsData = request.Method == "GET";
+        IReadOnlyList<Blob> blobs = [];
+        if (sendsData || request.GetQuery("partNumber") is not null)
+        {
+            blobs = await call.Bucket.GetBlobsAsync(version.Content, call.Token);
+        }
+
+        Selection selection = SelectDataAndSetStatus(call, version, blobs);
+        long readLength = sendsData ? selection.Length : 0;
+        await using IAsyncEnumerator<ReadOnlyMemory<byte>> chunks = call
+            .Bucket.ReadAsync(blobs, selection.Offset, readLength, cipherKey, call.Token)
+            .GetAsyncEnumerator();
+
+        // The first chunk is read before the response starts. If the data is unavailable, the client then gets an
+        // error instead of a truncated response.
+        bool hasData = await chunks.MoveNextAsync();
+        DescribeSelection(call, version, selection);
+
+        while (hasData)
+        {
+            await SendChunkAsync(call, chunks.Current);
+            hasData = await chunks.MoveNextAsync();
+        }
+    }
+
+    /// <summary>Writes data to the response in slices, because the server copies whatever it is given.</summary>
+    private static async Task SendChunkAsync(S3Call call, ReadOnlyMemory<byte> chunk)
+    {
+        for (int offset = 0; offset < chunk.Length; offset += WriteSliceBytes)
+        {
+            int length = Math.Min(WriteSliceBytes, chunk.Length - offset);
+            await call.Http.Response.BodyWriter.WriteAsync(chunk.Slice(offset, length), call.Token);
+        }
+
+        call.Response.BytesSent += chunk.Length;
     }
 
     /// <summary>

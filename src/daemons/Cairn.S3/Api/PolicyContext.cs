@@ -49,7 +49,8 @@ internal sealed class PolicyContext(S3Call call)
             return [.. NewTags.Select(static tag => tag.Name)];
         }
 
-        if (IsCopy && action is ("GetObject" or "GetObjectVersion"))
+        bool readsCopySource = IsCopy && action is ("GetObject" or "GetObjectVersion");
+        if (readsCopySource)
         {
             // A copy reads with the SSE-C headers for its source. The ordinary ones describe its target.
             name = name.Replace(
@@ -65,15 +66,16 @@ internal sealed class PolicyContext(S3Call call)
             return [supplied];
         }
 
-        // For the two keys about tags, parts[1] is the name of the tag.
         string? value = name switch
         {
             "s3:versionid" => versionId,
-            "s3:existingobjecttag" => version?.Tags.FirstOrDefault(tag => tag.Name == parts[1])?.Value,
-            "s3:requestobjecttag" => Array.Find(NewTags, tag => tag.Name == parts[1])?.Value,
+            "s3:existingobjecttag" => version?.Tags.FirstOrDefault(IsNamedInKey)?.Value,
+            "s3:requestobjecttag" => Array.Find(NewTags, IsNamedInKey)?.Value,
             _ => GetRequestValue(name),
         };
         return value is null ? [] : [value];
+
+        bool IsNamedInKey(Pair tag) => tag.Name == parts[1];
     }
 
     /// <summary>Returns the value of a condition key that is the same for every action of the request.</summary>

@@ -33,13 +33,15 @@ internal static class S3Authorizer
 
         // The result is null if there is no policy, or if none of its statements applies.
         bool? policyAllows = config.Policy?.Evaluate(request);
-        if (policyAllows == false)
+        bool isDeniedByPolicy = policyAllows == false;
+        if (isDeniedByPolicy)
         {
             return false;
         }
 
         // If the bucket restricts its public policy, that policy allows nothing to anyone but the bucket's owner.
-        if (policyAllows == true && (isBucketOwner || !config.RestrictsPolicy))
+        bool canPolicyAllowUser = isBucketOwner || !config.RestrictsPolicy;
+        if (policyAllows == true && canPolicyAllowUser)
         {
             return true;
         }

@@ -52,19 +52,7 @@ internal sealed class S3RequestBody(S3Call call)
                     break;
                 }
 
-                BytesReceived += length;
-                Require(
-                    BytesReceived <= maxBytes,
-                    MaxMessageLengthExceeded,
-                    $"The document is longer than {maxBytes} bytes."
-                );
-
-                // A long document needs a memory reservation. Only the first call waits for one.
-                if (BytesReceived > SmallDocumentBytes)
-                {
-                    await call.ReserveMemoryAsync();
-                }
-
+                await AccountForDocumentBytesAsync(length, maxBytes);
                 document.Write(buffer, 0, length);
             }
         }
@@ -81,5 +69,18 @@ internal sealed class S3RequestBody(S3Call call)
     {
         byte[] document = await ReadDocumentAsync(maxBytes);
         return ParseXml(document, root);
+    }
+
+    /// <summary>Counts received bytes, refuses a document that is too long, and reserves memory for it.</summary>
+    private async Task AccountForDocumentBytesAsync(int length, int maxBytes)
+    {
+        BytesReceived += length;
+        Require(BytesReceived <= maxBytes, MaxMessageLengthExceeded, $"The document is longer than {maxBytes} bytes.");
+
+        // A long document needs a memory reservation. Only the first call waits for one.
+        if (BytesReceived > SmallDocumentBytes)
+        {
+            await call.ReserveMemoryAsync();
+        }
     }
 }

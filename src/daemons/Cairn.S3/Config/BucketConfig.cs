@@ -59,15 +59,9 @@ internal sealed class BucketConfig
         XElement? lifecycle = ReadDocument("lifecycle");
         Lifecycle = lifecycle is null ? [] : LifecycleRule.ParseAll(lifecycle);
 
-        XElement? ownershipRule = ReadDocument("ownershipControls")?.Allow("Rule").Get("Rule");
-        Ownership = ownershipRule?.GetChoice("ObjectOwnership", OwnerEnforced, OwnerPreferred, "ObjectWriter");
+        Ownership = ParseOwnership(ReadDocument("ownershipControls"));
 
-        // The tags of a bucket have no effect, so they are parsed only to validate them.
-        XElement? tagging = ReadDocument("tagging");
-        if (tagging is not null)
-        {
-            TagSet.FromXml(tagging, TagSet.MaxForBucket);
-        }
+        ValidateTags(ReadDocument("tagging"));
 
         // Allow refuses any other child element. If the document is missing, all four settings are false.
         XElement? block = ReadDocument("publicAccessBlock");
@@ -129,6 +123,27 @@ internal sealed class BucketConfig
         Parsed.GetValue(record, static record => new BucketConfig(record));
 
     public string GetOwner(ObjectRecord version) => Ownership == OwnerEnforced ? Record.Owner : version.Owner;
+
+    /// <summary>Parses the tags of a bucket only to validate them, because they have no effect.</summary>
+    private static void ValidateTags(XElement? tagging)
+    {
+        if (tagging is not null)
+        {
+            TagSet.FromXml(tagging, TagSet.MaxForBucket);
+        }
+    }
+
+    /// <returns>The setting that decides who owns new objects, or null if the bucket has no such document.</returns>
+    private static string? ParseOwnership(XElement? controls)
+    {
+        if (controls is null)
+        {
+            return null;
+        }
+
+        XElement rule = controls.Allow("Rule").Get("Rule");
+        return rule.GetChoice("ObjectOwnership", OwnerEnforced, OwnerPreferred, "ObjectWriter");
+    }
 
     private static void CheckEncryption(XElement configuration)
     {

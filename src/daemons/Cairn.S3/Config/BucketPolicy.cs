@@ -199,11 +199,8 @@ internal sealed class BucketPolicy
     /// </summary>
     private static void CheckStatement(Statement statement)
     {
-        Require(
-            !statement.IsAllow || !statement.Principals.IsNegated,
-            MalformedPolicy,
-            "NotPrincipal cannot be used with Allow."
-        );
+        bool allowsNotPrincipal = statement.IsAllow && statement.Principals.IsNegated;
+        Require(!allowsNotPrincipal, MalformedPolicy, "NotPrincipal cannot be used with Allow.");
 
         // A misspelled action, or a tag that is never available, would silently disable a Deny.
         string? unknown = statement.Actions.Patterns.FirstOrDefault(static pattern => !MatchesKnownAction(pattern));
@@ -211,11 +208,8 @@ internal sealed class BucketPolicy
 
         bool needsExistingObject = statement.Conditions.Any(static condition => condition.NeedsExistingObject);
         bool namesDeletion = !statement.Actions.IsNegated && statement.Actions.Patterns.Any(IsDeletion);
-        Require(
-            !(needsExistingObject && namesDeletion),
-            MalformedPolicy,
-            "s3:ExistingObjectTag does not apply to deletions."
-        );
+        bool testsTagsOnDeletion = needsExistingObject && namesDeletion;
+        Require(!testsTagsOnDeletion, MalformedPolicy, "s3:ExistingObjectTag does not apply to deletions.");
 
         Require(
             statement.Resources.Patterns.All(static pattern => pattern == "*" || pattern.HasPrefix(ResourcePrefix)),
@@ -281,7 +275,8 @@ internal sealed class BucketPolicy
     {
         string[] parts = text.Split(':');
         bool hasWildcard = text.Contains('*', StringComparison.Ordinal);
-        if (text == "*" || (parts.Length == 1 && !hasWildcard))
+        bool isPlainName = parts.Length == 1 && !hasWildcard;
+        if (text == "*" || isPlainName)
         {
             return text;
         }

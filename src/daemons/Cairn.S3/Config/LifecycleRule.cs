@@ -34,20 +34,7 @@ internal sealed class LifecycleRule
     /// </summary>
     private LifecycleRule(XElement xml)
     {
-        Require(
-            !xml.Elements().Any(static e => e.Name.LocalName.EndsWith("Transition", StringComparison.Ordinal)),
-            InvalidStorageClass,
-            "Transitions are not supported, because there is only one storage class."
-        );
-        xml.Allow(
-            "ID",
-            "Status",
-            "Prefix",
-            "Filter",
-            "Expiration",
-            "NoncurrentVersionExpiration",
-            "AbortIncompleteMultipartUpload"
-        );
+        RequireSupportedChildren(xml);
 
         XElement? filter = FindFilter(xml);
         XElement? expiration = xml.Find("Expiration")?.Allow("Days", "Date", "ExpiredObjectDeleteMarker");
@@ -121,9 +108,7 @@ internal sealed class LifecycleRule
         ObjectRecord version = state.Version;
         if (!state.IsLatest)
         {
-            // The newest noncurrent versions are kept. The others expire some days after they became noncurrent.
-            bool isEligible = Selects(key, version) && newerNoncurrentCount >= _keptVersions;
-            return isEligible && AddDays(version.NoncurrentMs, _noncurrentDays, dayMs) <= nowMs;
+            return IsNoncurrentVersionDue(key, version, newerNoncurrentCount, nowMs, dayMs);
         }
 
         if (version.IsDeleteMarker)
@@ -141,8 +126,23 @@ internal sealed class LifecycleRule
             }
         }
 
-        // The expiry is null if this rule does not expire the version, and the comparison is then false.
-        return GetExpiry(key, version, dayMs) <= nowMs;
+        long? expiryMs = GetExpiry(key, version, dayMs);
+        return expiryMs is not null && expiryMs <= nowMs;
+    }
+
+    /// <summary>
+    /// Whether this rule expires a noncurrent version by now. The newest ones are kept, and the others expire some days
+    /// after they became noncurrent.
+    /// </summary>
+    private bool IsNoncurrentVersionDue(string key, ObjectRecord version, int newerCount, long nowMs, long dayMs)
+    {
+        if (!Selects(key, version) || newerCount < _keptVersions)
+        {
+            return false;
+        }
+
+        long? expiryMs = AddDays(version.NoncurrentMs, _noncurrentDays, dayMs);
+        return expiryMs is not null && expiryMs <= nowMs;
     }
 
     /// <summary>
@@ -169,6 +169,25 @@ internal sealed class LifecycleRule
         return conjunction.Allow("Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan");
     }
 
+    /// <summary>Refuses a Rule element that has a transition or an unknown child.</summary>
+    private static void RequireSupportedChildren(XElement xml)
+    {
+        Require(
+            !xml.Elements().Any(static e => e.Name.LocalName.EndsWith("Transition", StringComparison.Ordinal)),
+            InvalidStorageClass,
+            "Transitions are not supported, because there is only one storage class."
+        );
+        xml.Allow(
+            "ID",
+            "Status",
+            "Prefix",
+            "Filter",
+            "Expiration",
+            "NoncurrentVersionExpiration",
+            "AbortIncompleteMultipartUpload"
+        );
+    }
+
     private static bool IsValidDays(long? days) => days is null or (> 0 and <= MaxDays);
 
     /// <summary>
@@ -185,24 +204,7 @@ internal sealed class LifecycleRule
     /// </summary>
     private void Validate(XElement? expiration, XElement? noncurrent)
     {
-        Require(
-            Id.Length <= MaxIdLength && Prefix.Length <= MaxPrefixLength,
-            InvalidArgument,
-            "The ID or the prefix of a rule is too long."
-        );
-        Require(
-            expiration.Find("Date") is null || _expirationDateMs % DayMs == 0,
-            InvalidArgument,
-            "A date must be at midnight UTC, in ISO 8601."
-        );
-
-        bool areDaysValid =
-            IsValidDays(_expirationDays) && IsValidDays(_noncurrentDays) && IsValidDays(_abortUploadDays);
-        Require(
-            areDaysValid && _keptVersions >= 0,
-            InvalidArgument,
-            "A number of days must be between 1 and 365,000, and a number of versions cannot be negative."
-        );
+        ValidateRanges(expiration);
         Require(
             _expirationDays is null || _expirationDateMs is null,
             MalformedXML,
@@ -223,6 +225,28 @@ internal sealed class LifecycleRule
         bool hasAction =
             expiration is { HasElements: true } || _noncurrentDays is not null || _abortUploadDays is not null;
         Require(hasAction, InvalidRequest, "A rule needs an action.");
+    }
+
+    /// <summary>Refuses a parsed rule with a text that is too long, or with an invalid date or number.</summary>
+    private void ValidateRanges(XElement? expiration)
+    {
+        Require(
+            Id.Length <= MaxIdLength && Prefix.Length <= MaxPrefixLength,
+            InvalidArgument,
+            "The ID or the prefix of a rule is too long."
+        );
+
+        bool hasDate = expiration.Find("Date") is not null;
+        bool isMidnight = _expirationDateMs is not null && _expirationDateMs % DayMs == 0;
+        Require(!hasDate || isMidnight, InvalidArgument, "A date must be at midnight UTC, in ISO 8601.");
+
+        bool areDaysValid =
+            IsValidDays(_expirationDays) && IsValidDays(_noncurrentDays) && IsValidDays(_abortUploadDays);
+        Require(
+            areDaysValid && _keptVersions >= 0,
+            InvalidArgument,
+            "A number of days must be between 1 and 365,000, and a number of versions cannot be negative."
+        );
     }
 
     /// <summary>Whether a version passes the filter.</summary>

@@ -35,7 +35,8 @@ internal sealed class PolicyCondition
         _quantifier = parts.Length == 2 ? parts[0] : "";
         _ifExists = name.EndsWith("IfExists", StringComparison.Ordinal);
         _isNegated = name.Contains("Not", StringComparison.Ordinal);
-        string comparison = _ifExists ? parts[^1][..^"IfExists".Length] : parts[^1];
+        string operatorName = parts[^1];
+        string comparison = _ifExists ? operatorName[..^"IfExists".Length] : operatorName;
         _operator = comparison.Replace("Not", "", StringComparison.Ordinal);
 
         // A key that is never set would silently disable a Deny.
@@ -96,10 +97,7 @@ internal sealed class PolicyCondition
     /// </remarks>
     public bool Holds(PolicyRequest request)
     {
-        // A key has values only for the actions that it applies to. An action that accompanies an upload, such as
-        // PutObjectTagging, also has the keys of PutObject.
-        bool hasKey = AppliesTo(request.Action) || (request.IsUpload && AppliesTo("PutObject"));
-        string[] actual = hasKey ? request.GetValues(_key) : [];
+        string[] actual = GetRequestValues(request);
 
         // The operator Null compares "true" or "false" with whether the key is absent.
         if (_operator == "Null")
@@ -118,6 +116,15 @@ internal sealed class PolicyCondition
         return mustAllMatch
             ? actual.All(value => Matches(value, request.User))
             : actual.Any(value => Matches(value, request.User));
+    }
+
+    /// <summary>Returns the values that a request has for this condition's key, or none if the key is absent.</summary>
+    private string[] GetRequestValues(PolicyRequest request)
+    {
+        // A key has values only for the actions that it applies to. An action that accompanies an upload, such as
+        // PutObjectTagging, also has the keys of PutObject.
+        bool hasKey = AppliesTo(request.Action) || (request.IsUpload && AppliesTo("PutObject"));
+        return hasKey ? request.GetValues(_key) : [];
     }
 
     /// <summary>Whether a network is at most a /8 in IPv4, or a /32 in IPv6.</summary>

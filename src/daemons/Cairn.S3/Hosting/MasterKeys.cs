@@ -119,6 +119,8 @@ internal sealed class MasterKeys(Func<ServiceClient> connect, S3Catalog catalog)
     /// <summary>
     /// Stores a new key, and makes it current unless another gateway has replaced the missing one first.
     /// </summary>
+    /// <param name="missingName">The name that the catalog has for the current key, which is not stored.</param>
+    /// <param name="storedNames">The names of the secrets that are stored.</param>
     /// <returns>The name of the key that is current afterward.</returns>
     private async Task<string> ReplaceAsync(
         SecretAdmin secrets,

@@ -54,7 +54,8 @@ internal sealed class ProblemReporter(Func<ServiceClient> connect, TimeSpan inte
 
                 // An empty list is sent once, to withdraw the previous report.
                 bool isHealthy = problems.Length == 0;
-                if (!isHealthy || !wasHealthy)
+                bool hasJustRecovered = isHealthy && !wasHealthy;
+                if (!isHealthy || hasJustRecovered)
                 {
                     await monitors.ReportProblemsAsync(problems, stopping);
                 }

@@ -140,7 +140,7 @@ internal static class S3CommandLine
             GarbageDelay = garbageDelay,
             PendingTimeout = day,
             GetNowMs = () => clock.NowMs,
-            OnDeferred = ReportDeferredWork,
+            OnDeferred = (what, failure) => ReportDeferredWork(metrics, problems, logger, what, failure),
         };
 
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
@@ -160,7 +160,10 @@ internal static class S3CommandLine
         List<Task> tasks =
         [
             server.WaitForShutdownAsync(stopping),
-            problems.RunAsync(RefreshAndFindProblemsAsync, stopping),
+            problems.RunAsync(
+                check: monitors => RefreshAndFindProblemsAsync(monitors, clock, keys, certificate, stopping),
+                stopping
+            ),
             maintenance.RunAsync(stopping),
         ];
         foreach (IPEndPoint address in parsed.GetValue(Metrics) ?? [])
@@ -169,21 +172,36 @@ internal static class S3CommandLine
         }
 
         await Task.WhenAll(tasks);
+    }
 
-        void ReportDeferredWork(string what, Exception failure)
-        {
-            metrics.CountDeferred();
-            problems.Add(what, failure);
-            LogDeferredWork(logger, what, failure);
-        }
+    /// <summary>Counts, reports and logs a failure of background work that will be retried.</summary>
+    private static void ReportDeferredWork(
+        S3Metrics metrics,
+        ProblemReporter problems,
+        ILogger logger,
+        string what,
+        Exception failure
+    )
+    {
+        metrics.CountDeferred();
+        problems.Add(what, failure);
+        LogDeferredWork(logger, what, failure);
+    }
 
-        async Task<string?[]> RefreshAndFindProblemsAsync(ServiceClient monitors)
-        {
-            IReadOnlyList<DateTimeOffset> monitorTimes = await monitors.GetMonitorTimesAsync(stopping);
-            clock.Update(monitorTimes);
-            await keys.RefreshAsync(monitors.Secrets, stopping);
-            return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
-        }
+    /// <summary>Refreshes the clock and the master keys from the monitors.</summary>
+    /// <returns>The problem of the clock and that of the certificate. Each is null if there is none.</returns>
+    private static async Task<string?[]> RefreshAndFindProblemsAsync(
+        ServiceClient monitors,
+        MajorityClock clock,
+        MasterKeys keys,
+        ServerCertificate? certificate,
+        CancellationToken stopping
+    )
+    {
+        IReadOnlyList<DateTimeOffset> monitorTimes = await monitors.GetMonitorTimesAsync(stopping);
+        clock.Update(monitorTimes);
+        await keys.RefreshAsync(monitors.Secrets, stopping);
+        return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
     }
 
     /// <summary>
@@ -326,10 +344,10 @@ internal static class S3CommandLine
             kestrel.Listen(address);
         }
 
-        // The command line accepts --https only together with a certificate.
         foreach (IPEndPoint address in parsed.GetValue(Https) ?? [])
         {
-            kestrel.Listen(address, listen => listen.UseHttps(certificate!.Tls));
+            Invariant.Require(certificate is not null, "--https is accepted only together with a certificate");
+            kestrel.Listen(address, listen => listen.UseHttps(certificate.Tls));
         }
     }
 
@@ -364,17 +382,20 @@ internal static class S3CommandLine
         HostPort listen = new($"{address.Address}", address.Port);
         string host = Dns.GetHostName();
 
-        Task<MetricsReply> Collect(CancellationToken _)
+        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages = new()
         {
-            MetricPage page = new(("ceph_daemon", $"rgw.{host}"), ("instance_id", host));
-            page.AddGauge("ceph_rgw_metadata", "Identifies the gateway.").Add(1, ("hostname", host));
-            metrics.AddTo(page);
-            ProcessMetrics.AddTo(page, $"rgw.{host}");
-            return Task.FromResult(MetricsReply.FromPages(page));
-        }
-
-        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages = new() { ["/metrics"] = Collect };
+            ["/metrics"] = _ => Task.FromResult(CollectMetrics(metrics, host)),
+        };
         return new MetricsEndpoint(listen.Host, () => listen, pages, time, logger).RunAsync(stopping);
+    }
+
+    private static MetricsReply CollectMetrics(S3Metrics metrics, string host)
+    {
+        MetricPage page = new(("ceph_daemon", $"rgw.{host}"), ("instance_id", host));
+        page.AddGauge("ceph_rgw_metadata", "Identifies the gateway.").Add(1, ("hostname", host));
+        metrics.AddTo(page);
+        ProcessMetrics.AddTo(page, $"rgw.{host}");
+        return MetricsReply.FromPages(page);
     }
 
     private static Option<TimeSpan> CreateDuration(

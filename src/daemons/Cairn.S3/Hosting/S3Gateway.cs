@@ -83,28 +83,14 @@ internal sealed class S3Gateway(
             request.HoistQuery();
             S3Operation operation = S3Router.Route(request);
             operationName = operation.Name;
-            bool needsExistingBucket = request.Bucket != "" && operationName != "CreateBucket";
-            if (needsExistingBucket)
-            {
-                await call.OpenAsync();
-            }
-
-            BucketApi.ApplyCors(call);
-
-            // This status is the default, which the operation can replace.
-            http.Response.StatusCode =
-                request.Method == "DELETE" ? StatusCodes.Status204NoContent : StatusCodes.Status200OK;
-            await call.RunAsync(operation);
+            await OpenBucketAndRunAsync(call, operation);
         }
         catch (Exception e)
         {
             failure = Translate(e);
             ReportFailure(e, failure, requestId);
 
-            // A slow operation keeps the connection alive with white space, which an error document can still follow.
-            // GetObject sends object data instead.
-            bool hasSentOnlyWhiteSpace = operationName != "GetObject" && call?.Response.BytesSent == 0;
-            await WriteErrorAsync(http, failure, requestId, hasSentOnlyWhiteSpace);
+            await WriteErrorAsync(http, failure, requestId, HasSentOnlyWhiteSpace(call, operationName));
         }
         finally
         {
@@ -114,6 +100,30 @@ internal sealed class S3Gateway(
     }
 
     public void Dispose() => LargeRequests.Dispose();
+
+    /// <summary>
+    /// Whether an error document can follow what has been sent. A slow operation keeps the connection alive with white
+    /// space, which permits that, but GetObject sends object data instead.
+    /// </summary>
+    private static bool HasSentOnlyWhiteSpace(S3Call? call, string operationName) =>
+        operationName != "GetObject" && call?.Response.BytesSent == 0;
+
+    /// <summary>Opens the bucket if the operation needs one, prepares the response, and runs the operation.</summary>
+    private static async Task OpenBucketAndRunAsync(S3Call call, S3Operation operation)
+    {
+        bool needsExistingBucket = call.Request.Bucket != "" && operation.Name != "CreateBucket";
+        if (needsExistingBucket)
+        {
+            await call.OpenAsync();
+        }
+
+        BucketApi.ApplyCors(call);
+
+        // This status is the default, which the operation can replace.
+        bool isDeletion = call.Request.Method == "DELETE";
+        call.Http.Response.StatusCode = isDeletion ? StatusCodes.Status204NoContent : StatusCodes.Status200OK;
+        await call.RunAsync(operation);
+    }
 
     private static Task SetConnectionHeader(HttpContext http, S3Call? call)
     {
@@ -174,20 +184,17 @@ internal sealed class S3Gateway(
         bool hasSentOnlyWhiteSpace
     )
     {
+        bool canAppendDocument = hasSentOnlyWhiteSpace && http.Response.ContentLength is null;
         if (!http.Response.HasStarted)
         {
             http.Response.StatusCode = failure.HttpStatus;
             RemoveObjectHeaders(http.Response.Headers, failure);
         }
-        else
+        else if (!canAppendDocument)
         {
-            bool canAppendDocument = hasSentOnlyWhiteSpace && http.Response.ContentLength is null;
-            if (!canAppendDocument)
-            {
-                // Only a broken connection shows the client that the data is incomplete.
-                http.Abort();
-                return;
-            }
+            // Only a broken connection shows the client that the data is incomplete.
+            http.Abort();
+            return;
         }
 
         XElement error = Element(

@@ -1,4 +1,5 @@
 using Cairn.Buckets.Catalog;
+using Cairn.Common;
 using Cairn.S3.Config;
 using Microsoft.Extensions.Logging;
 
@@ -120,7 +121,7 @@ internal sealed class S3MaintenanceLoop(
             }
 
             ListedItem last = page.Items[^1];
-            query = query with { AfterKey = last.Key, AfterId = last.Object!.Id };
+            query = query with { AfterKey = last.Key, AfterId = GetRecord(last).Id };
         }
     }
 
@@ -146,26 +147,41 @@ internal sealed class S3MaintenanceLoop(
         await Parallel.ForEachAsync(
             candidates.GroupBy(static candidate => candidate.Item.Key),
             parallel,
-            ExpireKeyAsync
+            async (ofOneKey, _) =>
+            {
+                long removedOfKey = await ExpireKeyAsync(bucket, rules, ofOneKey, nowMs, token);
+                Interlocked.Add(ref removedCount, removedOfKey);
+            }
         );
         return removedCount;
+    }
 
-        async ValueTask ExpireKeyAsync(IEnumerable<Candidate> ofOneKey, CancellationToken _)
+    /// <summary>Removes the versions or uploads of one key that are due.</summary>
+    /// <returns>The number of uploads or versions that were removed.</returns>
+    private async Task<long> ExpireKeyAsync(
+        Bucket bucket,
+        LifecycleRule[] rules,
+        IEnumerable<Candidate> candidates,
+        long nowMs,
+        CancellationToken token
+    )
+    {
+        // The oldest version is expired first, so that a delete marker is alone by the time it is examined.
+        long removedCount = 0;
+        foreach (Candidate candidate in candidates.Reverse())
         {
-            // The oldest version is expired first, so that a delete marker is alone by the time it is examined.
-            foreach (Candidate candidate in ofOneKey.Reverse())
+            // Only an upload has an initiator.
+            bool isUpload = candidate.Item.Initiator != "";
+            bool isRemoved = isUpload
+                ? await AbortUploadIfDueAsync(bucket, rules, candidate.Item, nowMs, token)
+                : await ExpireVersionIfDueAsync(bucket, rules, candidate, nowMs, token);
+            if (isRemoved)
             {
-                // Only an upload has an initiator.
-                bool isUpload = candidate.Item.Initiator != "";
-                bool isRemoved = isUpload
-                    ? await AbortUploadIfDueAsync(bucket, rules, candidate.Item, nowMs, token)
-                    : await ExpireVersionIfDueAsync(bucket, rules, candidate, nowMs, token);
-                if (isRemoved)
-                {
-                    Interlocked.Increment(ref removedCount);
-                }
+                removedCount++;
             }
         }
+
+        return removedCount;
     }
 
     /// <summary>Expires a listed version if any rule says that it is due.</summary>
@@ -181,7 +197,7 @@ internal sealed class S3MaintenanceLoop(
         // The listing does not show whether a delete marker is alone, so this first check assumes that it is. The
         // bucket repeats the check on the actual state of the key.
         ListedItem item = candidate.Item;
-        ObjectRecord version = item.Object!;
+        ObjectRecord version = GetRecord(item);
         if (!IsDue(new VersionState(version, item.IsLatest, IsOnly: true)))
         {
             return false;
@@ -189,7 +205,8 @@ internal sealed class S3MaintenanceLoop(
 
         return await bucket.ExpireAsync(item.Key, version.Id, nowMs, IsDue, token);
 
-        bool IsDue(VersionState state) => rules.Any(rule => rule.IsDue(item.Key, state, candidate.Newer, nowMs, dayMs));
+        bool IsDue(VersionState state) =>
+            rules.Any(rule => rule.IsDue(item.Key, state, candidate.NewerNoncurrentCount, nowMs, dayMs));
     }
 
     /// <summary>Aborts an incomplete upload if any rule says that it is due.</summary>
@@ -202,7 +219,7 @@ internal sealed class S3MaintenanceLoop(
         CancellationToken token
     )
     {
-        ObjectRecord template = upload.Object!;
+        ObjectRecord template = GetRecord(upload);
         bool isDue = rules.Any(rule => rule.GetAbortTime(upload.Key, template.ModifiedMs, dayMs) <= nowMs);
         if (!isDue)
         {
@@ -220,9 +237,16 @@ internal sealed class S3MaintenanceLoop(
         }
     }
 
+    /// <summary>Returns the record of a listed version or upload.</summary>
+    private static ObjectRecord GetRecord(ListedItem item)
+    {
+        Invariant.Require(item.Object is not null, "a listing without a delimiter has no common prefixes");
+        return item.Object;
+    }
+
     /// <summary>A listed version or upload.</summary>
-    /// <param name="Newer">The number of noncurrent versions of its key that are newer than it.</param>
-    private readonly record struct Candidate(ListedItem Item, int Newer);
+    /// <param name="NewerNoncurrentCount">The number of noncurrent versions of its key that are newer than it.</param>
+    private readonly record struct Candidate(ListedItem Item, int NewerNoncurrentCount);
 
     /// <summary>Counts the noncurrent versions of each key, which are listed newest first and can span pages.</summary>
     private sealed class NoncurrentCounter
@@ -244,11 +268,11 @@ internal sealed class S3MaintenanceLoop(
 
                 if (item.IsLatest)
                 {
-                    candidates.Add(new Candidate(item, Newer: 0));
+                    candidates.Add(new Candidate(item, NewerNoncurrentCount: 0));
                 }
                 else
                 {
-                    candidates.Add(new Candidate(item, Newer: _count));
+                    candidates.Add(new Candidate(item, NewerNoncurrentCount: _count));
                     _count++;
                 }
             }

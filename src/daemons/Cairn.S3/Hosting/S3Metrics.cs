@@ -29,11 +29,11 @@ internal sealed class S3Metrics
     private long _started;
     private long _finished;
     private long _failed;
-    private long _deferred;
+    private long _maintenanceErrors;
 
     public void Start() => Interlocked.Increment(ref _started);
 
-    public void CountDeferred() => Interlocked.Increment(ref _deferred);
+    public void CountDeferred() => Interlocked.Increment(ref _maintenanceErrors);
 
     public void Finish(string operation, bool hasFailed, long bytes, TimeSpan elapsed)
     {
@@ -62,25 +62,30 @@ internal sealed class S3Metrics
         {
             const string FailedHelp = "Requests that failed in the gateway or the cluster, or were aborted.";
             long active = Interlocked.Read(ref _started) - _finished;
-            long deferred = Interlocked.Read(ref _deferred);
+            long maintenanceErrors = Interlocked.Read(ref _maintenanceErrors);
             page.AddCounter("ceph_rgw_req", "Requests.").Add(_finished);
             page.AddCounter("ceph_rgw_failed_req", FailedHelp).Add(_failed);
             page.AddGauge("ceph_rgw_qactive", "Requests in progress.").Add(active);
-            page.AddCounter("cairn_s3_maintenance_errors_total", "Failures of background work.").Add(deferred);
+            page.AddCounter("cairn_s3_maintenance_errors_total", "Failures of background work.").Add(maintenanceErrors);
 
             foreach ((string name, Totals totals) in _operations)
             {
-                // The names are those of Ceph's S3 gateway, RGW.
-                string prefix = $"ceph_rgw_op_{name}";
-                AddOperation(page, name, totals, new MetricNames($"{prefix}_ops", $"{prefix}_bytes", $"{prefix}_lat"));
-
-                // Ceph 19 renamed the metrics of reads and writes, so those are also exported under their old names.
-                if (name is "get_obj" or "put_obj")
-                {
-                    string old = name == "get_obj" ? "ceph_rgw_get" : "ceph_rgw_put";
-                    AddOperation(page, name, totals, new MetricNames(old, $"{old}_b", $"{old}_initial_lat"));
-                }
+                AddUnderRgwNames(page, name, totals);
             }
+        }
+    }
+
+    /// <summary>Adds the totals of one kind of operation under the names that Ceph's S3 gateway, RGW, uses.</summary>
+    private static void AddUnderRgwNames(MetricPage page, string name, Totals totals)
+    {
+        string prefix = $"ceph_rgw_op_{name}";
+        AddOperation(page, name, totals, new MetricNames($"{prefix}_ops", $"{prefix}_bytes", $"{prefix}_lat"));
+
+        // Ceph 19 renamed the metrics of reads and writes, so those are also exported under their old names.
+        if (name is "get_obj" or "put_obj")
+        {
+            string old = name == "get_obj" ? "ceph_rgw_get" : "ceph_rgw_put";
+            AddOperation(page, name, totals, new MetricNames(old, $"{old}_b", $"{old}_initial_lat"));
         }
     }
 

@@ -19,7 +19,7 @@ internal sealed class PayloadVerifier : IDisposable
     private readonly string _checksumAlgorithm;
 
     /// <summary>The checksum in the headers. One in a trailer is known only at the end of the body.</summary>
-    private readonly string? _expectedChecksum;
+    private readonly string? _expectedHeaderChecksum;
 
     /// <summary>Parses what the headers claim about the body, and prepares the hashes that will verify it.</summary>
     /// <param name="algorithm">The checksum that a multipart upload requires.</param>
@@ -28,14 +28,9 @@ internal sealed class PayloadVerifier : IDisposable
     {
         // This header is either the SHA-256 of the body, or a keyword that says how the body is encoded and signed.
         string contentSha256 = request["x-amz-content-sha256"] ?? SignatureV4.UnsignedPayload;
-        bool hasSignedChunks =
-            contentSha256 is "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" or "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER";
+        bool hasSignedChunks = AnnouncesSignedChunks(contentSha256);
         bool isChunked = hasSignedChunks || contentSha256 == "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
-        if (!isChunked && contentSha256 != SignatureV4.UnsignedPayload)
-        {
-            Require(IsSha256(contentSha256), InvalidArgument, "x-amz-content-sha256 is invalid.");
-            _expectedSha256 = contentSha256;
-        }
+        _expectedSha256 = isChunked ? null : ParseExpectedSha256(contentSha256);
 
         Require(!hasSignedChunks || signer is not null, InvalidRequest, "Signed chunks need Signature Version 4.");
         string? trailer = ParseTrailerName(request, contentSha256);
@@ -45,15 +40,9 @@ internal sealed class PayloadVerifier : IDisposable
         ChecksumChoice checksum = ChooseChecksum(request, trailer, algorithm, hasChecksum);
         IsChecksumRequested = checksum.Algorithm is not null;
         _checksumAlgorithm = checksum.Algorithm ?? S3Checksum.Default;
-        _expectedChecksum = checksum.ExpectedValue;
+        _expectedHeaderChecksum = checksum.ExpectedValue;
 
-        // The MD5 is always computed, because the ETag is derived from it.
-        AddHash("MD5");
-        AddHash(_checksumAlgorithm);
-        if (_expectedSha256 is not null)
-        {
-            AddHash("SHA256");
-        }
+        AddRequiredHashes();
 
         if (isChunked)
         {
@@ -96,7 +85,8 @@ internal sealed class PayloadVerifier : IDisposable
     public void Finish()
     {
         // The expected checksum is in the trailer of a chunked body, in the headers, or nowhere.
-        string? expectedChecksum = _decoder?.Finish() ?? _expectedChecksum;
+        string? trailerChecksum = _decoder?.Finish();
+        string? expectedChecksum = trailerChecksum ?? _expectedHeaderChecksum;
         Dictionary<string, byte[]> digests = _hashes.ToDictionary(
             static hash => hash.Key,
             static hash => hash.Value.Finish()
@@ -134,6 +124,21 @@ internal sealed class PayloadVerifier : IDisposable
         {
             hash.Dispose();
         }
+    }
+
+    private static bool AnnouncesSignedChunks(string contentSha256) =>
+        contentSha256 is "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" or "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER";
+
+    /// <returns>The SHA-256 that a body without chunks must have, or null if the body is unsigned.</returns>
+    private static string? ParseExpectedSha256(string contentSha256)
+    {
+        if (contentSha256 == SignatureV4.UnsignedPayload)
+        {
+            return null;
+        }
+
+        Require(IsSha256(contentSha256), InvalidArgument, "x-amz-content-sha256 is invalid.");
+        return contentSha256;
     }
 
     private static bool IsSha256(string text) =>
@@ -190,27 +195,35 @@ internal sealed class PayloadVerifier : IDisposable
         bool headersDescribeBody
     )
     {
-        string? sentAlgorithm = null;
-        string? sentValue = null;
-        if (headersDescribeBody)
-        {
-            (sentAlgorithm, sentValue) = FindChecksum(request);
-        }
-
-        if (trailer is not null)
-        {
-            Require(sentAlgorithm is null, InvalidRequest, "A request can have only one checksum.");
-            sentAlgorithm = S3Checksum.ParseAlgorithm(trailer[S3Checksum.HeaderPrefix.Length..]);
-        }
+        ChecksumChoice sent = FindSentChecksum(request, trailer, headersDescribeBody);
 
         string? announcedAlgorithm = headersDescribeBody
             ? S3Checksum.ParseAlgorithm(request["x-amz-sdk-checksum-algorithm"])
             : null;
 
-        string? algorithm = requiredAlgorithm ?? sentAlgorithm ?? announcedAlgorithm;
-        RequireSameAlgorithm(algorithm, sentAlgorithm);
+        string? algorithm = requiredAlgorithm ?? sent.Algorithm ?? announcedAlgorithm;
+        RequireSameAlgorithm(algorithm, sent.Algorithm);
         RequireSameAlgorithm(algorithm, announcedAlgorithm);
-        return new ChecksumChoice(algorithm, sentValue);
+        return new ChecksumChoice(algorithm, sent.ExpectedValue);
+    }
+
+    /// <summary>Finds the checksum in the headers, or the algorithm of the one that the trailer will have.</summary>
+    private static ChecksumChoice FindSentChecksum(S3Request request, string? trailerName, bool headersDescribeBody)
+    {
+        string? algorithm = null;
+        string? value = null;
+        if (headersDescribeBody)
+        {
+            (algorithm, value) = FindChecksum(request);
+        }
+
+        if (trailerName is not null)
+        {
+            Require(algorithm is null, InvalidRequest, "A request can have only one checksum.");
+            algorithm = S3Checksum.ParseAlgorithm(trailerName[S3Checksum.HeaderPrefix.Length..]);
+        }
+
+        return new ChecksumChoice(algorithm, value);
     }
 
     /// <summary>Finds the checksum in the headers. A placeholder selects the algorithm, but has no value.</summary>
@@ -245,6 +258,17 @@ internal sealed class PayloadVerifier : IDisposable
             XAmzContentSHA256Mismatch,
             "The body does not match x-amz-content-sha256."
         );
+    }
+
+    /// <summary>Adds the hashes that verification needs. The MD5 is always one, because the ETag needs it.</summary>
+    private void AddRequiredHashes()
+    {
+        AddHash("MD5");
+        AddHash(_checksumAlgorithm);
+        if (_expectedSha256 is not null)
+        {
+            AddHash("SHA256");
+        }
     }
 
     private void AddHash(string algorithm)

@@ -85,14 +85,24 @@ internal static class PostPolicy
 
             string name = ParseFieldName(terms[1]);
             covered.Add(name);
-            string value = fields.GetValueOrDefault(name) ?? "";
-            bool isSatisfied = IsSatisfied(kind, name, value, wanted: terms[2]);
-            Require(isSatisfied, AccessDenied, $"The field {name} does not satisfy the policy.");
+            RequireSatisfied(fields, name, kind, wanted: terms[2]);
         }
 
+        RequireAllCovered(fields, covered);
+        return (minLength, maxLength);
+    }
+
+    /// <summary>Refuses a field that does not satisfy a condition. A missing field counts as empty.</summary>
+    private static void RequireSatisfied(Dictionary<string, string> fields, string name, string kind, string wanted)
+    {
+        string value = fields.GetValueOrDefault(name) ?? "";
+        Require(IsSatisfied(kind, name, value, wanted), AccessDenied, $"The field {name} does not satisfy the policy.");
+    }
+
+    private static void RequireAllCovered(Dictionary<string, string> fields, HashSet<string> covered)
+    {
         string? uncovered = fields.Keys.FirstOrDefault(name => !covered.Contains(name) && NeedsCondition(name));
         Require(uncovered is null, AccessDenied, $"The policy has no condition for the field {uncovered}.");
-        return (minLength, maxLength);
     }
 
     private static string GetField(Dictionary<string, string> fields, string name) =>

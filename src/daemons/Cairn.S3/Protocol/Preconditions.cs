@@ -48,28 +48,32 @@ internal sealed record Preconditions(
         long? first = TryParseNumber(from);
         long? last = TryParseNumber(to);
 
-        // Unlike the last byte in the header, the end is exclusive.
-        long start;
-        long end;
+        // The form bytes=-N asks for the last N bytes.
         if (from == "" && last is not null)
         {
-            // The form bytes=-N asks for the last N bytes.
-            start = Math.Max(0, size - last.Value);
-            end = size;
-        }
-        else if (first is not null && (to == "" || last >= first))
-        {
-            // The forms bytes=FIRST- and bytes=FIRST-LAST extend at most to the end of the object.
-            start = first.Value;
-            end = Math.Min(last ?? size, size - 1) + 1;
-        }
-        else
-        {
-            return null;
+            return ToOffsetAndLength(start: Math.Max(0, size - last.Value), exclusiveEnd: size);
         }
 
-        Require(start < end, InvalidRange, "The range is not satisfiable.");
-        return (start, end - start);
+        // The form bytes=FIRST- extends to the end of the object.
+        if (first is not null && to == "")
+        {
+            return ToOffsetAndLength(start: first.Value, exclusiveEnd: size);
+        }
+
+        // The form bytes=FIRST-LAST includes the last byte, but extends at most to the end of the object.
+        if (first is not null && last is not null && first.Value <= last.Value)
+        {
+            long lastExisting = Math.Min(last.Value, size - 1);
+            return ToOffsetAndLength(start: first.Value, exclusiveEnd: lastExisting + 1);
+        }
+
+        return null;
+    }
+
+    private static (long Offset, long Length) ToOffsetAndLength(long start, long exclusiveEnd)
+    {
+        Require(start < exclusiveEnd, InvalidRange, "The range is not satisfiable.");
+        return (start, exclusiveEnd - start);
     }
 
     /// <summary>

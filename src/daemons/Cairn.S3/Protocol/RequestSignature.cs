@@ -22,9 +22,8 @@ internal abstract class RequestSignature(string accessKey)
         string? header = request["authorization"];
         bool isPresignedV4 = request.Query.ContainsKey("X-Amz-Algorithm");
         bool isPresignedV2 = request.Query.ContainsKey("AWSAccessKeyId");
-        bool isPresigned = isPresignedV4 || isPresignedV2;
-        bool hasSeveral = (header is not null && isPresigned) || (isPresignedV4 && isPresignedV2);
-        Require(!hasSeveral, InvalidArgument, "A request can have only one signature.");
+        int signatureCount = (header is not null ? 1 : 0) + (isPresignedV4 ? 1 : 0) + (isPresignedV2 ? 1 : 0);
+        Require(signatureCount <= 1, InvalidArgument, "A request can have only one signature.");
 
         if (header is not null)
         {

@@ -173,12 +173,7 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
     /// </summary>
     private static ulong Shift(string algorithm, int bits, ulong crc, long length)
     {
-        ulong polynomial = algorithm switch
-        {
-            "CRC32" => 0xEDB88320,
-            "CRC32C" => 0x82F63B78,
-            _ => 0x9A6C9329AC4BC9B5, // CRC64NVME
-        };
+        ulong polynomial = GetReflectedPolynomial(algorithm);
 
         // In the reflected representation, the highest bit is x^0, and each shift to the right multiplies by x.
         ulong one = 1UL << (bits - 1);
@@ -199,6 +194,14 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
 
         return crc;
     }
+
+    private static ulong GetReflectedPolynomial(string algorithm) =>
+        algorithm switch
+        {
+            "CRC32" => 0xEDB88320,
+            "CRC32C" => 0x82F63B78,
+            _ => 0x9A6C9329AC4BC9B5, // CRC64NVME
+        };
 
     /// <summary>Multiplies two reflected polynomials modulo a third.</summary>
     /// <param name="one">The bit that stands for x^0.</param>

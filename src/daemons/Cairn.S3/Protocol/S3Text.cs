@@ -33,12 +33,7 @@ internal static class S3Text
         {
             // A percent sign that is not followed by two hexadecimal digits stands for itself.
             byte next = bytes[i];
-            bool isEscape =
-                next == '%'
-                && i + 2 < bytes.Length
-                && char.IsAsciiHexDigit(text[i + 1])
-                && char.IsAsciiHexDigit(text[i + 2]);
-            if (isEscape)
+            if (next == '%' && StartsWithTwoHexDigits(text.AsSpan(i + 1)))
             {
                 next = byte.Parse(text.AsSpan(i + 1, 2), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
                 i += 2;
@@ -52,6 +47,9 @@ internal static class S3Text
         Require(Utf8.IsValid(decoded) && !decoded.Contains((byte)0), InvalidURI, "Couldn't parse the specified URI.");
         return Encoding.UTF8.GetString(decoded);
     }
+
+    private static bool StartsWithTwoHexDigits(ReadOnlySpan<char> text) =>
+        text.Length >= 2 && char.IsAsciiHexDigit(text[0]) && char.IsAsciiHexDigit(text[1]);
 
     public static string EscapePath(string path) =>
         Uri.EscapeDataString(path).Replace("%2F", "/", StringComparison.Ordinal);

@@ -42,11 +42,7 @@ internal static class S3Xml
     /// <param name="root">The required name of the root.</param>
     public static XElement ParseXml(byte[] document, string root)
     {
-        // The reader parses a tag as a whole, and one with a million attributes takes hundreds of megabytes.
-        foreach (Range tag in document.AsSpan().Split((byte)'<'))
-        {
-            Require(tag.End.Value - tag.Start.Value <= MaxTagBytes, MalformedXML, "A tag or a text is too long.");
-        }
+        RequireShortTags(document);
 
         try
         {
@@ -60,6 +56,18 @@ internal static class S3Xml
                 MalformedXML,
                 $"The XML is not well-formed at line {e.LineNumber}, position {e.LinePosition}."
             );
+        }
+    }
+
+    /// <summary>
+    /// Limits the distance from each opening angle bracket to the next. The XML reader parses a tag as a whole, and one
+    /// with a million attributes takes hundreds of megabytes.
+    /// </summary>
+    private static void RequireShortTags(byte[] document)
+    {
+        foreach (Range tag in document.AsSpan().Split((byte)'<'))
+        {
+            Require(tag.End.Value - tag.Start.Value <= MaxTagBytes, MalformedXML, "A tag or a text is too long.");
         }
     }
 
@@ -174,12 +182,8 @@ internal static class S3Xml
             {
                 elementCount++;
                 RequireWithinLimits(depth: openElements.Count, elementCount, reader.AttributeCount);
-                RequireBlank(textSinceLastTag.ToString());
-
-                XElement element = new(reader.LocalName);
-                openElements.Peek().Add(element);
-                openElements.Push(element);
-                textSinceLastTag.Clear();
+                RequireBlank(TakeText(textSinceLastTag));
+                OpenChild(openElements, reader.LocalName);
             }
 
             // A text can arrive as several nodes, for example around a comment. The value of a tag is empty.
@@ -194,12 +198,27 @@ internal static class S3Xml
             if (reader.IsEmptyElement || reader.NodeType == XmlNodeType.EndElement)
             {
                 XElement closed = openElements.Pop();
-                SetText(closed, textSinceLastTag.ToString());
-                textSinceLastTag.Clear();
+                SetText(closed, TakeText(textSinceLastTag));
             }
         }
 
         return openElements.Pop();
+    }
+
+    /// <summary>Adds a child to the innermost open element, and makes that child the innermost one.</summary>
+    private static void OpenChild(Stack<XElement> openElements, string name)
+    {
+        XElement child = new(name);
+        openElements.Peek().Add(child);
+        openElements.Push(child);
+    }
+
+    /// <summary>Returns the collected text, and clears the builder.</summary>
+    private static string TakeText(StringBuilder builder)
+    {
+        string text = builder.ToString();
+        builder.Clear();
+        return text;
     }
 
     private static void RequireWithinLimits(int depth, int elementCount, int attributeCount)

@@ -32,8 +32,10 @@ internal sealed class SignatureV4 : RequestSignature
     private readonly string _time;
     private readonly string _signature;
 
-    /// <summary>Returns the texts that the client may have signed. The signature must match one of them.</summary>
-    private readonly Func<SignatureV4, IEnumerable<string>> _getSignedTexts;
+    /// <summary>
+    /// Given the time and the scope, returns the texts that the client may have signed. The signature must match one.
+    /// </summary>
+    private readonly Func<string, IEnumerable<string>> _getSignedTexts;
 
     /// <summary>
     /// Creates a signature from the parts of its credential, which are the access key followed by the scope.
@@ -42,7 +44,7 @@ internal sealed class SignatureV4 : RequestSignature
         string[] credential,
         long timeMs,
         string signature,
-        Func<SignatureV4, IEnumerable<string>> getSignedTexts
+        Func<string, IEnumerable<string>> getSignedTexts
     )
         : base(credential[0])
     {
@@ -101,13 +103,7 @@ internal sealed class SignatureV4 : RequestSignature
             AuthorizationQueryParametersError,
             "X-Amz-Algorithm or X-Amz-Date is invalid."
         );
-        Require(
-            lifetimeSeconds <= MaxLifetimeSeconds,
-            AccessDenied,
-            "X-Amz-Expires must be between 0 and 604800 seconds."
-        );
-        Require(timeMs <= nowMs + MaxSkewMs, AccessDenied, "The request is not valid yet.");
-        Require(nowMs < timeMs + (lifetimeSeconds * 1000), AccessDenied, "The request has expired.");
+        RequireValidNow(signedAtMs: timeMs.Value, lifetimeSeconds, nowMs);
 
         string payloadHash = request.GetQuery("X-Amz-Content-Sha256") ?? UnsignedPayload;
         string credential = GetQueryField(request, "Credential");
@@ -122,6 +118,19 @@ internal sealed class SignatureV4 : RequestSignature
         }
 
         return result;
+    }
+
+    /// <summary>Refuses a presigned URL whose lifetime is invalid, has not begun, or has ended.</summary>
+    private static void RequireValidNow(long signedAtMs, long? lifetimeSeconds, long nowMs)
+    {
+        if (lifetimeSeconds is null || lifetimeSeconds.Value > MaxLifetimeSeconds)
+        {
+            throw new S3Exception(AccessDenied, "X-Amz-Expires must be between 0 and 604800 seconds.");
+        }
+
+        long expiresAtMs = signedAtMs + (lifetimeSeconds.Value * 1000);
+        Require(signedAtMs <= nowMs + MaxSkewMs, AccessDenied, "The request is not valid yet.");
+        Require(nowMs < expiresAtMs, AccessDenied, "The request has expired.");
     }
 
     public static SignatureV4 FromForm(string credential, string date, string signature, string policy)
@@ -149,10 +158,13 @@ internal sealed class SignatureV4 : RequestSignature
             key = HMACSHA256.HashData(key, Encoding.UTF8.GetBytes(part));
         }
 
-        bool isMatch = _getSignedTexts(this).Any(text => AreEqual(Sign(key, text), _signature));
+        bool isMatch = _getSignedTexts(TimeAndScope).Any(text => AreEqual(Sign(key, text), _signature));
         RequireMatch(isMatch);
         return new ChunkSigner(key, TimeAndScope, _signature);
     }
+
+    private static IEnumerable<string> GetStringsToSign(IEnumerable<string> canonicalRequests, string timeAndScope) =>
+        canonicalRequests.Select(request => $"{Algorithm}\n{timeAndScope}\n{Hash(request)}");
 
     /// <summary>Returns the time that a request claims. The header x-amz-date takes precedence over Date.</summary>
     private static long? TryParseRequestTime(S3Request request, string? amzDate)
@@ -201,18 +213,12 @@ internal sealed class SignatureV4 : RequestSignature
 
         // Some clients sign the path as they have sent it, although it is not in the canonical form.
         string[] paths = [EscapePath(request.Path), request.RawPath];
-        return new SignatureV4(credential.Split('/'), timeMs, signature, GetSignedTexts);
-
-        // Verification calls this function with the new signature, which has the time and the scope.
-        IEnumerable<string> GetSignedTexts(SignatureV4 self)
-        {
-            foreach (string path in paths.Distinct())
-            {
-                string canonicalRequest =
-                    $"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payloadHash}";
-                yield return $"{Algorithm}\n{self.TimeAndScope}\n{Hash(canonicalRequest)}";
-            }
-        }
+        IEnumerable<string> canonicalRequests = paths
+            .Distinct()
+            .Select(path => $"{request.Method}\n{path}\n{query}\n{headers}\n{signedHeaders}\n{payloadHash}");
+        return new SignatureV4(credential.Split('/'), timeMs, signature, getSignedTexts: timeAndScope =>
+            GetStringsToSign(canonicalRequests, timeAndScope)
+        );
     }
 
     /// <summary>Refuses a list of signed headers that omits a required one, repeats one, or is too long.</summary>

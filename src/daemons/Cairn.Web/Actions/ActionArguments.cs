@@ -200,7 +200,8 @@ internal sealed class ActionArguments
             return [];
         }
 
-        if (kind == FieldKind.Flag && value.ValueKind is JsonValueKind.True or JsonValueKind.False)
+        bool isBoolean = value.ValueKind is JsonValueKind.True or JsonValueKind.False;
+        if (kind == FieldKind.Flag && isBoolean)
         {
             return value.GetBoolean() ? ["true"] : [];
         }

@@ -117,12 +117,7 @@ internal static class ClusterActions
         (PoolInfo pool, PoolUsage? usage) = await FindPoolAsync(context);
         string setting = context["setting"];
         string value = context["value"];
-        IReadOnlyDictionary<string, string> settings = await context.Admin.Pools.GetSettingsAsync(
-            pool.Name,
-            setting,
-            context.Token
-        );
-        string current = settings[setting];
+        string current = await GetSettingAsync(context, pool.Name, setting);
 
         bool reducesRedundancy = ReducesRedundancy(setting, current, value);
         string warning = reducesRedundancy
@@ -136,6 +131,16 @@ internal static class ClusterActions
 
         ChangePreview preview = await context.Admin.Previews.SetPoolAsync(pool.Name, setting, value, context.Token);
         return OsdActions.WithPreview(plan, preview);
+    }
+
+    private static async Task<string> GetSettingAsync(PlanContext context, string poolName, string setting)
+    {
+        IReadOnlyDictionary<string, string> settings = await context.Admin.Pools.GetSettingsAsync(
+            poolName,
+            setting,
+            context.Token
+        );
+        return settings[setting];
     }
 
     private static bool ReducesRedundancy(string setting, string current, string value)

@@ -91,11 +91,10 @@ internal static class OsdActions
         OsdInfo osd = map.Osds.FirstOrDefault(o => o.Id == id)
             ?? throw new AdminException(ErrorCode.OsdNotFound, $"osd.{id} does not exist");
 
-        IReadOnlyList<HostInfo> hosts = await context.Admin.Hosts.ListAsync(context.Token);
-        HostInfo? host = hosts.FirstOrDefault(h => h.Osds.Contains(id));
+        string hostName = await FindHostNameAsync(context, id) ?? "its host";
 
         bool skipDrain = context.Arguments.IsSet("now");
-        string[] effects = DescribeReplacement(osd, host?.Host ?? "its host", skipDrain);
+        string[] effects = DescribeReplacement(osd, hostName, skipDrain);
         ActionPlan plan = new(
             job => ReportStartAsync(context.Admin.Operations.ReplaceAsync(id, skipDrain, job.Token)),
             effects
@@ -114,19 +113,20 @@ internal static class OsdActions
         return WithPreview(plan, preview);
     }
 
+    private static async Task<string?> FindHostNameAsync(PlanContext context, int osdId)
+    {
+        IReadOnlyList<HostInfo> hosts = await context.Admin.Hosts.ListAsync(context.Token);
+        return hosts.FirstOrDefault(host => host.Osds.Contains(osdId))?.Host;
+    }
+
     /// <summary>
     /// Returns the sentences that say what a replacement destroys, how it affects redundancy, and what to do next.
     /// </summary>
     private static string[] DescribeReplacement(OsdInfo osd, string host, bool skipDrain)
     {
-        string firstSteps = "";
-        if (osd.Up)
-        {
-            firstSteps = skipDrain ? "stopped and " : "drained, stopped and ";
-        }
-
         string loss =
-            $"osd.{osd.Id} is {firstSteps}destroyed as soon as the monitors find that no PG depends on it. "
+            $"osd.{osd.Id} is {DescribeReplacementSteps(osd, skipDrain)} "
+            + "as soon as the monitors find that no PG depends on it. "
             + "Whatever is on its disk is then lost.";
 
         bool isDrainedFirst = osd.Up && !skipDrain;
@@ -139,6 +139,16 @@ internal static class OsdActions
             "When the operation has completed, swap the disk, "
             + $"and run `cairn-bootstrap-osd --id {osd.Id} --block DISK` on {host}.";
         return [loss, redundancy, nextStep];
+    }
+
+    private static string DescribeReplacementSteps(OsdInfo osd, bool skipDrain)
+    {
+        if (!osd.Up)
+        {
+            return "destroyed";
+        }
+
+        return skipDrain ? "stopped and destroyed" : "drained, stopped and destroyed";
     }
 
     private static async Task<ActionPlan> PlanDrainAsync(PlanContext context)

@@ -223,21 +223,31 @@ internal sealed class ApiHandler(
         string reader = isShared ? "" : $"{session.User}";
         string parameters = string.Join('/', values.Select(Uri.EscapeDataString));
         QueryKey key = new(query.Name, reader, parameters);
-        return session.Account.UseAsync(_ => cache.GetAsync(key, FetchAsync, sampler.Outage));
+        return session.Account.UseAsync(_ =>
+            cache.GetAsync(key, token => FetchAnswerAsync(session, query, values, isShared, token), sampler.Outage)
+        );
+    }
 
-        Task<ResponseBody> FetchAsync(CancellationToken token)
+    /// <summary>
+    /// Sends a query as the user. A shared answer must not depend on who has asked for it first, so the console fetches
+    /// that as itself.
+    /// </summary>
+    private Task<ResponseBody> FetchAnswerAsync(
+        Session session,
+        ConsoleQuery query,
+        string[] values,
+        bool isShared,
+        CancellationToken token
+    )
+    {
+        if (isShared)
         {
-            // A shared answer must not depend on who has asked for it first, so the console fetches it as itself.
-            if (isShared)
-            {
-                return FetchWithAsync(console, token);
-            }
-
-            return session.Account.UseAsync(user => FetchWithAsync(user, token));
+            return query.FetchAsync(new QueryContext(console, sampler, CanReadStatus: true, values, time, token));
         }
 
-        Task<ResponseBody> FetchWithAsync(CairnAdmin admin, CancellationToken token) =>
-            query.FetchAsync(new QueryContext(admin, sampler, CanReadStatus: isShared, values, time, token));
+        return session.Account.UseAsync(user =>
+            query.FetchAsync(new QueryContext(user, sampler, CanReadStatus: false, values, time, token))
+        );
     }
 
     /// <summary>Plans an action as the user, and shows the plan.</summary>
@@ -336,7 +346,8 @@ internal sealed class ApiHandler(
             // A result that has been delivered is not kept, because it may contain a secret.
             session.Account.Forget(job);
 
-            // A user whose rights were revoked during the job gets an authentication error instead of the result.
+            // If the user's rights were revoked during the job, the session is checked again. That throws an
+            // authentication error, which replaces the result.
             if (job.IsRevoked)
             {
                 sessions.Require(context);

@@ -88,13 +88,7 @@ internal static class WebCommandLine
             return;
         }
 
-        // Without a timeout, requests would pile up during an outage.
-        CairnClientOptions options = CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), WebAdmin.Client) with
-        {
-            OperationTimeout = TimeSpan.FromSeconds(30),
-            TlsDirectory = parsed.GetValue(Tls),
-        };
-        await using CairnAdmin admin = new(options);
+        await using CairnAdmin admin = new(LoadClientOptions(parsed));
         await using SessionRegistry sessions = new(admin, admin.Web.OpenGate(), time, logger);
         QueryCache cache = new(time);
         ClusterSampler sampler = new(admin, cache, stateDirectory: parsed.GetValue(State), time, logger);
@@ -103,15 +97,7 @@ internal static class WebCommandLine
         ApiHandler api = new(admin, sessions, cache, sampler, hasOidc: oidc is not null, time, logger);
 
         await using WebApplication server = CreateServer(parsed, admin.Auth.TlsDirectory, api, oidc, time, logger);
-        server.Use(StaticAssets.ServeAsync);
-        if (oidc is not null)
-        {
-            OidcLogin.AddTo(server);
-        }
-
-        server.UseRouting();
-        server.Use(api.ServeAsync);
-        ApiEndpoints.Map(server);
+        AddMiddlewareAndRoutes(server, api, hasOidc: oidc is not null);
 
         await server.StartAsync(stopping);
         foreach (string url in server.Urls.ToList())
@@ -120,6 +106,29 @@ internal static class WebCommandLine
         }
 
         await RunUntilStoppedAsync(server, sampler, sessions, stopping);
+    }
+
+    private static CairnClientOptions LoadClientOptions(ParseResult parsed)
+    {
+        // Without a timeout, requests would pile up during an outage.
+        return CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), WebAdmin.Client) with
+        {
+            OperationTimeout = TimeSpan.FromSeconds(30),
+            TlsDirectory = parsed.GetValue(Tls),
+        };
+    }
+
+    private static void AddMiddlewareAndRoutes(WebApplication server, ApiHandler api, bool hasOidc)
+    {
+        server.Use(StaticAssets.ServeAsync);
+        if (hasOidc)
+        {
+            OidcLogin.AddTo(server);
+        }
+
+        server.UseRouting();
+        server.Use(api.ServeAsync);
+        ApiEndpoints.Map(server);
     }
 
     /// <summary>
@@ -173,16 +182,7 @@ internal static class WebCommandLine
 
         ServerCertificate? certificate = https.Length == 0 ? null : LoadCertificate(parsed, tlsDirectory, logger);
 
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
-            new WebApplicationOptions { ApplicationName = "cairn" }
-        );
-        DaemonHost.AddLogging(builder.Logging, time);
-        builder.Services.AddSystemdNotifications();
-        builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(3));
-        builder.Services.AddRoutingCore();
-        builder.Services.AddSingleton(api);
-        builder.Services.AddSingleton<AddressLimiter>();
-        oidc?.Register(builder);
+        WebApplicationBuilder builder = CreateBuilderWithServices(api, oidc, time);
 
         builder.WebHost.UseKestrelCore();
         builder.WebHost.UseKestrelHttpsConfiguration();
@@ -194,6 +194,21 @@ internal static class WebCommandLine
             Listen(kestrel, http, https, certificate);
         });
         return builder.Build();
+    }
+
+    private static WebApplicationBuilder CreateBuilderWithServices(ApiHandler api, OidcLogin? oidc, TimeProvider time)
+    {
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
+            new WebApplicationOptions { ApplicationName = "cairn" }
+        );
+        DaemonHost.AddLogging(builder.Logging, time);
+        builder.Services.AddSystemdNotifications();
+        builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(3));
+        builder.Services.AddRoutingCore();
+        builder.Services.AddSingleton(api);
+        builder.Services.AddSingleton<AddressLimiter>();
+        oidc?.Register(builder);
+        return builder;
     }
 
     /// <summary>Loads the certificate that was given with --cert, or else that of the console's own client.</summary>

@@ -61,13 +61,7 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
                 );
             }
 
-            // The list also has the completed jobs, for the user to look at. If it is full, the oldest of those makes
-            // room.
-            if (_jobs.Count >= MaxJobs)
-            {
-                Job oldestCompleted = _jobs.First(static job => job.Result.IsCompleted);
-                _jobs.Remove(oldestCompleted);
-            }
+            MakeRoomForJob();
 
             Job started = new(command, time.GetUtcNow(), session.IsAdmitted, RunAsUserAsync);
             _jobs.Add(started);
@@ -76,6 +70,19 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
 
         // A job starts as soon as it is created, so it moves to the thread pool in order not to run under the lock.
         Task<string> RunAsUserAsync(JobContext context) => Task.Run(() => UseAsync(user => run(user, context)));
+    }
+
+    /// <summary>
+    /// Removes the oldest completed job if the list of jobs is full. Completed jobs are otherwise kept for the user to
+    /// look at. The caller holds the lock.
+    /// </summary>
+    private void MakeRoomForJob()
+    {
+        if (_jobs.Count >= MaxJobs)
+        {
+            Job oldestCompleted = _jobs.First(static job => job.Result.IsCompleted);
+            _jobs.Remove(oldestCompleted);
+        }
     }
 
     public void Forget(Job job)

@@ -62,7 +62,7 @@ internal sealed class ClusterSampler(
     /// </summary>
     public async Task RunAsync(CancellationToken stopping)
     {
-        _capacity = Load();
+        _capacity = LoadCapacityHistory();
         using PeriodicTimer timer = new(Interval, time);
         for (long tick = 0; ; tick++)
         {
@@ -135,12 +135,18 @@ internal sealed class ClusterSampler(
             WriteMs: GetLatency(writes)
         );
 
+        AddToHistory(sample);
+    }
+
+    /// <summary>Appends a sample to the load history, and drops the samples that have expired.</summary>
+    private void AddToHistory(LoadSample newest)
+    {
         // Samples from the future are dropped too, so that the history stays in order if the clock is set back.
-        long oldest = now - LoadHistorySeconds;
-        ImmutableArray<LoadSample> kept = History.Samples.RemoveAll(s =>
-            s.UnixSeconds >= now || s.UnixSeconds < oldest
+        long oldestKept = newest.UnixSeconds - LoadHistorySeconds;
+        ImmutableArray<LoadSample> kept = History.Samples.RemoveAll(sample =>
+            sample.UnixSeconds < oldestKept || sample.UnixSeconds >= newest.UnixSeconds
         );
-        History = new ClusterHistory(kept.Add(sample), _forecast);
+        History = new ClusterHistory(kept.Add(newest), _forecast);
     }
 
     private async Task SampleStateAsync()
@@ -189,14 +195,25 @@ internal sealed class ClusterSampler(
         _capacity = previous.Add(now, used);
         _forecast = _capacity.Forecast(now, used, room);
 
-        // The history is saved only if there is a state directory. The rename replaces the file in one step.
+        // The history is immutable, so Add returns the same instance only if nothing has changed.
         bool hasChanged = !ReferenceEquals(previous, _capacity);
-        if (_path is not null && hasChanged)
+        if (hasChanged)
         {
-            string newPath = $"{_path}.new";
-            await File.WriteAllLinesAsync(newPath, _capacity.Samples.Select(FormatSample));
-            File.Move(newPath, _path, overwrite: true);
+            await SaveCapacityHistoryAsync();
         }
+    }
+
+    /// <summary>Replaces the history's file in one step. Without a state directory, nothing is saved.</summary>
+    private async Task SaveCapacityHistoryAsync()
+    {
+        if (_path is null)
+        {
+            return;
+        }
+
+        string newPath = $"{_path}.new";
+        await File.WriteAllLinesAsync(newPath, _capacity.Samples.Select(FormatSample));
+        File.Move(newPath, _path, overwrite: true);
     }
 
     /// <summary>Returns the raw space that can be used before the first pool, or the cluster, is full.</summary>
@@ -242,7 +259,7 @@ internal sealed class ClusterSampler(
         }
     }
 
-    private CapacityHistory Load()
+    private CapacityHistory LoadCapacityHistory()
     {
         try
         {

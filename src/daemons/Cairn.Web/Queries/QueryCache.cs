@@ -23,7 +23,7 @@ internal sealed class QueryCache(TimeProvider time)
     /// <summary>An answer is reported as stale when it is older than this many slots.</summary>
     private const int MaxFreshSlots = 3;
 
-    private const string Slow = "the cluster is slow to answer";
+    private const string SlowClusterMessage = "the cluster is slow to answer";
 
     private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(20);
 
@@ -161,9 +161,12 @@ internal sealed class QueryCache(TimeProvider time)
         if (entry.Body is not null)
         {
             string? problem = outage ?? entry.Error?.Message;
-            if (problem is null && age.TotalSeconds > MaxFreshSlots * entry.SlotSeconds)
+
+            // A query is sent at most once in each time slot, so an answer is overdue after a few slots.
+            bool isOverdue = age.TotalSeconds > MaxFreshSlots * entry.SlotSeconds;
+            if (problem is null && isOverdue)
             {
-                problem = Slow;
+                problem = SlowClusterMessage;
             }
 
             return new CachedResult(entry.Body, age, problem);
@@ -174,7 +177,7 @@ internal sealed class QueryCache(TimeProvider time)
             throw new AdminException(ErrorCode.TimedOut, outage);
         }
 
-        throw entry.Error ?? new AdminException(ErrorCode.TimedOut, Slow);
+        throw entry.Error ?? new AdminException(ErrorCode.TimedOut, SlowClusterMessage);
     }
 
     /// <summary>Sends a query, and stores its answer or its error in the entry.</summary>

@@ -197,6 +197,8 @@ internal static class QueryCatalog
 
         VolumeInfo volume = report.Volume;
         string state = report.GetState(context.Time.GetUtcNow());
+
+        // The schedule and the snapshots are null only in the reports of a listing.
         string[] schedule = [.. report.Schedule!.Select(static rule => $"{rule}")];
         SnapshotRow[] snapshots = [.. report.Snapshots!.Select(static entry => ToRow(entry.Snapshot))];
         return new VolumeDetail(
@@ -229,18 +231,27 @@ internal static class QueryCatalog
         {
             try
             {
-                VolumePool volumePool = await context.Admin.Volumes.OpenPoolAsync(pool.Id, context.Token);
-                IReadOnlyList<TrashedVolume> trash = await volumePool.Trash.ListAsync(context.Token);
-                foreach (TrashedVolume entry in trash.Where(static t => !t.IsBeingDeleted))
-                {
-                    VolumeInfo volume = entry.Volume;
-                    rows.Add(new TrashRow($"{volume}", $"{pool.Name}/{volume.Id}", volume.Size, entry.Removed));
-                }
+                rows.AddRange(await ListPoolTrashAsync(context, pool));
             }
             catch (Client.CairnException e) when (e.Status == Client.CairnStatus.PermissionDenied)
             {
                 // The user has no access to this pool.
             }
+        }
+
+        return rows;
+    }
+
+    private static async Task<List<TrashRow>> ListPoolTrashAsync(QueryContext context, PoolInfo pool)
+    {
+        VolumePool volumePool = await context.Admin.Volumes.OpenPoolAsync(pool.Id, context.Token);
+        IReadOnlyList<TrashedVolume> trash = await volumePool.Trash.ListAsync(context.Token);
+
+        List<TrashRow> rows = [];
+        foreach (TrashedVolume entry in trash.Where(static t => !t.IsBeingDeleted))
+        {
+            VolumeInfo volume = entry.Volume;
+            rows.Add(new TrashRow($"{volume}", $"{pool.Name}/{volume.Id}", volume.Size, entry.Removed));
         }
 
         return rows;

@@ -133,12 +133,11 @@ internal sealed record TroubledPgs(IReadOnlyDictionary<string, uint> States, IRe
     public static async Task<TroubledPgs> FetchAsync(CairnAdmin admin, CancellationToken token)
     {
         ClusterStatus status = await admin.Cluster.GetStatusAsync(token);
-        IReadOnlyDictionary<string, uint> states = status.Data.PgStates;
-        IEnumerable<string> troubled = states.Keys.Where(static state => IsTroubled(PgStateNames.Parse(state)));
-        string[][] troubledStates = [.. troubled.Select(PgStateNames.Split)];
+        IReadOnlyDictionary<string, uint> countsByState = status.Data.PgStates;
+        string[] troubledStates = [.. countsByState.Keys.Where(static state => IsTroubled(PgStateNames.Parse(state)))];
         if (troubledStates.Length == 0)
         {
-            return new TroubledPgs(states, []);
+            return new TroubledPgs(countsByState, []);
         }
 
         IReadOnlyList<PoolInfo> pools = await admin.Pools.ListAsync(token);
@@ -153,31 +152,39 @@ internal sealed record TroubledPgs(IReadOnlyDictionary<string, uint> States, IRe
         }
 
         // False sorts before true, so the PGs that do not serve I/O come first.
-        return new TroubledPgs(states, [.. pgs.OrderBy(static pg => pg.IsServing).Take(MaxPgs)]);
+        return new TroubledPgs(countsByState, [.. pgs.OrderBy(static pg => pg.IsServing).Take(MaxPgs)]);
     }
 
-    /// <summary>Lists each troubled PG in these states once. A state is given as its parts.</summary>
+    /// <summary>Lists each troubled PG in these states, such as "active+degraded", once.</summary>
     private static async Task<IEnumerable<PgReport>> ListPgsAsync(
         CairnAdmin admin,
-        string[][] states,
+        string[] states,
         CancellationToken token
     )
     {
-        // A query finds the PGs that have all of its parts, so the query for "active+degraded" also covers
-        // "active+degraded+remapped".
         List<Task<IReadOnlyList<PgReport>>> queries = [];
-        foreach (string[] state in states)
+        foreach (string state in states)
         {
-            bool isCovered = states.Any(other => other.Length < state.Length && other.All(state.Contains));
-            if (!isCovered)
+            if (!states.Any(other => IsBroaderState(other, state)))
             {
-                queries.Add(admin.Pgs.ListAsync(states: state, cancellationToken: token));
+                queries.Add(admin.Pgs.ListAsync(states: PgStateNames.Split(state), cancellationToken: token));
             }
         }
 
         IReadOnlyList<PgReport>[] answers = await Task.WhenAll(queries);
         IEnumerable<PgReport> found = answers.SelectMany(static pgs => pgs);
         return found.Where(static pg => IsTroubled(pg.States)).DistinctBy(static pg => pg.Pgid);
+    }
+
+    /// <summary>
+    /// Whether a query for the candidate also finds the PGs in a more specific state. A query finds the PGs that have
+    /// all of its flags, so "active+degraded" is broader than "active+degraded+remapped".
+    /// </summary>
+    private static bool IsBroaderState(string candidate, string state)
+    {
+        string[] candidateFlags = PgStateNames.Split(candidate);
+        string[] stateFlags = PgStateNames.Split(state);
+        return candidateFlags.Length < stateFlags.Length && candidateFlags.All(stateFlags.Contains);
     }
 
     private static bool IsTroubled(PgStates states)

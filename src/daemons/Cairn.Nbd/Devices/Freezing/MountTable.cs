@@ -32,20 +32,19 @@ internal sealed class MountTable(IEnumerable<string> mountInfo, string sysBlockP
         HashSet<string> deviceNumbers = [.. deviceNames.Select(GetDeviceNumber).Where(static n => n.Length > 0)];
         foreach (string[] fields in mountInfo.Select(static line => line.Split(' ')))
         {
-            string number = fields[NumberField];
-            string source = GetSource(fields);
-
             // Some file systems, such as btrfs, have their own device number, so match by name too.
-            bool matchesName =
-                source.StartsWith("/dev/", StringComparison.Ordinal) && deviceNames.Contains(Path.GetFileName(source));
-            if (deviceNumbers.Contains(number) || matchesName)
+            string deviceNumber = fields[NumberField];
+            if (deviceNumbers.Contains(deviceNumber) || IsNodeOfAny(GetSource(fields), deviceNames))
             {
-                mountPointByDevice.TryAdd(number, Unescape(fields[PathField]));
+                mountPointByDevice.TryAdd(deviceNumber, Unescape(fields[PathField]));
             }
         }
 
         return [.. mountPointByDevice.Values];
     }
+
+    private static bool IsNodeOfAny(string path, HashSet<string> deviceNames) =>
+        path.StartsWith("/dev/", StringComparison.Ordinal) && deviceNames.Contains(Path.GetFileName(path));
 
     /// <summary>Returns what is mounted, such as "/dev/nbd0", or an empty string if the line does not say.</summary>
     private static string GetSource(string[] fields)

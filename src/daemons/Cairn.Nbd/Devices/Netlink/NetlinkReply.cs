@@ -26,10 +26,7 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
     {
         while (!received.IsEmpty)
         {
-            // A truncated header counts as a length of 0, which is rejected as invalid.
-            bool hasHeader = received.Length >= NetlinkRequest.HeaderBytes;
-            uint length = hasHeader ? BinaryPrimitives.ReadUInt32LittleEndian(received.Span) : 0;
-            ReadOnlyMemory<byte> message = ConsumeAligned(ref received, length, NetlinkRequest.HeaderBytes);
+            ReadOnlyMemory<byte> message = ConsumeMessage(ref received);
 
             ushort type = BinaryPrimitives.ReadUInt16LittleEndian(message.Span[TypeOffset..]);
             uint messageSequence = BinaryPrimitives.ReadUInt32LittleEndian(message.Span[SequenceOffset..]);
@@ -55,6 +52,15 @@ internal sealed record NetlinkReply(int Error, IReadOnlyDictionary<ushort, ReadO
         }
 
         return null;
+    }
+
+    /// <summary>Removes the first message from the data, and returns it with its header.</summary>
+    private static ReadOnlyMemory<byte> ConsumeMessage(ref ReadOnlyMemory<byte> received)
+    {
+        // A truncated header counts as a length of 0, which is rejected as invalid.
+        bool hasHeader = received.Length >= NetlinkRequest.HeaderBytes;
+        uint length = hasHeader ? BinaryPrimitives.ReadUInt32LittleEndian(received.Span) : 0;
+        return ConsumeAligned(ref received, length, NetlinkRequest.HeaderBytes);
     }
 
     public uint? GetUInt32(ushort attribute)
