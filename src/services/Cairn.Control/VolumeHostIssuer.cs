@@ -19,23 +19,28 @@ public sealed class VolumeHostIssuer
     internal VolumeHostIssuer(MonitorConnection monitors) => _monitors = monitors;
 
     /// <summary>
-    /// Adds a client that can use only the volumes that are published to it, unless it exists, and certifies its key.
-    /// Its earlier certificates are revoked. This needs no more than <c>profile volume-host-issuer</c>.
+    /// Issues a certificate for a client that can use only the volumes that are published to it. This registers the
+    /// client with the monitors, creates a short-lived join token (a one-time permit to have a key signed), and redeems
+    /// it for the certificate. The caller needs no more than <c>profile volume-host-issuer</c>.
     /// </summary>
+    /// <remarks>The client's earlier certificates are revoked.</remarks>
     /// <returns>
     /// The certificate and the trusted CAs as PEM, for <see cref="SaveIdentity"/> on the host that has the private key.
     /// </returns>
     public async Task<string> IssueAsync(string client, PublicKey key, CancellationToken cancellationToken = default)
     {
-        AuthAdd add = new()
+        // The monitors accept this command without a change if the client already exists with these capabilities.
+        AuthAdd addIfMissing = new()
         {
             Entity = client,
             Caps = new() { Mon = ClientCaps.VolumeHost.Mon, Osd = ClientCaps.VolumeHost.Osd },
         };
-        await _monitors.ExecuteCommandAsync(new Command { AuthAdd = add }, cancellationToken);
+        await _monitors.ExecuteCommandAsync(new Command { AuthAdd = addIfMissing }, cancellationToken);
 
-        // The monitors sign a key in exchange for a join token, so a short-lived token is created and redeemed at once.
+        // Confirm allows the earlier certificates to be revoked even if the client has volumes open.
         IssuanceRequest request = new(EntityName.Parse(client), Hosts: [], Confirm: true);
+
+        // isIssue only makes the cluster log show the command as "auth issue" instead of "auth token".
         Token token = await JoinTokenFactory.CreateAsync(
             _monitors,
             request,
@@ -46,6 +51,7 @@ public sealed class VolumeHostIssuer
 
         try
         {
+            // When the token is redeemed, the monitors sign the key and revoke the earlier certificates.
             (X509Certificate2 certificate, TrustedCas trusted) = await CertificateClient.RedeemJoinTokenAsync(
                 token,
                 key,

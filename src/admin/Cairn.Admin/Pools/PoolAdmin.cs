@@ -91,10 +91,15 @@ public sealed class PoolAdmin
             cancellationToken
         );
 
-    /// <summary>Removes a pool and all its objects.</summary>
-    /// <param name="confirmName">The name again, as the user typed it.</param>
-    /// <param name="confirm">Whether to proceed even if the pool is not empty.</param>
-    /// <param name="force">Whether to proceed even if volumes are open.</param>
+    /// <summary>
+    /// Asks the monitors to remove a pool and all its objects. They refuse unless the pool is known to be empty, or the
+    /// caller accepts the loss of its data with <paramref name="confirm"/> or <paramref name="force"/>.
+    /// </summary>
+    /// <param name="confirmName">
+    /// The name typed a second time, as a guard against mistakes. It must always match.
+    /// </param>
+    /// <param name="confirm">Allows the removal of a pool that is not empty.</param>
+    /// <param name="force">Allows what <paramref name="confirm"/> does, and also the removal of volumes in use.</param>
     public async Task<CommandOutcome> RemoveAsync(
         string name,
         string confirmName,
@@ -111,13 +116,14 @@ public sealed class PoolAdmin
             Force = force,
         };
 
-        // An empty pool needs no confirmation. The monitors' statistics may be late, so this client lists the pool, and
-        // sends the ID of the pool that it found empty.
+        // Either flag makes the monitors skip their check for emptiness. Without one, this client must list the pool to
+        // show that it is empty, because the monitors' statistics may be out of date.
         if (!confirm && !force)
         {
             long? emptyPoolId = await GetIdIfEmptyAsync(name, cancellationToken);
             if (emptyPoolId is not null)
             {
+                // The ID protects another pool that may have taken the name since the listing.
                 remove.ListedEmpty = true;
                 remove.ExpectedId = emptyPoolId.Value;
             }

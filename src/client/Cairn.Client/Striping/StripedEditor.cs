@@ -163,7 +163,8 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             return null;
         }
 
-        bool isCommitted = await TryCommitLayoutAsync(intent, before, newLayout, cancellationToken).NoContext();
+        bool isCommitted = await TryCommitFirstUnitAndLayoutAsync(intent, before, newLayout, cancellationToken)
+            .NoContext();
         if (!isCommitted)
         {
             return null;
@@ -198,9 +199,17 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
     }
 
-    /// <summary>Writes the first stripe unit and the new layout in one operation.</summary>
-    /// <returns>False if the object was replaced in the meantime.</returns>
-    private async Task<bool> TryCommitLayoutAsync(
+    /// <summary>
+    /// Commits an edit with one operation, which writes the object's first piece (stripe unit) and stores its new
+    /// layout. The operation is rejected if another writer has replaced the object, or if it arrives after a deadline,
+    /// which keeps it from being applied once this writer's lock has expired. A late operation is retried.
+    /// </summary>
+    /// <param name="intent">
+    /// Holds this writer's lock on the object. Each attempt renews it and gets a new deadline.
+    /// </param>
+    /// <param name="before">The state of the object before the edit.</param>
+    /// <returns>True once the edit is committed, or false if the object was replaced.</returns>
+    private async Task<bool> TryCommitFirstUnitAndLayoutAsync(
         StripeIntent intent,
         ObjectState before,
         StripeLayout newLayout,
@@ -209,18 +218,18 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     {
         while (true)
         {
-            ObjectOperation commit = CreateCommit(before, newLayout);
+            ObjectOperation writeFirstUnitAndLayout = CreateCommit(before, newLayout);
             bool isCommitted = await StripeIntent
-                .TryCommitAsync(pool, name, commit, [intent], cancellationToken)
+                .TryCommitAsync(pool, name, writeFirstUnitAndLayout, [intent], cancellationToken)
                 .NoContext();
             if (isCommitted)
             {
                 return true;
             }
 
-            // A commit also fails if it misses its deadline. It is then repeated, because the object is unchanged.
-            ObjectState found = await ReadStateAsync(cancellationToken).NoContext();
-            if (!IsUnchanged(before, found))
+            // If the object is unchanged, the operation has only missed its deadline, and the loop tries again.
+            ObjectState current = await ReadStateAsync(cancellationToken).NoContext();
+            if (!IsUnchanged(before, current))
             {
                 return false;
             }

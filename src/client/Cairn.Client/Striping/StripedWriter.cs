@@ -98,10 +98,14 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Writes a large object in pieces (stripe units). The first unit is written last, together with the layout, which
-    /// makes the new version visible all at once.
+    /// Writes a large object in pieces (stripe units), in three steps. It creates an intent, which is a durable record
+    /// that has the new units removed if the write fails. It writes all units except the first. It then writes the
+    /// first unit together with the layout (the size and version ID), which makes the new version visible at once.
     /// </summary>
-    /// <param name="bufferedUnits">The stripe units that have already been read.</param>
+    /// <param name="bufferedUnits">
+    /// The leading units, already read into pooled buffers, which this method returns to the pool.
+    /// </param>
+    /// <param name="reader">Supplies the remaining units.</param>
     private async Task WriteStripedAsync(
         List<StripeUnit> bufferedUnits,
         StripeUnitReader reader,
@@ -112,19 +116,22 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         // The layout is read only to fail early, before much data is sent, if the object cannot be replaced.
         _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
 
-        // The intent is a durable record, which ensures that the new stripe units are removed if they are never
-        // committed.
+        // _newLayout describes the version being written. Its generation is the random ID of that version.
         StripeIntent intent = await StripeIntent
             .BeginAsync(pool, name, _newLayout.Generation, cancellationToken)
             .NoContext();
-        _intents.Insert(0, intent);
-        await WriteUnitsAsync(intent, bufferedUnits.Skip(1), reader, cancellationToken).NoContext();
 
-        // Only the first stripe unit remains to be written.
+        // The caller ends all of _intents in order, so this one ends before any for the version being replaced.
+        _intents.Insert(0, intent);
+
+        // This adds each unit's length to _newLayout, and returns its buffer to the pool once it is written.
+        await WriteLaterUnitsAndGrowLayoutAsync(intent, bufferedUnits.Skip(1), reader, cancellationToken).NoContext();
+
+        // Those buffers have been returned, so only the first unit stays in the list.
         bufferedUnits.RemoveRange(1, bufferedUnits.Count - 1);
         await ReplaceFirstObjectAsync(bufferedUnits, xattrs, cancellationToken).NoContext();
 
-        // The layout now references all new stripe units, so the intent has none to remove.
+        // LastUnit is the highest unit that the intent must clean up. After the commit, all new units are in use.
         intent.LastUnit = NoUnitsToRemove;
         ReturnBuffersAndReportProgress(bufferedUnits);
     }
@@ -362,7 +369,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     /// from reaching the caller.
     /// </summary>
     /// <param name="buffered">The stripe units that have already been read, starting with the second.</param>
-    private async Task WriteUnitsAsync(
+    private async Task WriteLaterUnitsAndGrowLayoutAsync(
         StripeIntent intent,
         IEnumerable<StripeUnit> buffered,
         StripeUnitReader reader,

@@ -19,9 +19,14 @@ internal static class OsdBootHandler
     private const long BootRetryMs = 1000;
 
     /// <summary>
-    /// Marks a booting OSD up, or returns the reason why it cannot come up. If its previous process is still marked up,
-    /// this only marks that one down, and the OSD has to retry.
+    /// Marks a booting OSD (storage daemon) up in the cluster map, or returns the reason why it cannot come up. If its
+    /// previous process is still marked up, this only marks that one down, and the OSD has to retry.
     /// </summary>
+    /// <param name="draft">
+    /// The pending change to the map, whose versions are numbered by epoch. PreviousMap is the last committed version,
+    /// and Map is the edited copy, which will be committed as NextEpoch.
+    /// </param>
+    /// <returns>On success, a result with the epoch from which the OSD is up.</returns>
     public static ChangeResult Apply(Draft draft, OsdBooted boot)
     {
         OsdId osd = new(boot.Osd);
@@ -37,6 +42,7 @@ internal static class OsdBootHandler
             return wrongDisk;
         }
 
+        // The incarnation identifies one process of the OSD, so a match means that this process is already up.
         OsdRecord record = draft.GetOsdRecord(osd);
         bool isRepeatedRequest = state.Up && record.Incarnation == boot.Incarnation;
         if (isRepeatedRequest)
@@ -44,10 +50,9 @@ internal static class OsdBootHandler
             return ChangeResult.Ok($"{osd} is up") with { Epoch = state.UpFrom.Value };
         }
 
-        // The previous process was never marked down. PGs must observe that it stopped, so the new one comes up in a
-        // later epoch.
-        bool wasUpInPreviousEpoch = draft.PreviousMap.GetOsd(osd) is { Up: true };
-        if (wasUpInPreviousEpoch)
+        // The old process must appear as down in one committed epoch, or the other OSDs would miss the restart.
+        bool isUpInCommittedMap = draft.PreviousMap.GetOsd(osd) is { Up: true };
+        if (isUpInCommittedMap)
         {
             return MarkPreviousProcessDown(draft, osd, state);
         }

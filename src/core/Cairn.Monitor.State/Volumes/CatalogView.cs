@@ -606,18 +606,22 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return ancestry.Damage.Length == 0 && !isOwnAncestor;
     }
 
-    /// <summary>Returns the name of a volume's unfinished job, and the advice on how to complete it.</summary>
+    /// <summary>
+    /// Returns the name of a volume's unfinished job and the advice on how to complete it, for use in messages. A job
+    /// is an import, a diff import, a restore, a shrink or a flattening. The volume must have an unfinished one.
+    /// </summary>
     private JobText GetJobText(CatalogVolume volume)
     {
-        // A record can show an unfinished shrink by its previous size alone, without a job.
+        // Only a shrink can be unfinished without a Job entry (PreviousSize records it), so null stands for a shrink.
         VolumeJob job = volume.Record.Job ?? new VolumeJob { Kind = VolumeJobKind.Shrink };
 
-        // Moves and the synchronizations of a mirror are recorded as imports, but have names of their own.
+        // A move is recorded as an import that has a source volume.
         if (job.Kind == VolumeJobKind.Import && job.MoveSource is not null)
         {
             return new JobText("move", GetMoveAdvice(volume, job.MoveSource));
         }
 
+        // A secondary volume mirrors one in another cluster, so an import into it is a synchronization.
         bool isImport = job.Kind is VolumeJobKind.Import or VolumeJobKind.ImportDiff;
         if (isImport && volume.Record.IsSecondary)
         {
@@ -637,6 +641,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             ),
             VolumeJobKind.Restore => new("restore", $"run 'cairn volume restore {GetPath(volume, job.Snapshot)}'"),
             VolumeJobKind.Shrink => new("shrink", $"run 'cairn volume resize {path} {volume.Record.Size}'"),
+            // The only remaining kind is VolumeJobKind.Flatten.
             _ => new("flattening", $"run 'cairn volume flatten {path}'"),
         };
     }

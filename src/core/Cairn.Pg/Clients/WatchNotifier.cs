@@ -50,7 +50,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         AnswerPollIfBehind(watcher);
         if (watcher.Poll is not null)
         {
-            Park(op, watcher.PollDeadlineMs);
+            DeferReplyUntil(op, watcher.PollDeadlineMs);
         }
     }
 
@@ -68,7 +68,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
             // The resend replaces the original operation, whose connection may be closed.
             replies.Drop(original.Op);
             original.Op = op;
-            Park(op, original.DeadlineMs);
+            DeferReplyUntil(op, original.DeadlineMs);
             return;
         }
 
@@ -76,26 +76,37 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         StartNotification(op, id, notify, notificationId, watches);
     }
 
-    /// <summary>Delivers a new notification to the watches, unless it exceeds the sender's memory budget.</summary>
+    /// <summary>
+    /// Sends a new notification to the clients that watch an object, or refuses it if it exceeds the sender's memory
+    /// budget. The sender gets its reply later, when all watchers have acknowledged the notification or it times out.
+    /// That also refunds the budget.
+    /// </summary>
+    /// <param name="op">The sender's request.</param>
+    /// <param name="watches">
+    /// The object's watches. Each is a lease: a client's subscription that expires unless renewed.
+    /// </param>
     private void StartNotification(WaitingOp op, ObjectId id, NotifyOp notify, string notificationId, Lease[] watches)
     {
-        string entity = op.Client.Entity;
+        string sender = op.Client.Entity;
 
-        // Until the notification is complete, its payload and the largest possible replies count against the sender's
-        // memory budget.
+        // The sender's memory budget (LeaseBudget) is charged a fixed overhead (LeaseBytes), the payload, and the
+        // largest possible replies of the watchers.
         int maxReplyBytes = watches.Length * ObjectLimits.MaxNotifyReplyBytes;
-        long bytes = LeaseBudget.LeaseBytes + notify.Payload.Length + maxReplyBytes;
-        if (watches.Length > 0 && !pg.Environment.LeaseBudget.HasRoom(entity, bytes))
+        long chargedBytes = LeaseBudget.LeaseBytes + notify.Payload.Length + maxReplyBytes;
+        if (watches.Length > 0 && !pg.Environment.LeaseBudget.HasRoom(sender, chargedBytes))
         {
-            replies.SendError(op, OpStatus.TooLarge, $"{entity} has too many notifications in progress on this OSD");
+            replies.SendError(op, OpStatus.TooLarge, $"{sender} has too many notifications in progress on this OSD");
             return;
         }
 
         long deadlineMs = pg.NowMs + (long)notify.TimeoutMs;
-        var notification = new Notification(notificationId, notify.Payload.ToArray(), deadlineMs, bytes) { Op = op };
-        pg.Environment.LeaseBudget.Charge(entity, bytes);
+        var notification = new Notification(notificationId, notify.Payload.ToArray(), deadlineMs, chargedBytes)
+        {
+            Op = op,
+        };
+        pg.Environment.LeaseBudget.Charge(sender, chargedBytes);
         _notifications.Add(notificationId, notification);
-        Park(op, deadlineMs);
+        DeferReplyUntil(op, deadlineMs);
 
         foreach (Lease watch in watches)
         {
@@ -105,7 +116,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         // Without watchers, there is no acknowledgement to wait for.
         if (watches.Length == 0)
         {
-            Complete(notification);
+            FinishAndReplyToSender(notification);
         }
     }
 
@@ -218,7 +229,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         List<Notification> expired = [.. _notifications.Values.Where(n => n.DeadlineMs <= pg.NowMs)];
         foreach (Notification notification in expired)
         {
-            Complete(notification);
+            FinishAndReplyToSender(notification);
         }
 
         List<Watcher> overdue = [.. _watchers.Values.Where(w => w.PollDeadlineMs <= pg.NowMs)];
@@ -250,7 +261,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
     /// <summary>
     /// Keeps an operation waiting until a deadline. The shell can then reuse the operation's payload.
     /// </summary>
-    private void Park(WaitingOp op, long deadlineMs)
+    private void DeferReplyUntil(WaitingOp op, long deadlineMs)
     {
         pg.Effects.Add(new ParkClientOp(op.ConnectionToken));
         if (deadlineMs < _nextDeadlineMs)
@@ -353,12 +364,12 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         watcher.Queue.Remove(delivery.Sequence);
         if (notification.Pending.Count == 0)
         {
-            Complete(notification);
+            FinishAndReplyToSender(notification);
         }
     }
 
     /// <summary>Ends a notification, and sends the replies that have arrived to the notifier.</summary>
-    private void Complete(Notification notification)
+    private void FinishAndReplyToSender(Notification notification)
     {
         foreach ((Watcher watcher, Delivery delivery) in notification.Pending)
         {

@@ -45,11 +45,11 @@ public sealed class PgRegistry<THost>(
 {
     private readonly Dictionary<PgId, THost> _pgs = [];
     private readonly PgFactory _factory = new(environment, findMap);
-    private readonly Queue<(PgId Pg, PgConstructor Create)> _toCreate = new();
+    private readonly Queue<(PgId Pg, PgConstructor Create)> _pgsToCreate = new();
     private readonly OsdMapAdvanceHandler<THost> _advancer = new(environment.Whoami, findMap);
 
     [Borrows(Until.InputEnds)]
-    private readonly Queue<HostingEffect> _effects = new();
+    private readonly Queue<HostingEffect> _registryEffects = new();
     private readonly PendingItemQueue _pending = new();
     private readonly AbsentPgTracker _absent = new();
     private LocalPgMapping? _view;
@@ -253,13 +253,18 @@ public sealed class PgRegistry<THost>(
     }
 
     /// <summary>
-    /// Performs the next piece of work for one PG. The shell must execute the effects before doing anything else.
+    /// Performs one step of the upkeep of the PGs (placement groups): it creates one queued PG, or else brings one PG a
+    /// step closer to the newest cluster map. If no PG needs either, it queues the registry's own follow-up work and
+    /// updates <see cref="IsIdle"/>. The caller repeats the call until that property is true.
     /// </summary>
-    /// <returns>The PG that the effects belong to, or null if no PG needs anything.</returns>
+    /// <param name="effects">
+    /// Receives the actions that the returned PG requests. The caller must execute them before doing anything else.
+    /// </param>
+    /// <returns>The PG that was created or advanced, or null if none was. Work may remain even after null.</returns>
     public THost? ProcessNextPg(PgTime now, EffectList effects)
     {
         // New PGs are created first. A PG may have been queued more than once, so those that exist are skipped.
-        while (_toCreate.TryDequeue(out (PgId Pg, PgConstructor Create) next))
+        while (_pgsToCreate.TryDequeue(out (PgId Pg, PgConstructor Create) next))
         {
             if (!_pgs.ContainsKey(next.Pg))
             {
@@ -275,13 +280,16 @@ public sealed class PgRegistry<THost>(
             return advanced;
         }
 
-        // All PGs are up to date, so the registry does its own work, which may queue more PGs or effects.
+        // All existing PGs are up to date, so it is now clear which are missing. This queues their creation or requests
+        // the maps that it needs, and queues the redelivery of messages that were waiting for a PG or a map.
         if (_map is not null)
         {
-            ProcessDeferredWork(_map);
+            QueueMissingPgsAndRedeliveries(_map);
         }
 
-        IsIdle = _toCreate.Count == 0 && _effects.Count == 0 && !_needsAbsentCheck;
+        // _registryEffects holds the registry's own requests, which the caller collects with TryDequeueEffect.
+        // _needsAbsentCheck means that the search for missing PGs must be repeated in the next call.
+        IsIdle = _pgsToCreate.Count == 0 && _registryEffects.Count == 0 && !_needsAbsentCheck;
         return null;
     }
 
@@ -295,16 +303,17 @@ public sealed class PgRegistry<THost>(
     /// <summary>
     /// Dequeues the registry's next effect. Call it when <see cref="ProcessNextPg"/> has no work for any PG.
     /// </summary>
-    public bool TryDequeueEffect([NotNullWhen(true)] out HostingEffect? effect) => _effects.TryDequeue(out effect);
+    public bool TryDequeueEffect([NotNullWhen(true)] out HostingEffect? effect) =>
+        _registryEffects.TryDequeue(out effect);
 
     /// <summary>Runs once all local PGs are up to date, because only then is it clear which PGs are absent.</summary>
-    private void ProcessDeferredWork(OsdMap map)
+    private void QueueMissingPgsAndRedeliveries(OsdMap map)
     {
         if (_isMapNew)
         {
             _isMapNew = false;
             CreateNewPoolPgs();
-            if (_toCreate.Count > 0)
+            if (_pgsToCreate.Count > 0)
             {
                 return;
             }
@@ -475,13 +484,13 @@ public sealed class PgRegistry<THost>(
 
     private void Emit(HostingEffect effect)
     {
-        _effects.Enqueue(effect);
+        _registryEffects.Enqueue(effect);
         IsIdle = false;
     }
 
     private void EnqueueCreate(PgId pg, PgConstructor constructor)
     {
-        _toCreate.Enqueue((pg, constructor));
+        _pgsToCreate.Enqueue((pg, constructor));
         IsIdle = false;
     }
 

@@ -74,14 +74,15 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     /// <summary>
     /// Starts a client operation now, or adds it to the object's queue if it must wait. It never overtakes a waiting
-    /// internal write, or a waiting operation that it conflicts with.
+    /// internal write, or a waiting operation that it conflicts with. If starting it has unblocked queued operations,
+    /// they are run afterward (the queue is drained). Otherwise the object's lock state is discarded if it is unused.
     /// </summary>
     public void RunOrEnqueue(WaitingOp op, ObjectId id)
     {
         ObjectLockState lockState = GetOrCreate(id);
 
-        // Running the operation may unblock others on this object. While IsDraining is set, such a nested call of Drain
-        // only sets NeedsRedrain, and the draining is done at the end of this method.
+        // tryRun may call Drain, which must not run other operations in the middle of this one. While IsDraining is
+        // set, Drain only sets NeedsRedrain and returns.
         lockState.NeedsRedrain = false;
         lockState.IsDraining = true;
 
@@ -92,6 +93,7 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
             lockState.Waiting.Add(op);
         }
 
+        // If tryRun did call Drain, that postponed call is made now.
         lockState.IsDraining = false;
         if (lockState.NeedsRedrain)
         {

@@ -256,22 +256,27 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         }
     }
 
-    /// <summary>Adds the writes for a chunk's data, xattrs and omap entries.</summary>
+    /// <summary>
+    /// Adds the writes for a push (one chunk of an object that another OSD has sent) to a transaction: its data, its
+    /// extended attributes (xattrs), and its key-value entries (omap). If the chunk is written over older contents, the
+    /// attributes that it replaces are cleared first, and the object is set to its new size.
+    /// </summary>
     private static void AddContents(Push push, StoreTransaction transaction)
     {
-        // A delta overwrites an older version, and a clone or head overwrites the previous clone.
-        bool isOverwrite = push.Since != Eversion.Zero || push.CloneInfo is not null;
-        if (isOverwrite)
+        // There can be older contents in two cases. If Since is set, the push has only the changes since that version.
+        // If CloneInfo is set, the object arrives one snapshot at a time, each written over the one before it.
+        bool overwritesOlderContents = push.Since != Eversion.Zero || push.CloneInfo is not null;
+        if (overwritesOlderContents)
         {
             ClearReplacedAttributes(push, transaction);
         }
 
         foreach (DataPart part in push.Data)
         {
-            PushExtentMapper.AddWrites(transaction, push, part, isOverwrite);
+            PushExtentMapper.AddWrites(transaction, push, part, overwritesOlderContents);
         }
 
-        if (isOverwrite)
+        if (overwritesOlderContents)
         {
             // The size is set after the data, because some parts may have been read before a truncation.
             transaction.Add(new TruncateData(push.Object, push.Size));

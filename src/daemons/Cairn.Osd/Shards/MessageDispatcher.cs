@@ -67,7 +67,11 @@ internal sealed class MessageDispatcher(
         Dispatch(work, host);
     }
 
-    /// <summary>Passes the result of a read to its PG, if the shard still has the PG.</summary>
+    /// <summary>
+    /// Passes the data or error of a completed disk read to the PG (placement group) that requested it, if that PG is
+    /// still here. Errors are counted, except those of scrubs (background checks). This method owns the read's pooled
+    /// buffer, which is freed at once if the PG no longer exists, and otherwise when its last user releases it.
+    /// </summary>
     public void DeliverReadResult(ReadCompletedWorkItem read)
     {
         bool isScrub = read.Read.Purpose == ReadPurpose.Scrub;
@@ -83,17 +87,21 @@ internal sealed class MessageDispatcher(
             return;
         }
 
-        // The buffer is registered while the PG handles the result, so that frames and transactions can retain it.
         ReadOnlyMemory<byte>? data = null;
-        RefCountedBuffer? buffer = null;
+        RefCountedBuffer? ownReference = null;
         if (read.Buffer is not null)
         {
             data = read.Buffer.Memory;
-            buffer = buffers.Register(data.Value, read.Buffer);
+
+            // Register takes over the buffer and counts references to it, starting with one for this method.
+            ownReference = buffers.Register(data.Value, owner: read.Buffer);
         }
 
+        // Any message or transaction that the PG creates from the data adds a reference of its own.
         shard.HandleInput(host, new DataRead(read.Read.Token, data, read.Error));
-        buffers.Unregister(buffer);
+
+        // This releases this method's reference, if any, and frees the buffer unless other references remain.
+        buffers.Unregister(ownReference);
     }
 
     /// <summary>

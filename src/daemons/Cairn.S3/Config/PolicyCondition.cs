@@ -90,32 +90,34 @@ internal sealed class PolicyCondition
     /// <summary>Whether an action, such as GetObject, has this condition's key.</summary>
     public bool AppliesTo(string action) => _actions is ["*"] || _actions.Contains(action);
 
-    /// <summary>Whether a request satisfies this condition.</summary>
-    /// <remarks>
-    /// A key can have several values. With ForAllValues, all must match, and with ForAnyValue, one must. With IfExists,
-    /// the condition also holds if the key is absent.
-    /// </remarks>
+    /// <summary>
+    /// Whether a request satisfies this policy condition. The request has zero or more values for the condition's key,
+    /// and each is tested with the operator, such as StringEquals or its negation StringNotEquals. The quantifier
+    /// decides how many values must pass: all for ForAllValues, and one for ForAnyValue. An absent key satisfies the
+    /// condition if all values must pass, or if the operator has the suffix IfExists.
+    /// </summary>
     public bool Holds(PolicyRequest request)
     {
-        string[] actual = GetRequestValues(request);
+        string[] requestValues = GetRequestValues(request);
 
-        // The operator Null compares "true" or "false" with whether the key is absent.
+        // The operator Null tests for absence: the policy specifies "true" for an absent key, or else "false".
         if (_operator == "Null")
         {
-            string isAbsent = actual.Length == 0 ? "true" : "false";
-            return Matches(isAbsent, request.User);
+            string isAbsentText = requestValues.Length == 0 ? "true" : "false";
+            return SatisfiesOperator(isAbsentText, request.User);
         }
 
-        // A plain negated operator requires that no value is listed, so it also holds if the key is absent.
-        bool mustAllMatch = _quantifier == "ForAllValues" || (_isNegated && _quantifier == "");
-        if (actual.Length == 0)
+        // Without a quantifier, a positive operator needs one value to pass, and a negated one needs all to pass.
+        bool mustAllSatisfy = _quantifier == "ForAllValues" || (_isNegated && _quantifier == "");
+        if (requestValues.Length == 0)
         {
-            return _ifExists || mustAllMatch;
+            return _ifExists || mustAllSatisfy;
         }
 
-        return mustAllMatch
-            ? actual.All(value => Matches(value, request.User))
-            : actual.Any(value => Matches(value, request.User));
+        // SatisfiesOperator includes the negation: for StringNotEquals, it is true if the value is not in the policy.
+        return mustAllSatisfy
+            ? requestValues.All(value => SatisfiesOperator(value, request.User))
+            : requestValues.Any(value => SatisfiesOperator(value, request.User));
     }
 
     /// <summary>Returns the values that a request has for this condition's key, or none if the key is absent.</summary>
@@ -202,7 +204,7 @@ internal sealed class PolicyCondition
     private bool IsValidValue(string value) => Compare(value, value, user: "") is not null;
 
     /// <summary>Whether one value from the request satisfies the operator, including its negation.</summary>
-    private bool Matches(string actual, string? user)
+    private bool SatisfiesOperator(string actual, string? user)
     {
         bool isListed = _values.Any(expected => Compare(actual, expected, user) == true);
         return _isNegated ? !isListed : isListed;

@@ -195,29 +195,35 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     }
 
     /// <summary>
-    /// Reads many small pieces in batches. The reads of a batch share one bounce buffer, and are sent to the disk
-    /// together.
+    /// Reads many small pieces of data into the result, in batches. Pieces that are adjacent on disk form a run, and
+    /// each run takes one disk read. A batch is as many runs as fit into one temporary buffer. Its reads are sent to
+    /// the disk together, and its pieces are then verified and copied from that buffer into the result.
     /// </summary>
     private void ReadScattered(IReadOnlyList<ExtentRead> pieces, Span<byte> result, in ReadContext context)
     {
+        // The disk delivers whole blocks, so each piece is rounded out to block boundaries.
         long totalBytes = pieces.Sum(static p => GetAlignedEnd(p.Extent) - GetAlignedStart(p.Extent));
-        AlignedBuffer buffer = buffers.Rent((int)Math.Min(MaxRunBytes, totalBytes));
-        List<BlockRead> reads = [];
-        List<Run> runs = [];
+        AlignedBuffer sharedBuffer = buffers.Rent((int)Math.Min(MaxRunBytes, totalBytes));
+
+        // These lists describe the current batch: readPerRun[i] is the disk read that fetches batchRuns[i].
+        List<BlockRead> readPerRun = [];
+        List<Run> batchRuns = [];
         try
         {
-            int next = 0;
-            while (next < pieces.Count)
+            int nextPiece = 0;
+            while (nextPiece < pieces.Count)
             {
-                next = PlanBatch(pieces, first: next, buffer, runs, reads);
-                ReadBatch(pieces, runs, reads, buffer, result, context);
-                reads.Clear();
-                runs.Clear();
+                // FillBatch adds to both lists, and returns the index of the first piece that is left for the next
+                // batch.
+                nextPiece = FillBatch(pieces, first: nextPiece, sharedBuffer, batchRuns, readPerRun);
+                ReadBatchIntoResult(pieces, batchRuns, readPerRun, sharedBuffer, result, context);
+                readPerRun.Clear();
+                batchRuns.Clear();
             }
         }
         finally
         {
-            buffers.Return(buffer);
+            buffers.Return(sharedBuffer);
         }
     }
 
@@ -225,7 +231,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     /// Adds as many runs to a batch as fit into the buffer, one after the other, and a read for each of them.
     /// </summary>
     /// <returns>The index of the first piece that is left for the next batch.</returns>
-    private static int PlanBatch(
+    private static int FillBatch(
         IReadOnlyList<ExtentRead> pieces,
         int first,
         AlignedBuffer buffer,
@@ -256,7 +262,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     /// Submits the reads together, and copies their pieces into the result. There is one read for each run, and they
     /// fill the buffer in order.
     /// </summary>
-    private void ReadBatch(
+    private void ReadBatchIntoResult(
         IReadOnlyList<ExtentRead> pieces,
         List<Run> runs,
         List<BlockRead> reads,
@@ -406,13 +412,16 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     }
 
     /// <summary>
-    /// Whether direct I/O can fill a piece's place in the result without overwriting other data. The first
-    /// <paramref name="requestedBytes"/> bytes of the result are for the data, and the rest is spare space.
+    /// Whether the disk can write a piece straight to its place in the result, without a temporary buffer. The piece
+    /// must need all the bytes that are read for it, and start at a block boundary both on disk and in memory. It must
+    /// also end at a block boundary, unless it is the last piece and the rest of its block fits into spare space.
     /// </summary>
+    /// <param name="requestedBytes">
+    /// The number of bytes of the result that are for data. The rest is spare space.
+    /// </param>
     private static bool CanReadIntoResult(ExtentRead piece, Span<byte> result, int requestedBytes)
     {
-        // The disk delivers the stored bytes, so the piece must want all of them. Direct I/O also needs the piece to
-        // start at a block boundary, both on the disk and in memory.
+        // StoredLength bytes are read from the disk. The piece needs Length of them, after the first Skip bytes.
         Extent extent = piece.Extent;
         bool usesAllStoredBytes = extent.Skip == 0 && extent.Length == extent.StoredLength;
         if (!usesAllStoredBytes || extent.Position % IBlockFile.BlockSize != 0)
@@ -420,8 +429,9 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
             return false;
         }
 
-        bool isAlignedInMemory = BulkData.IsAligned(result.Slice(piece.ResultOffset, length: 0));
-        if (!isAlignedInMemory)
+        // IsAligned tests both the address and the length of a span, so an empty span tests only the address.
+        bool isDestinationAligned = BulkData.IsAligned(result.Slice(piece.ResultOffset, length: 0));
+        if (!isDestinationAligned)
         {
             return false;
         }
@@ -432,8 +442,8 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         }
 
         // The disk delivers whole blocks, so the rest of the last one must fall into the spare space after the result.
-        bool endsResult = piece.ResultOffset + extent.Length == requestedBytes;
-        return endsResult && piece.ResultOffset + AlignedBuffer.RoundUp(extent.StoredLength) <= result.Length;
+        bool isLastInResult = piece.ResultOffset + extent.Length == requestedBytes;
+        return isLastInResult && piece.ResultOffset + AlignedBuffer.RoundUp(extent.StoredLength) <= result.Length;
     }
 
     /// <summary>Whether two pieces are as far apart in the result as they are on disk.</summary>

@@ -16,17 +16,21 @@ internal readonly record struct BlockRead(IBlockFile File, long Offset, IoBuffer
 /// </summary>
 internal static unsafe class BatchReader
 {
-    /// <summary>Performs as many of the reads as possible together, through a pooled io_uring.</summary>
+    /// <summary>
+    /// Performs as many of the reads as possible together. They are queued in a pooled ring (an io_uring), which is
+    /// submitted and waited for whenever it is full, and once more at the end.
+    /// </summary>
+    /// <param name="usesPageCache">True to read through the kernel's page cache, or false for direct I/O.</param>
     /// <returns>
     /// For each read, whether it is complete. The caller performs the others itself, which also diagnoses any error.
     /// </returns>
     public static bool[] TryRead(ReadOnlySpan<BlockRead> reads, bool usesPageCache)
     {
-        bool[] isRead = new bool[reads.Length];
+        bool[] isCompleted = new bool[reads.Length];
         IoUring? ring = null;
 
         // Each prepared read holds a reference to its file, so that the descriptor is not reused in the meantime.
-        List<SafeFileHandle> preparedHandles = [];
+        List<SafeFileHandle> heldHandles = [];
         for (int i = 0; i < reads.Length; i++)
         {
             // A ring can only read a contiguous range of a real file. Other reads are left to the caller.
@@ -43,29 +47,31 @@ internal static unsafe class BatchReader
                 continue;
             }
 
-            SafeFileHandle? handle = TryHold(file, usesPageCache);
+            // A file has one handle for cached reads and one for direct I/O. Null means closed or failed to open.
+            SafeFileHandle? handle = TryAcquireHandle(file, usesPageCache);
             if (handle is null)
             {
                 continue;
             }
 
-            preparedHandles.Add(handle);
+            heldHandles.Add(handle);
             ring.Prepare(CreateSubmission(handle, location.Value.Offset, reads[i].Buffer, tag: i));
 
-            // A full ring must be emptied before it takes more reads.
-            if (preparedHandles.Count == IoUringPool.Entries)
+            // Submitting a full ring sets isCompleted for its successful reads, and releases and clears heldHandles.
+            if (heldHandles.Count == IoUringPool.Entries)
             {
-                CompletePreparedReads(ring, preparedHandles, reads, isRead);
+                SubmitReadsAndMarkCompleted(ring, heldHandles, reads, isCompleted);
             }
         }
 
+        // The last batch may not have filled the ring.
         if (ring is not null)
         {
-            CompletePreparedReads(ring, preparedHandles, reads, isRead);
+            SubmitReadsAndMarkCompleted(ring, heldHandles, reads, isCompleted);
             IoUringPool.Return(ring);
         }
 
-        return isRead;
+        return isCompleted;
     }
 
     private static IoUring.SubmissionEntry CreateSubmission(
@@ -87,37 +93,37 @@ internal static unsafe class BatchReader
     /// <summary>
     /// Performs the reads that have been prepared, records which of them succeeded, and releases their files.
     /// </summary>
-    private static void CompletePreparedReads(
+    private static void SubmitReadsAndMarkCompleted(
         IoUring ring,
-        List<SafeFileHandle> preparedHandles,
+        List<SafeFileHandle> heldHandles,
         ReadOnlySpan<BlockRead> reads,
-        bool[] isRead
+        bool[] isCompleted
     )
     {
-        if (preparedHandles.Count == 0)
+        if (heldHandles.Count == 0)
         {
             return;
         }
 
-        ring.SubmitAndWait(preparedHandles.Count);
+        ring.SubmitAndWait(heldHandles.Count);
         while (ring.TryReap(out IoUring.CompletionEntry completion))
         {
             // The tag is the index of the read, and the result is the number of bytes read or a negative errno.
             int index = (int)completion.Tag;
-            isRead[index] = completion.Result == reads[index].Buffer.Length;
+            isCompleted[index] = completion.Result == reads[index].Buffer.Length;
         }
 
-        foreach (SafeFileHandle handle in preparedHandles)
+        foreach (SafeFileHandle handle in heldHandles)
         {
             handle.DangerousRelease();
         }
 
-        preparedHandles.Clear();
+        heldHandles.Clear();
     }
 
     /// <summary>Adds a reference to the file's handle, which the caller must release.</summary>
     /// <returns>Null if the handle cannot be opened or has been closed.</returns>
-    private static SafeFileHandle? TryHold(PosixBlockFile file, bool usesPageCache)
+    private static SafeFileHandle? TryAcquireHandle(PosixBlockFile file, bool usesPageCache)
     {
         try
         {

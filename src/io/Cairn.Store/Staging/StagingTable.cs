@@ -128,8 +128,9 @@ internal sealed class StagingTable
     }
 
     /// <summary>
-    /// Removes a write from the singly linked list. It must be the oldest write, or else the next candidate, whose
-    /// predecessor is known to be the last deferred write.
+    /// Removes a write from the singly linked list of writes, which runs from Oldest to _newest through Newer. The list
+    /// has no backward links, so only two writes can be removed: the oldest, which has no predecessor, and
+    /// NextCandidate, which directly follows the write that _lastDeferred points to.
     /// </summary>
     private void Unlink(StagedBlob blob)
     {
@@ -144,12 +145,12 @@ internal sealed class StagingTable
             $"staged write {blob.Id} is neither the oldest write nor the next candidate"
         );
 
-        // The next candidate is the oldest write unless one has been deferred, so there is one here.
-        StagedBlob previous = _lastDeferred!;
-        previous.Newer = blob.Newer;
+        // _lastDeferred is not null here. If it were, NextCandidate would be Oldest, which was handled above.
+        StagedBlob predecessor = _lastDeferred!;
+        predecessor.Newer = blob.Newer;
         if (ReferenceEquals(blob, _newest))
         {
-            _newest = previous;
+            _newest = predecessor;
         }
     }
 
