@@ -26,7 +26,7 @@ public sealed class StateInvariantsTests
     public void A_clone_cannot_lose_its_parent_snapshot()
     {
         OsdMap map = NextMap with { Snapshots = NextMap.Snapshots.Clear() };
-        AssertViolates("!clones.Contains", State with { Map = map });
+        AssertViolates("!remainingClones.Contains", State with { Map = map });
     }
 
     [Fact]

@@ -180,7 +180,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns whether a map is no newer than the current one. Epochs from different map histories cannot be compared,
+    /// Returns whether a map is at most as new as the current one. Epochs from different map histories cannot be compared,
     /// so a map from another history is never stale.
     /// </summary>
     private bool IsStale(OsdMap map)

@@ -109,17 +109,17 @@ internal static class GrantParser
         while (!words.IsEmpty)
         {
             (string key, string value, int wordCount) = ReadRestriction(words);
-            string lastWord = words[wordCount - 1];
+            string trailingWord = words[wordCount - 1];
             if (!allowRestrictions)
             {
-                error = $"unexpected '{lastWord}' after the permissions";
+                error = $"unexpected '{trailingWord}' after the permissions";
                 return null;
             }
 
             Grant? restricted = value.Length == 0 ? null : ApplyRestriction(grant, key, Unquote(value));
             if (restricted is null)
             {
-                error = $"expected {RestrictionSyntax}, found '{lastWord}'";
+                error = $"expected {RestrictionSyntax}, found '{trailingWord}'";
                 return null;
             }
 

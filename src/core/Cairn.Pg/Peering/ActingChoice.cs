@@ -108,7 +108,7 @@ internal sealed record ActingChoice(
         return new ActingChoice(authority, [.. acting], backfill, GetMaxLastEpochStarted(copies));
     }
 
-    /// <summary>Adds the replicas that the log can bring up to date to the acting set, while it has room.</summary>
+    /// <summary>Adds the replicas that can be recovered from the log to the acting set, while it has room.</summary>
     /// <returns>The other replicas, which must be backfilled.</returns>
     private static ImmutableSortedSet<PeerId> AddToActingOrBackfill(
         List<PeerId> acting,
