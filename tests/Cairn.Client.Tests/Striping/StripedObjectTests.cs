@@ -440,6 +440,20 @@ public class StripedObjectTests
     }
 
     [Fact]
+    public async Task An_upload_above_a_small_limit_for_plain_objects_returns_its_real_size()
+    {
+        await using FakeCluster cluster = new();
+        byte[] file = Bytes(ObjectSize / 2, 1);
+        StripedObject striped = new(cluster.Pool, "file") { PlainBytesMax = ObjectSize / 4 };
+
+        Assert.Equal(file.Length, await striped.UploadAsync(new MemoryStream(file)));
+
+        MemoryStream downloaded = new();
+        await striped.DownloadToAsync(downloaded);
+        Assert.Equal(file, downloaded.ToArray());
+    }
+
+    [Fact]
     public async Task A_write_with_an_unknown_outcome_keeps_its_pieces()
     {
         await using FakeCluster cluster = new();

@@ -124,6 +124,9 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         // The caller ends all of _intents in order, so this one ends before any for the version being replaced.
         _intents.Insert(0, intent);
 
+        // The first unit is short if it is the only one.
+        _newLayout = _newLayout with { Size = bufferedUnits[0].Length };
+
         // This adds each unit's length to _newLayout, and returns its buffer to the pool once it is written.
         await WriteLaterUnitsAndGrowLayoutAsync(intent, bufferedUnits.Skip(1), reader, cancellationToken).NoContext();
 
