@@ -180,8 +180,8 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns whether a map is at most as new as the current one. Epochs from different map histories cannot be compared,
-    /// so a map from another history is never stale.
+    /// Returns whether a map is at most as new as the current one. Epochs from different map histories cannot be
+    /// compared, so a map from another history is never stale.
     /// </summary>
     private bool IsStale(OsdMap map)
     {
