@@ -32,7 +32,10 @@ internal static class ScrubMapComparer
         return found;
     }
 
-    /// <summary>Compares the scrub results of all replicas of an object, which must be identical.</summary>
+    /// <summary>
+    /// Compares the scrub results of all replicas of an object, which must be identical. An erasure-coded pool compares
+    /// the metadata of its shards, including their xattrs, in the same way.
+    /// </summary>
     /// <param name="id">The object.</param>
     /// <param name="primary">The primary, whose copy is preferred among equally good ones.</param>
     /// <param name="copies">The scrub entry of each replica that has the object.</param>
