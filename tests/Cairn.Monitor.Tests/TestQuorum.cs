@@ -166,9 +166,12 @@ internal sealed class TestQuorum : IDisposable
     {
         TestQuorum quorum = Create(count, options);
         await quorum.CreateDataDirectoriesAsync();
+
+        // The file is written only once. A monitor that read it during a rewrite would find it empty, and exit.
+        string confPath = quorum.WriteConfigWithFirst(first);
         foreach (string name in quorum.Names.Take(first))
         {
-            quorum.Start(name, quorum.WriteConfigWithFirst(first));
+            quorum.Start(name, confPath);
         }
 
         await quorum.WaitForLeaderAsync();
@@ -345,7 +348,12 @@ internal sealed class TestQuorum : IDisposable
                 }
             }
 
-            await Task.Delay(20, limit.Token);
+            if (limit.IsCancellationRequested)
+            {
+                Assert.Fail($"the monitors have not elected a leader:\n{GetLogTails()}");
+            }
+
+            await Task.Delay(20);
         }
     }
 
