@@ -178,11 +178,23 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     /// </summary>
     private bool MustMergeOldestRun(IReadOnlyList<IndexRun> runs, long newerRecords)
     {
+        if (engine.Space.IsIndexOutOfSpace)
+        {
+            return true;
+        }
+
         IndexRun oldest = runs[0];
-        return engine.Space.IsIndexOutOfSpace
-            || MayHaveManyObsoleteRecords(oldest, newerRecords)
-            || (engine.Space.IsIndexLarge && IsWorthMergingWhileIdle(runs))
-            || DoTombstonesCostMoreThanMerge(oldest);
+        if (MayHaveManyObsoleteRecords(oldest, newerRecords))
+        {
+            return true;
+        }
+
+        if (engine.Space.IsIndexLarge && IsWorthMergingWhileIdle(runs))
+        {
+            return true;
+        }
+
+        return DoTombstonesCostMoreThanMerge(oldest);
     }
 
     /// <summary>
