@@ -4,6 +4,7 @@ using System.Text.RegularExpressions;
 using Cairn.Client;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
+using Cairn.Volumes.Copying;
 using Google.Protobuf;
 
 namespace Cairn.Backups.Tests;
@@ -104,6 +105,41 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         }
 
         Assert.True(hasSavedWork);
+    }
+
+    [Fact]
+    public async Task Packs_that_are_stored_concurrently_omit_their_zeros_and_can_be_restored_from_any_offset()
+    {
+        // The first pack has zeros between its data, the second is all zeros, and the third is short.
+        const int PackBytes = SegmentMap.PackBlocks * SegmentMap.BlockBytes;
+        byte[] data = new byte[(2 * PackBytes) + 8192];
+        data.AsSpan(4096, 4096).Fill(1);
+        data.AsSpan(3 * 4096, 4096).Fill(2);
+        data.AsSpan(2 * PackBytes).Fill(3);
+        await using (Volume volume = await Pool.OpenAsync(_volume))
+        {
+            await volume.WriteAsync(0, data);
+            await volume.WriteAsync(Segment, data.AsMemory(4096, 4096));
+        }
+
+        BackupResult result = Assert.Single(await BackUpAsync());
+
+        Assert.Equal(data.Length + 4096, result.ReadBytes);
+        Assert.Equal(3, _objects.Keys.Count(static path => Regex.IsMatch(path, @"/\d+\.\d$")));
+        (long Offset, int Length, byte Value)[] expected =
+        [
+            (4096, 4096, 1),
+            (3 * 4096, 4096, 2),
+            (2 * PackBytes, 8192, 3),
+            (Segment, 4096, 1),
+        ];
+        long startOffset = 0;
+        for (int done = 0; done < expected.Length; done++)
+        {
+            var rest = await Open().ReadAsync(result.Backup, startOffset).ToArrayAsync();
+            Assert.Equal(expected[done..], rest.Select(static e => (e.Offset, e.Data.Length, e.Data.Span[^1])));
+            startOffset = expected[done].Offset + expected[done].Length;
+        }
     }
 
     [Fact]
@@ -428,8 +464,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
 
     private async Task<IReadOnlyList<BackupResult>> BackUpAsync(Func<int, Task>? before = null, bool isFull = false)
     {
-        using DutyCycle pace = new(100, TimeProvider.System);
-        VolumeBackup backup = new(Open(before).GetChain(_volume.Id), Pool, _volume, "t", pace);
+        VolumeBackup backup = new(Open(before).GetChain(_volume.Id), Pool, _volume, "t", new CopyEngine());
         try
         {
             IReadOnlyList<BackupResult> results = await backup.RunAsync("", isFull, default);

@@ -1,3 +1,4 @@
+using Cairn.Volumes.Copying;
 using Microsoft.Extensions.Time.Testing;
 
 namespace Cairn.Backups.Tests;
@@ -50,7 +51,7 @@ public sealed class BackupScheduleTests
     public async Task A_step_is_followed_by_a_pause_in_proportion_to_its_duration()
     {
         FakeTimeProvider time = new();
-        using DutyCycle pace = new(10, time);
+        Pacer pace = new(10, time);
         Task<int> StepAsync()
         {
             time.Advance(TimeSpan.FromMilliseconds(100));

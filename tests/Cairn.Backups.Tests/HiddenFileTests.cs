@@ -304,7 +304,7 @@ public sealed class HiddenFileTests
             _givenUp.AddRange(expired);
 
             // Pruning does not use the cluster.
-            VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", pace: null!);
+            VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", engine: null!);
             return backup.PruneAsync(Policy, new BackupSchedule([$"daily={Retained}"]), default);
         }
 

@@ -198,7 +198,7 @@ public sealed class UnreliableTargetTests : IDisposable
         await Chain.StartAsync(GetName(2), new StartRecord { CreatedUnixMs = TimeSpan.MillisecondsPerDay }, default);
         _store.IsUnlisted = static path => path == Inventory || Path.GetExtension(path) == ".manifest";
         _store.IsUnreadable = _store.IsUnlisted;
-        VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", pace: null!);
+        VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", engine: null!);
 
         await backup.PruneAsync(policy: "", new BackupSchedule(["daily=1"]), default);
 

@@ -184,7 +184,7 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
     }
 
     /// <summary>Returns a progress receiver that kills a process at the first report.</summary>
-    public IProgress<long> KillOnProgress(ClientProcess process) =>
+    public IProgress<CopyProgress> KillOnProgress(ClientProcess process) =>
         new FirstProgress(() =>
         {
             process.Kill();
@@ -210,8 +210,8 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
             return intercept(request.Op.Steps[0], reply);
         };
 
-    private sealed class FirstProgress(Action? action) : IProgress<long>
+    private sealed class FirstProgress(Action? action) : IProgress<CopyProgress>
     {
-        public void Report(long value) => Interlocked.Exchange(ref action, null)?.Invoke();
+        public void Report(CopyProgress value) => Interlocked.Exchange(ref action, null)?.Invoke();
     }
 }

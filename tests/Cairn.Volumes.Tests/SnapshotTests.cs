@@ -192,6 +192,47 @@ public sealed class SnapshotTests
             Assert.InRange(await world.CountObjectsAsync(clone.Info), 1, 1000);
         });
 
+    /// <summary>The outage begins when the job has its lock, and outlasts the query for the parent's objects.</summary>
+    [Theory]
+    [InlineData(4, "c")]
+    [InlineData(300, "c")]
+    [InlineData(300, "d")]
+    public void A_requested_flatten_creates_no_object_for_a_hole_after_an_outage(int objects, string name) =>
+        Simulate(async world =>
+        {
+            await using (Volume parent = await world.CreateAsync(objects * ObjectSize))
+            {
+                await WriteAsync(parent, 2 * ObjectSize, 7);
+            }
+
+            await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v")).Label, "c");
+            await world.Pool.Clones.CreateAsync("c", (await world.Pool.Snapshots.CreateAsync("c")).Label, "d");
+            VolumeProcess host = await world.AddHostAsync("flattener");
+            int unansweredPgs = 2;
+            host.Process.InterceptReply = reply =>
+            {
+                if (--unansweredPgs == 0)
+                {
+                    world.BlockOsds(host.Process);
+                }
+
+                return reply;
+            };
+            Task flattening = host.Pool.Clones.FlattenAsync(name);
+            await world.DelayAsync(15);
+            int requestsBefore = world.Cluster.Requests.Count;
+            world.UnblockAll();
+            await flattening;
+
+            int requests = world.Cluster.Requests.Count - requestsBefore;
+            await using Volume clone = await world.Pool.OpenAsync(name, readOnly: true);
+            Assert.Equal(1, await world.CountObjectsAsync(clone.Info));
+            Assert.InRange(requests, 1, 30);
+            byte[] first = new byte[1];
+            await clone.ReadAsync(2 * ObjectSize, first);
+            Assert.Equal(7, first[0]);
+        });
+
     /// <summary>Such a write may be about to access the parent.</summary>
     [Fact]
     public void A_flatten_completes_after_the_writes_in_flight() =>

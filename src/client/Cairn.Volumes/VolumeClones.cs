@@ -7,8 +7,6 @@ namespace Cairn.Volumes;
 /// <summary>Creates cloned volumes from snapshots, and flattens them. It is thread-safe.</summary>
 public sealed class VolumeClones
 {
-    private const int CopyUpConcurrency = 16;
-
     private readonly VolumePool _pool;
 
     internal VolumeClones(VolumePool pool) => _pool = pool;
@@ -48,12 +46,12 @@ public sealed class VolumeClones
     /// process that starts to write to it takes over, and completes the flattening in the background.
     /// </summary>
     /// <param name="volume">The clone.</param>
-    /// <param name="progress">Receives the number of bytes copied from the parent.</param>
+    /// <param name="progress">Receives the progress, in which each inherited object counts in full.</param>
     /// <param name="cancellationToken">Stops the copy-up. The next attempt resumes where this one stopped.</param>
     /// <exception cref="VolumeException">Another client is writing to the volume.</exception>
     public async Task FlattenAsync(
         VolumeReference volume,
-        IProgress<long>? progress = null,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     )
     {
@@ -64,28 +62,11 @@ public sealed class VolumeClones
             CloneLayer? clone = job.Volume.CloneLayer;
             if (clone is not null)
             {
-                Task copying = CopyUpAllAsync(clone, job.Volume, progress, cancellationToken);
-                await copying.WaitAsync(cancellationToken).NoContext();
+                Flattener flattener = new(job.Volume, clone, _pool.Catalog.Time);
+                await flattener.CopyUpForJobAsync(progress, cancellationToken).NoContext();
             }
 
             await job.FinishAsync(cancellationToken).NoContext();
-        }
-    }
-
-    private static Task CopyUpAllAsync(
-        CloneLayer clone,
-        Volume volume,
-        IProgress<long>? progress,
-        CancellationToken cancellationToken
-    )
-    {
-        IAsyncEnumerable<long> inherited = clone.Parent.ListObjectsAsync(0, long.MaxValue, cancellationToken);
-        return Concurrency.ForEachAsync(inherited, CopyUpConcurrency, CopyUpAsync, CancellationToken.None);
-
-        async Task CopyUpAsync(long number)
-        {
-            await clone.CopyUpAsync(number, cancellationToken: CancellationToken.None).NoContext();
-            progress?.Report(volume.Info.ObjectSize);
         }
     }
 }

@@ -1,4 +1,5 @@
 using Cairn.Maps.Volumes;
+using Cairn.Volumes.Copying;
 using Cairn.Volumes.Mirroring;
 
 namespace Cairn.Volumes;
@@ -164,11 +165,23 @@ public sealed class VolumeMirrors
 /// <summary>Options for <see cref="VolumeMirrors.SynchronizeAsync"/>.</summary>
 public sealed record MirrorOptions
 {
-    /// <summary>Receives the number of bytes copied.</summary>
-    public IProgress<long>? Progress { get; init; }
+    /// <summary>Receives the progress.</summary>
+    public IProgress<CopyProgress>? Progress { get; init; }
 
-    /// <summary>Runs each batch of reads from a copy that is open for writing, and may delay it.</summary>
-    public Func<Func<Task>, Task>? Pace { get; init; }
+    /// <summary>
+    /// The percentage of the time that may be spent reading from a copy that is open for writing. The default is 100.
+    /// </summary>
+    /// <exception cref="ArgumentOutOfRangeException">The value is not between 1 and 100.</exception>
+    public int DutyCycle
+    {
+        get;
+        init
+        {
+            ArgumentOutOfRangeException.ThrowIfLessThan(value, 1);
+            ArgumentOutOfRangeException.ThrowIfGreaterThan(value, Pacer.UnlimitedPercent);
+            field = value;
+        }
+    } = Pacer.UnlimitedPercent;
 
     /// <summary>
     /// Given the times of the remote copy's mirror snapshots, oldest first, returns the positions of those to remove.

@@ -213,7 +213,7 @@ public sealed class VolumeSnapshots
     /// The snapshot to roll back to. An empty string undoes an unfinished restore or import of a diff.
     /// </param>
     /// <param name="force">Whether to restore the volume even if it is open.</param>
-    /// <param name="progress">Receives the number of bytes restored.</param>
+    /// <param name="progress">Receives the progress, in which each restored object counts with its full size.</param>
     /// <param name="cancellationToken">Interrupts the restore.</param>
     /// <returns>
     /// A snapshot of the volume's previous content, which can be used to undo the restore, or null if none was needed.
@@ -224,7 +224,7 @@ public sealed class VolumeSnapshots
         VolumeReference volume,
         string snapshot,
         bool force = false,
-        IProgress<long>? progress = null,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     )
     {

@@ -1,3 +1,4 @@
+using Cairn.Volumes.Copying;
 using Cairn.Volumes.Transfer;
 
 namespace Cairn.Volumes;
@@ -6,10 +7,10 @@ namespace Cairn.Volumes;
 /// Exports and imports the volumes of a pool, as raw images or as diffs in Ceph's "rbd diff v1" format. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Streams are used sequentially from their current position, and are left open. Progress is reported in increments of
-/// bytes. If an import fails because the input is invalid, its changes are rolled back. If an import is canceled or its
-/// process is killed, <see cref="VolumeInfo.Operation"/> reports it as unfinished, and the volume cannot be opened
-/// until the import is repeated.
+/// Streams are used sequentially from their current position, and are left open. If an import fails because the input
+/// is invalid, its changes are rolled back. If an import is canceled or its process is killed,
+/// <see cref="VolumeInfo.Operation"/> reports it as unfinished, and the volume cannot be opened until the import is
+/// repeated.
 /// </remarks>
 public sealed class VolumeTransfer
 {
@@ -34,7 +35,7 @@ public sealed class VolumeTransfer
         VolumeReference volume,
         Stream output,
         string? snapshot = null,
-        IProgress<long>? progress = null,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     ) => _exporter.ExportImageAsync(volume, output, snapshot, progress, cancellationToken);
 
@@ -50,7 +51,7 @@ public sealed class VolumeTransfer
         Stream output,
         string? from = null,
         string? to = null,
-        IProgress<long>? progress = null,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     ) => _exporter.ExportDiffAsync(volume, output, from, to, progress, cancellationToken);
 
@@ -63,7 +64,7 @@ public sealed class VolumeTransfer
         string name,
         Stream input,
         VolumeImportOptions? options = null,
-        IProgress<long>? progress = null,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     ) => _importer.ImportImageAsync(name, input, options ?? new VolumeImportOptions(), progress, cancellationToken);
 
@@ -77,27 +78,13 @@ public sealed class VolumeTransfer
     public Task<VolumeInfo> CopyAsync(
         string name,
         Volume source,
-        IProgress<long>? progress = null,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
-    ) => _importer.CopyAsync(name, source, progress, cancellationToken);
-
-    /// <summary>Creates a volume from its data. An interrupted import of the same name is replaced.</summary>
-    /// <param name="size">The size of the volume in bytes.</param>
-    /// <param name="extents">
-    /// The data and its offsets. Everything else reads as zeros. Up to 16 buffers are in use at a time, and must not be
-    /// reused. If the sequence throws an <see cref="IOException"/> that is not from this library, the volume is
-    /// removed.
-    /// </param>
-    /// <param name="objectSize">See <see cref="VolumeInfo.ObjectSize"/>. 0 selects 4 MiB.</param>
-    /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
-    public Task<VolumeInfo> ImportExtentsAsync(
-        string name,
-        long size,
-        IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents,
-        int objectSize = 0,
-        IProgress<long>? progress = null,
-        CancellationToken cancellationToken = default
-    ) => _importer.ImportExtentsAsync(name, size, extents, objectSize, progress, cancellationToken);
+    )
+    {
+        ExtentSource data = SnapshotSource.InBatches(source, since: null);
+        return _importer.ImportAsync(name, data, source.Info.ObjectSize, progress, cancellationToken);
+    }
 
     /// <summary>
     /// Applies a diff to a volume whose content equals the diff's base snapshot, and creates the diff's end snapshot. A
@@ -112,9 +99,23 @@ public sealed class VolumeTransfer
         string name,
         Stream input,
         bool force = false,
-        IProgress<long>? progress = null,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     ) => _importer.ImportDiffAsync(name, input, force, progress, cancellationToken);
+
+    /// <summary>Creates a volume from a source. An interrupted import of the same name is replaced.</summary>
+    /// <param name="source">
+    /// The content. If it throws an <see cref="IOException"/> that is not from this library, the volume is removed.
+    /// </param>
+    /// <param name="objectSize">See <see cref="VolumeInfo.ObjectSize"/>. 0 selects 4 MiB.</param>
+    /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
+    internal Task<VolumeInfo> ImportSourceAsync(
+        string name,
+        ExtentSource source,
+        int objectSize,
+        IProgress<CopyProgress>? progress,
+        CancellationToken cancellationToken
+    ) => _importer.ImportAsync(name, source, objectSize, progress, cancellationToken);
 }
 
 /// <summary>Options for the import of a raw image.</summary>
@@ -154,8 +155,8 @@ public sealed record VolumeMoveOptions
     /// </summary>
     public TimeSpan QuotaDelay { get; init; }
 
-    /// <summary>Receives the number of bytes copied.</summary>
-    public IProgress<long>? Progress { get; init; }
+    /// <summary>Receives the progress. Each snapshot and each round is a pass over the volume.</summary>
+    public IProgress<CopyProgress>? Progress { get; init; }
 
     /// <summary>Receives a sentence whenever the move has to wait, or slows down the volume's clients.</summary>
     public IProgress<string>? Notices { get; init; }

@@ -1,4 +1,5 @@
 using Cairn.Common;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Backups;
 
@@ -207,13 +208,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     /// Backs up a volume now, after any running backup of it. The backup is kept until it is removed by hand.
     /// </summary>
     /// <param name="isFull">Whether to use nothing of earlier backups, for example because they are damaged.</param>
-    /// <param name="progress">Receives the bytes that have been read.</param>
+    /// <param name="progress">Receives the progress, whose bytes are those that have been read.</param>
     /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
     public async Task<IReadOnlyList<BackupResult>> CreateAsync(
         string target,
         VolumeInfo volume,
         bool isFull = false,
-        IProgress<long>? progress = null,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken token = default
     )
     {
@@ -260,7 +261,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         string policy,
         BackupSchedule[] retention,
         bool isFull,
-        IProgress<long>? progress,
+        IProgress<CopyProgress>? progress,
         Action<IReadOnlyList<BackupResult>> onCompleted,
         CancellationToken token
     )
@@ -278,7 +279,6 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
                 record,
                 retention,
                 progress,
-                time,
                 token
             );
             onCompleted([result]);
@@ -289,10 +289,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         BackupLocation location = BackupLocation.From(record);
         using BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
 
-        using DutyCycle pace = new(GetDutyCyclePercent(record, volume), time);
+        Pacer pacer = new(GetDutyCyclePercent(record, volume), time);
 
         BackupChain chain = repository.GetChain(volume.OriginalId);
-        VolumeBackup backup = new(chain, volumes, volume, target, pace) { Progress = progress };
+        VolumeBackup backup = new(chain, volumes, volume, target, new CopyEngine(progress, pacer));
         try
         {
             IReadOnlyList<BackupResult> results = await backup.RunAsync(policy, isFull, token);
@@ -451,7 +451,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     private static int GetDutyCyclePercent(TargetRecord target, VolumeInfo volume)
     {
         bool hasWriter = volume.Users.Any(static user => user.IsWritable);
-        return hasWriter ? Math.Max(target.DutyCycle, 1) : DutyCycle.Unlimited;
+        return hasWriter ? Math.Max(target.DutyCycle, 1) : Pacer.UnlimitedPercent;
     }
 
     private async Task<TargetRecord> ReadTargetAsync(string name, CancellationToken token)

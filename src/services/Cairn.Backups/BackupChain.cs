@@ -64,8 +64,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public static bool HasSeveralWriters(string path) =>
         Path.GetFileName(path) == InventoryFile || Path.GetExtension(path) == TombstoneSuffix;
 
-    public static ParallelOptions InParallel(CancellationToken token, int limit = Concurrency) =>
-        new() { MaxDegreeOfParallelism = limit, CancellationToken = token };
+    public static ParallelOptions InParallel(CancellationToken token) =>
+        new() { MaxDegreeOfParallelism = Concurrency, CancellationToken = token };
 
     /// <summary>Returns a new name that sorts after those of these backups.</summary>
     public static string CreateName(IEnumerable<BackupInfo> backups)

@@ -5,6 +5,8 @@ using System.Security.Cryptography;
 using System.Text;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
+using Cairn.Volumes.Copying;
+using Cairn.Volumes.Transfer;
 
 namespace Cairn.Backups;
 
@@ -97,37 +99,42 @@ public sealed class BackupRepository : IDisposable
         return backups.FirstOrDefault(backup => backup.Id == id) ?? throw CreateNotFound(id);
     }
 
-    /// <summary>Reads and checks the data of a backup, in ascending order. Everything else is zero.</summary>
-    /// <exception cref="BackupException">The backup lacks one of its records. This is thrown at once.</exception>
-    public IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> ReadAsync(
+    /// <summary>
+    /// Creates a volume from a backup. If that fails, the volume is removed; if it is interrupted, it cannot be opened.
+    /// </summary>
+    public Task<VolumeInfo> RestoreAsync(
         BackupInfo backup,
+        VolumePool pool,
+        string name,
+        IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     )
+    {
+        ExtentSource source = CreateSource(backup);
+        int objectSize = backup.Record!.ObjectSize;
+        return pool.Transfer.ImportSourceAsync(name, source, objectSize, progress, cancellationToken);
+    }
+
+    /// <summary>Writes a backup to a stream as a raw image.</summary>
+    /// <param name="output">
+    /// The destination. If it is seekable and positioned at its end, holes are skipped instead of written.
+    /// </param>
+    public Task RestoreAsync(
+        BackupInfo backup,
+        Stream output,
+        IProgress<CopyProgress>? progress = null,
+        CancellationToken cancellationToken = default
+    ) => RawImageWriter.CopyAsync(new CopyEngine(progress), CreateSource(backup), output, cancellationToken);
+
+    /// <summary>Throws unless a backup has the records that a restore needs. Its data is not checked.</summary>
+    /// <exception cref="BackupException">The backup is incomplete, or one of its records is damaged.</exception>
+    public static void RequireRestorable(BackupInfo backup)
     {
         string? defect = FindDefect(backup);
         if (defect is not null)
         {
             throw new BackupException(ErrorCode.DataCorrupt, $"cannot restore backup {backup.Id}: {defect}");
         }
-
-        return ReadSegmentsAsync(backup, cancellationToken);
-    }
-
-    /// <summary>
-    /// Creates a volume from a backup. If that fails, the volume is removed; if it is interrupted, it cannot be opened.
-    /// </summary>
-    /// <param name="progress">Receives the bytes that have been written.</param>
-    public Task<VolumeInfo> RestoreAsync(
-        BackupInfo backup,
-        VolumePool pool,
-        string name,
-        IProgress<long>? progress = null,
-        CancellationToken cancellationToken = default
-    )
-    {
-        var extents = ReadAsync(backup, cancellationToken);
-        int objectSize = backup.Record!.ObjectSize;
-        return pool.Transfer.ImportExtentsAsync(name, backup.Size, extents, objectSize, progress, cancellationToken);
     }
 
     /// <summary>
@@ -254,6 +261,18 @@ public sealed class BackupRepository : IDisposable
 
     /// <param name="id">The ID of a volume, a chain or a backup.</param>
     internal BackupChain GetChain(string id) => new(_store, _codec, BackupChain.GetChainId(id));
+
+    /// <summary>Returns the source that reads and checks the data of a backup. Everything else is zero.</summary>
+    /// <param name="startOffset">See <see cref="ExtentSource.StartOffset"/>.</param>
+    /// <inheritdoc cref="RequireRestorable" path="/exception"/>
+    internal ExtentSource CreateSource(BackupInfo backup, long startOffset = 0)
+    {
+        RequireRestorable(backup);
+        return new ExtentSource(backup.Size, ExtentSource.StreamWindow, ListBatches) { StartOffset = startOffset };
+
+        IAsyncEnumerable<ExtentBatch> ListBatches(CancellationToken token) =>
+            ReadSegmentsAsync(backup, startOffset, token).Where(batch => batch.End > startOffset);
+    }
 
     /// <summary>Returns why the records of a backup do not allow a restore, or null if they do.</summary>
     private static string? FindDefect(BackupInfo backup)
@@ -667,8 +686,10 @@ public sealed class BackupRepository : IDisposable
     /// <summary>
     /// Assembles each segment of a backup in a buffer, and returns copies of the ranges that have data.
     /// </summary>
-    private async IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> ReadSegmentsAsync(
+    /// <param name="startOffset">An offset in the first segment to read.</param>
+    private async IAsyncEnumerable<ExtentBatch> ReadSegmentsAsync(
         BackupInfo backup,
+        long startOffset,
         [EnumeratorCancellation] CancellationToken token
     )
     {
@@ -680,7 +701,8 @@ public sealed class BackupRepository : IDisposable
         Memory<byte> buffer = rented.Memory;
 
         IEnumerable<SegmentObjects> segments = await chain.ReadManifestAsync(backup.Name, token);
-        foreach (SegmentObjects segment in segments)
+        long firstSegment = startOffset / SegmentMap.Bytes;
+        foreach (SegmentObjects segment in segments.Where(segment => segment.Number >= firstSegment))
         {
             SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, backup.Size, token);
             await LoadSegmentAsync(chain, segment.Number, index, buffer, token);
@@ -689,7 +711,7 @@ public sealed class BackupRepository : IDisposable
             foreach ((int offset, int length) in ListDataRanges(index))
             {
                 byte[] data = buffer.Slice(offset, length).ToArray();
-                yield return (segmentOffset + offset, data);
+                yield return ExtentBatch.FromData(segmentOffset + offset, data);
             }
         }
     }

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Backups.Format;
 using Cairn.Common;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Backups;
 
@@ -14,22 +15,14 @@ namespace Cairn.Backups;
 /// </remarks>
 /// <param name="source">The snapshot to back up.</param>
 /// <param name="parent">The backup to build on, or null for a full one.</param>
-/// <param name="progress">Receives the bytes that have been read.</param>
-internal sealed class BackupWriter(
-    BackupChain chain,
-    Volume source,
-    BackupInfo? parent,
-    DutyCycle pace,
-    IProgress<long>? progress
-)
+internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo? parent, CopyEngine engine)
 {
-    private const int SegmentsInFlight = 4;
-    private const int ReadsInFlight = 16;
+    /// <summary>The number of the parent's indexes that are read ahead, which hides the target's latency.</summary>
+    private const int IndexReadsInFlight = 4;
 
     /// <summary>The future manifest, by segment number. It starts as the parent's.</summary>
     private readonly ConcurrentDictionary<long, SegmentObjects> _manifestSegments = [];
 
-    private long _readBytes;
     private long _storedBytes;
 
     /// <summary>The snapshot of the parent, or null for a full backup.</summary>
@@ -69,14 +62,16 @@ internal sealed class BackupWriter(
             await RemoveInterruptedAsync(interrupted.Name, record, token);
         }
 
-        await WriteChangedSegmentsAsync(name, adopted, token);
+        SegmentWriter segments = new(engine, chain, name, segment => AddToManifest([segment]));
+        CopyTotals read = await segments.CopyAsync(source, stopping => ListDraftsAsync(adopted, stopping), token);
+        _storedBytes += segments.StoredBytes;
 
         await FinishAsync(name, token);
 
         BackupInfo finished = backup with { IsComplete = true, HasBothRecords = true };
         bool isFull = parent is null;
         bool isResumed = interrupted is not null;
-        return new BackupResult(finished, isFull, isResumed, _readBytes, _storedBytes);
+        return new BackupResult(finished, isFull, isResumed, read.DataBytes, _storedBytes);
     }
 
     private static BackupException CreateRemovedError() =>
@@ -84,24 +79,6 @@ internal sealed class BackupWriter(
             ErrorCode.ConcurrentChange,
             "the backup, or the one that it builds on, was removed before it was complete; try again"
         );
-
-    /// <summary>Moves the blocks that are not zero to the start of the buffer, and returns their numbers.</summary>
-    /// <param name="blocks">The numbers of the blocks in the buffer.</param>
-    private static List<int> DropZeroBlocks(int[] blocks, byte[] buffer)
-    {
-        List<int> kept = [];
-        for (int i = 0; i < blocks.Length; i++)
-        {
-            Span<byte> data = buffer.AsSpan(i * SegmentMap.BlockBytes, SegmentMap.BlockBytes);
-            if (data.ContainsAnyExcept((byte)0))
-            {
-                data.CopyTo(buffer.AsSpan(kept.Count * SegmentMap.BlockBytes));
-                kept.Add(blocks[i]);
-            }
-        }
-
-        return kept;
-    }
 
     /// <summary>Splits an extent at the segment boundaries. Each part's offset is relative to its segment.</summary>
     private static IEnumerable<(long Segment, VolumeExtent Part)> SplitBySegment(VolumeExtent extent)
@@ -142,21 +119,40 @@ internal sealed class BackupWriter(
     }
 
     /// <summary>
-    /// Writes each changed segment that has not been adopted from an interrupted attempt, and replaces its entry in the
-    /// manifest.
+    /// Lists a draft of each changed segment that has not been adopted from an interrupted attempt, in ascending order.
     /// </summary>
-    private Task WriteChangedSegmentsAsync(
-        string name,
+    private async IAsyncEnumerable<SegmentDraft> ListDraftsAsync(
         Dictionary<long, SegmentObjects> adopted,
-        CancellationToken token
+        [EnumeratorCancellation] CancellationToken token
     )
     {
-        var unwritten = ListChangesAsync(token).Where(segment => !adopted.ContainsKey(segment.Number));
-        return Parallel.ForEachAsync(
-            unwritten,
-            BackupChain.InParallel(token, SegmentsInFlight),
-            async (segment, innerToken) => await WriteSegmentAsync(name, segment, innerToken)
-        );
+        Queue<Task<SegmentDraft>> pending = [];
+        try
+        {
+            await foreach (ChangedSegment segment in ListChangesAsync(token))
+            {
+                if (!adopted.ContainsKey(segment.Number))
+                {
+                    pending.Enqueue(CreateDraftAsync(segment, token));
+                }
+
+                if (pending.Count == IndexReadsInFlight)
+                {
+                    yield return await pending.Dequeue();
+                }
+            }
+
+            while (pending.TryDequeue(out Task<SegmentDraft>? next))
+            {
+                yield return await next;
+            }
+        }
+        finally
+        {
+            // After a failure, the other reads must still end. Only the first error is reported.
+            Task remaining = Task.WhenAll(pending);
+            await remaining.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
     }
 
     /// <summary>
@@ -390,7 +386,7 @@ internal sealed class BackupWriter(
             .GetAsyncEnumerator(token);
 
         ChangedSegment? current = null;
-        while (await pace.RunAsync(() => extents.MoveNextAsync().AsTask(), token))
+        while (await engine.Pacer.RunAsync(() => extents.MoveNextAsync().AsTask(), token))
         {
             foreach ((long segmentNumber, VolumeExtent change) in SplitBySegment(extents.Current))
             {
@@ -428,79 +424,11 @@ internal sealed class BackupWriter(
         return new VolumeExtent(source.Size, end - source.Size, IsData: false);
     }
 
-    /// <summary>Writes the new packs of a segment and then its index, and enters it in the future manifest.</summary>
-    /// <remarks>
-    /// A segment is a fixed range of the volume. Its blocks are stored in packs, and its index maps each block to a
-    /// pack. Unchanged blocks normally stay in the packs of the parent backup.
-    /// </remarks>
-    /// <param name="name">The name of the backup.</param>
-    private async Task WriteSegmentAsync(string name, ChangedSegment segment, CancellationToken token)
+    /// <summary>Decides which blocks of a segment to store. Unchanged ones normally stay in their packs.</summary>
+    private async Task<SegmentDraft> CreateDraftAsync(ChangedSegment segment, CancellationToken token)
     {
-        long number = segment.Number;
-        SegmentMap map = new(await ReadParentIndexAsync(number, token));
-        int[] blocksToStore = map.Apply(segment.Changes);
-
-        // The packs are written one after another, so they share one buffer.
-        int bufferBlocks = Math.Min(blocksToStore.Length, SegmentMap.PackBlocks);
-        SegmentDraft draft = new(name, number, map, Buffer: new byte[bufferBlocks * SegmentMap.BlockBytes]);
-        foreach ((int packNumber, int[] blocks) in blocksToStore.Chunk(SegmentMap.PackBlocks).Index())
-        {
-            await WritePackAsync(draft, packNumber, blocks, token);
-        }
-
-        // A segment without packs is all zeros, and needs no index.
-        SegmentIndex index = map.ToIndex();
-        if (index.Packs.Count > 0)
-        {
-            int indexBytes = await chain.WriteIndexAsync(name, number, index, token);
-            Interlocked.Add(ref _storedBytes, indexBytes);
-        }
-
-        _manifestSegments[number] = SegmentObjects.From(number, name, index);
-    }
-
-    /// <summary>Stores some blocks as one pack, omitting those that are zero, and reports the progress.</summary>
-    private async Task WritePackAsync(SegmentDraft draft, int packNumber, int[] blocks, CancellationToken token)
-    {
-        // Reading and compressing count toward the duty cycle, but uploading does not.
-        var uploadAsync = await pace.RunAsync(() => PreparePackAsync(draft, packNumber, blocks, token), token);
-        if (uploadAsync is not null)
-        {
-            int packBytes = await uploadAsync(token);
-            Interlocked.Add(ref _storedBytes, packBytes);
-        }
-
-        int readBytes = blocks.Length * SegmentMap.BlockBytes;
-        Interlocked.Add(ref _readBytes, readBytes);
-        progress?.Report(readBytes);
-    }
-
-    /// <summary>Reads blocks from the snapshot, adds those that are not zero to the map, and compresses them.</summary>
-    /// <returns>The function that uploads the pack, or null if all of its blocks are zero.</returns>
-    private async Task<Func<CancellationToken, Task<int>>?> PreparePackAsync(
-        SegmentDraft draft,
-        int packNumber,
-        int[] blocks,
-        CancellationToken token
-    )
-    {
-        await ReadBlocksAsync(draft.Number, blocks, draft.Buffer, token);
-        List<int> dataBlocks = DropZeroBlocks(blocks, draft.Buffer);
-
-        SegmentIndex.Types.Pack pack = new()
-        {
-            Owner = draft.Owner,
-            Number = packNumber,
-            Blocks = dataBlocks.Count,
-        };
-        draft.Map.Add(pack, dataBlocks);
-        if (dataBlocks.Count == 0)
-        {
-            return null;
-        }
-
-        int dataBytes = dataBlocks.Count * SegmentMap.BlockBytes;
-        return chain.EncodePack(draft.Owner, draft.Number, packNumber, draft.Buffer.AsSpan(0, dataBytes));
+        SegmentIndex inherited = await ReadParentIndexAsync(segment.Number, token);
+        return new SegmentDraft(segment.Number, inherited, segment.Changes);
     }
 
     /// <summary>Reads the index of a segment in the parent, or returns an empty one if there is none.</summary>
@@ -513,28 +441,6 @@ internal sealed class BackupWriter(
 
         return await chain.ReadIndexAsync(inherited.Owner, number, parent!.Size, token);
     }
-
-    /// <summary>
-    /// Reads some blocks of a segment from the snapshot, and places them one after another in the buffer.
-    /// </summary>
-    private Task ReadBlocksAsync(long segment, int[] blocks, byte[] buffer, CancellationToken token)
-    {
-        ParallelOptions options = BackupChain.InParallel(token, ReadsInFlight);
-        return Parallel.ForEachAsync(SegmentMap.FindRuns(blocks), options, async (run, innerToken) =>
-        {
-            long offset = (segment * SegmentMap.Bytes) + (blocks[run.At] * SegmentMap.BlockBytes);
-            Memory<byte> destination = buffer.AsMemory(
-                run.At * SegmentMap.BlockBytes,
-                run.Count * SegmentMap.BlockBytes
-            );
-            await source.ReadAsync(offset, destination, innerToken);
-        });
-    }
-
-    /// <summary>A segment whose packs are being written.</summary>
-    /// <param name="Owner">The name of the backup that writes them.</param>
-    /// <param name="Buffer">Holds the blocks of one pack at a time.</param>
-    private readonly record struct SegmentDraft(string Owner, long Number, SegmentMap Map, byte[] Buffer);
 
     /// <summary>The ranges of a segment that have changed, with offsets from the start of the segment.</summary>
     private sealed record ChangedSegment(long Number, List<VolumeExtent> Changes);

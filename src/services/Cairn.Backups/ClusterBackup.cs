@@ -24,35 +24,21 @@ internal static class ClusterBackup
         string name,
         TargetRecord target,
         BackupSchedule[] schedules,
-        IProgress<long>? progress,
-        TimeProvider time,
+        IProgress<CopyProgress>? progress,
         CancellationToken token
     )
     {
         await using CairnClient remote = await ConnectAsync(target, token);
-        using DutyCycle pace = new(Math.Max(target.DutyCycle, 1), time);
         MirrorOptions options = new()
         {
             Progress = progress,
-            Pace = read => PaceAsync(pace, read, token),
+            DutyCycle = Math.Max(target.DutyCycle, 1),
             FindExpired = times => FindExpired(times, schedules),
         };
 
         VolumePool remotePool = await VolumePool.OpenAsync(remote, target.ClusterPool, token);
         MirrorResult result = await pool.Mirrors.SynchronizeAsync(volume, remotePool, name, options, token);
         return ToBackupResult(result, volume, name);
-    }
-
-    private static Task PaceAsync(DutyCycle pace, Func<Task> read, CancellationToken token)
-    {
-        return pace.RunAsync(ReadAsync, token);
-
-        // A step must have a result, which is ignored here.
-        async Task<bool> ReadAsync()
-        {
-            await read();
-            return true;
-        }
     }
 
     /// <summary>

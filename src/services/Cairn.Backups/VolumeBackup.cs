@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Cairn.Common;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Backups;
 
@@ -8,15 +9,19 @@ namespace Cairn.Backups;
 /// That snapshot has a name, so schedules do not remove it. If a user does, the next backup is a full one.
 /// </remarks>
 /// <param name="target">The target's name, which marks its snapshots.</param>
-internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInfo volume, string target, DutyCycle pace)
+internal sealed class VolumeBackup(
+    BackupChain chain,
+    VolumePool pool,
+    VolumeInfo volume,
+    string target,
+    CopyEngine engine
+)
 {
     /// <summary>The number of random hexadecimal digits at the end of a snapshot's name.</summary>
     private const int SuffixDigits = 8;
 
     /// <summary>Whether the last run found unfinished backups, whose data may now be garbage.</summary>
     private bool _hasUncollectedData;
-
-    public IProgress<long>? Progress { get; init; }
 
     /// <summary>Returns whether the name of a snapshot shows that a backup to a target has created it.</summary>
     public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot)
@@ -296,7 +301,7 @@ internal sealed class VolumeBackup(BackupChain chain, VolumePool pool, VolumeInf
         await using Volume source = await OpenSnapshotAsync(snapshots, record.Snapshot, token);
         try
         {
-            BackupWriter writer = new(chain, source, parent, pace, Progress) { ParentSnapshot = parentSnapshot };
+            BackupWriter writer = new(chain, source, parent, engine) { ParentSnapshot = parentSnapshot };
             string name = BackupChain.CreateName(backups);
             return await writer.RunAsync(name, record, interrupted, token);
         }

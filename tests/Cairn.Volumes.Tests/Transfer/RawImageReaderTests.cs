@@ -1,11 +1,12 @@
 using System.IO.Pipelines;
+using Cairn.Volumes.Copying;
 using Cairn.Volumes.Transfer;
 
 namespace Cairn.Volumes.Tests.Transfer;
 
 public sealed class RawImageReaderTests
 {
-    private const int Chunk = TransferChunks.MaxBytes;
+    private const int Chunk = ExtentBatch.MaxExtentBytes;
 
     [Theory]
     [InlineData("514649FB", 0, "qemu-img convert -f qcow2")]
@@ -68,7 +69,7 @@ public sealed class RawImageReaderTests
             : new MemoryStream(image);
         RawImageReader reader = await RawImageReader.OpenAsync(input, options, CancellationToken.None);
         byte[] volume = new byte[reader.Size];
-        await foreach (DiffRecord record in reader.ReadRecordsAsync(progress: null, CancellationToken.None))
+        await foreach (DiffRecord record in reader.ReadRecordsAsync(CancellationToken.None))
         {
             record.Data!.Value.CopyTo(volume.AsMemory((int)record.Offset));
         }

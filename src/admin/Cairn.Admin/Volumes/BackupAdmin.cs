@@ -19,8 +19,6 @@ public sealed class BackupAdmin
     /// </summary>
     public const string Client = ClientCaps.BackupService;
 
-    private const int ZeroBufferBytes = 1 << 20;
-
     private readonly MonitorConnection _monitors;
 
     internal BackupAdmin(MonitorConnection monitors) => _monitors = monitors;
@@ -38,62 +36,19 @@ public sealed class BackupAdmin
         CancellationToken cancellationToken = default
     )
     {
-        IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents = target.ReadAsync(
-            backup,
-            cancellationToken
-        );
+        // Opening the destination can truncate it, or wait for the reader of a pipe, so the backup is checked first.
+        BackupRepository.RequireRestorable(backup);
+
+        count.TotalBytes = backup.Size;
         if (stream is not null)
         {
-            await WriteImageAsync(extents, backup.Size, stream, count, cancellationToken);
+            await target.RestoreAsync(backup, stream, count.CountImage(), cancellationToken);
             return;
         }
 
         await using ExportFileStream file = ExportFileStream.Open(path, backup.Size);
-        await WriteImageAsync(extents, backup.Size, file, count, cancellationToken);
+        await target.RestoreAsync(backup, file, count.CountImage(), cancellationToken);
         file.Commit();
-    }
-
-    /// <summary>Writes a raw image, in which the holes between the extents read as zeros.</summary>
-    /// <param name="extents">The ranges of the image that have data, in ascending order.</param>
-    private static async Task WriteImageAsync(
-        IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents,
-        long imageSize,
-        Stream output,
-        TransferCounter progress,
-        CancellationToken cancellationToken
-    )
-    {
-        byte[] zeros = new byte[ZeroBufferBytes];
-        long position = 0;
-        progress.TotalBytes = imageSize;
-
-        // An empty extent at the end makes the loop also write the hole after the last data.
-        extents = extents.Append((imageSize, ReadOnlyMemory<byte>.Empty));
-        await foreach ((long offset, ReadOnlyMemory<byte> data) in extents)
-        {
-            long holeBytes = offset - position;
-            progress.Report(holeBytes + data.Length);
-            if (output is ExportFileStream { CanSeek: true } sparseFile)
-            {
-                SkipHole(sparseFile, endOffset: offset);
-            }
-            else
-            {
-                await WriteZerosAsync(output, holeBytes, zeros, cancellationToken);
-            }
-
-            await output.WriteAsync(data, cancellationToken);
-            position = offset + data.Length;
-        }
-
-        await output.FlushAsync(cancellationToken);
-    }
-
-    /// <summary>Extends a file without writing to it, which leaves the new range sparse.</summary>
-    private static void SkipHole(ExportFileStream file, long endOffset)
-    {
-        file.SetLength(endOffset);
-        file.Position = endOffset;
     }
 
     /// <summary>
@@ -218,17 +173,6 @@ public sealed class BackupAdmin
         policy.Sources.Contains(before.Pool)
         && !policy.Sources.Contains(after.Pool)
         && policy.Labels.All(after.Labels.Contains);
-
-    private static async Task WriteZerosAsync(Stream output, long count, byte[] zeros, CancellationToken token)
-    {
-        long remaining = count;
-        while (remaining > 0)
-        {
-            int length = (int)Math.Min(zeros.Length, remaining);
-            await output.WriteAsync(zeros.AsMemory(0, length), token);
-            remaining -= length;
-        }
-    }
 
     private async Task<PoolContext> OpenPoolAsync(bool create, CancellationToken token)
     {

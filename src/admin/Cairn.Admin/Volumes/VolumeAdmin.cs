@@ -358,6 +358,7 @@ public sealed class VolumeAdmin
 
         // The size of a diff is not known in advance.
         count.TotalBytes = isDiff ? null : volume.Size;
+        IProgress<CopyProgress> progress = isDiff ? count.CountData() : count.CountImage();
 
         if (stream is not null)
         {
@@ -374,11 +375,11 @@ public sealed class VolumeAdmin
         {
             if (isDiff)
             {
-                await volumes.Transfer.ExportDiffAsync(volume, output, since, snapshotId, count, cancellationToken);
+                await volumes.Transfer.ExportDiffAsync(volume, output, since, snapshotId, progress, cancellationToken);
             }
             else
             {
-                await volumes.Transfer.ExportAsync(volume, output, snapshotId, count, cancellationToken);
+                await volumes.Transfer.ExportAsync(volume, output, snapshotId, progress, cancellationToken);
             }
         }
     }
@@ -401,7 +402,7 @@ public sealed class VolumeAdmin
         count.TotalBytes = hasLength ? input.Length : options.Size;
 
         VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
-        return await volumes.Transfer.ImportAsync(path.Name, input, options, count, cancellationToken);
+        return await volumes.Transfer.ImportAsync(path.Name, input, options, count.CountData(), cancellationToken);
     }
 
     /// <summary>
@@ -422,7 +423,7 @@ public sealed class VolumeAdmin
         await using Volume source = from.Snapshot is null
             ? await volumes.Snapshots.OpenTemporaryAsync(from.Name, cancellationToken)
             : await volumes.Snapshots.OpenAsync(from.Name, from.Snapshot, cancellationToken);
-        return await destination.Transfer.CopyAsync(to.Name, source, count, cancellationToken);
+        return await destination.Transfer.CopyAsync(to.Name, source, count.CountData(), cancellationToken);
     }
 
     /// <summary>Moves a volume to another pool. See <see cref="VolumePool.MoveAsync"/>.</summary>
@@ -450,7 +451,7 @@ public sealed class VolumeAdmin
         {
             NewName = to.Name,
             Force = force,
-            Progress = count,
+            Progress = count.CountData(),
             Notices = new NoticeForwarder(_monitors),
             QuotaDelay = hasQuota ? QuotaDelay : TimeSpan.Zero,
         };

@@ -287,7 +287,7 @@ internal static class BackupCommands
         (_, VolumeInfo volume) = await FindAsync(cli, path);
 
         (IReadOnlyList<BackupResult> results, _) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
-            catalog.CreateAsync(target, volume, isFull, count, cli.Token)
+            catalog.CreateAsync(target, volume, isFull, count.CountData(), cli.Token)
         );
 
         await cli.Show(results, static all => all.Select(FormatResult));
@@ -461,7 +461,7 @@ internal static class BackupCommands
         TransferView moved = await TransferProgress.RunAsync(cli, id, async count =>
         {
             VolumePool pool = await VolumeCommands.OpenAsync(cli, volume);
-            await target.RestoreAsync(backup, pool, volume.Name, count, cli.Token);
+            await target.RestoreAsync(backup, pool, volume.Name, count.CountData(), cli.Token);
         });
         await VolumeTransferCommands.ShowTransfer(cli, moved, $"restored backup {id} to {volume}: {moved.Throughput}");
     }

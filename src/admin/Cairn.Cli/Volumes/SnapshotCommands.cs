@@ -215,7 +215,7 @@ internal static class SnapshotCommands
 
         // The restore saves the volume's previous contents as an undo snapshot, which is null if none was needed.
         (VolumeSnapshot? undo, _) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
-            pool.Snapshots.RestoreAsync(target.Volume, $"{target.Id}", force, count, cli.Token)
+            pool.Snapshots.RestoreAsync(target.Volume, $"{target.Id}", force, count.CountData(), cli.Token)
         );
         await ShowRestoreAsync(cli, pool, target, undo);
     }
@@ -263,7 +263,9 @@ internal static class SnapshotCommands
     private static async Task FlattenAsync(Invocation cli, VolumePath path)
     {
         (VolumePool pool, VolumeInfo clone) = await FindAsync(cli, path);
-        await TransferProgress.RunAsync(cli, path.Name, count => pool.Clones.FlattenAsync(clone, count, cli.Token));
+        await TransferProgress.RunAsync(cli, path.Name, count =>
+            pool.Clones.FlattenAsync(clone, count.CountData(), cli.Token)
+        );
 
         VolumeInfo flattened = await pool.GetAsync(clone, cli.Token);
         string note = flattened.IsClone ? "; snapshots taken before flattening still depend on the parent" : "";

@@ -174,7 +174,7 @@ internal static class VolumeTransferCommands
         VolumePool pool = await OpenAsync(cli, path);
 
         var (result, moved) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
-            pool.Transfer.ImportDiffAsync(path.Name, input, force, count, cli.Token)
+            pool.Transfer.ImportDiffAsync(path.Name, input, force, count.CountData(), cli.Token)
         );
 
         await ShowTransfer(cli, moved, DescribeDiffImport(result, moved));

@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Volumes.Copying;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Clones;
@@ -57,14 +58,8 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// <param name="cancellationToken">
     /// Abandons the I/O of this call. See <see cref="Volume.ModifyObjectAsync"/>.
     /// </param>
-    /// <returns>True if this call copied up the object.</returns>
-    public async ValueTask<bool> CopyUpAsync(
-        long number,
-        bool isHint = false,
-        CancellationToken cancellationToken = default
-    )
+    public async ValueTask CopyUpAsync(long number, bool isHint = false, CancellationToken cancellationToken = default)
     {
-        bool didCopy = false;
         await exclusiveLock.EnsureAcquiredAsync(first: number, last: number).NoContext();
         while (!IsCopiedUp(number))
         {
@@ -87,7 +82,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
             try
             {
-                didCopy = await CopyUpIfMissingAsync(number, isHint, cancellationToken).NoContext();
+                await CopyUpIfMissingAsync(number, isHint, cancellationToken).NoContext();
             }
             finally
             {
@@ -95,8 +90,6 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
                 completion.SetResult();
             }
         }
-
-        return didCopy;
     }
 
     /// <summary>
@@ -228,8 +221,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     }
 
     /// <summary>Creates an object of the clone with the parent's data. No other copy-up of it may be running.</summary>
-    /// <returns>False if the clone already had the object.</returns>
-    private async Task<bool> CopyUpIfMissingAsync(long number, bool isHint, CancellationToken cancellationToken)
+    private async Task CopyUpIfMissingAsync(long number, bool isHint, CancellationToken cancellationToken)
     {
         Invariant.Require(
             _pendingCopyUps.ContainsKey(number),
@@ -244,7 +236,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             if (exists)
             {
                 MarkCopiedUp(number);
-                return false;
+                return;
             }
         }
 
@@ -273,48 +265,17 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         }
 
         MarkCopiedUp(number);
-        return true;
     }
 
     /// <summary>Returns the operation that creates an object with this data, skipping long runs of zeros.</summary>
     private static ObjectOperation BuildCopyUp(ReadOnlyMemory<byte> data)
     {
         ObjectOperation create = new ObjectOperation().Create(exclusive: true);
-        int position = 0;
-        while (position < data.Length)
+        foreach (Range range in ZeroBlocks.FindData(data.Span, MinGapBytes))
         {
-            int leadingZeros = data.Span[position..].IndexOfAnyExcept((byte)0);
-            if (leadingZeros < 0)
-            {
-                break;
-            }
-
-            // Each write starts at a block boundary, and extends to the next long run of zeros.
-            int firstData = position + leadingZeros;
-            int start = firstData - (firstData % Volume.SectorBytes);
-            int end = FindExtentEnd(data.Span, start);
-            create.Write(start, data[start..end]);
-            position = end;
+            create.Write(range.Start.Value, data[range]);
         }
 
         return create;
-    }
-
-    /// <summary>
-    /// Returns the offset of the next block that starts a run of <see cref="MinGapBytes"/> zeros, or of zeros up to the
-    /// end. If there is none, it returns the length of the data.
-    /// </summary>
-    private static int FindExtentEnd(ReadOnlySpan<byte> data, int start)
-    {
-        for (int end = start + Volume.SectorBytes; end < data.Length; end += Volume.SectorBytes)
-        {
-            int gapEnd = Math.Min(data.Length, end + MinGapBytes);
-            if (!data[end..gapEnd].ContainsAnyExcept((byte)0))
-            {
-                return end;
-            }
-        }
-
-        return data.Length;
     }
 }

@@ -1,18 +1,20 @@
 using Cairn.Client;
 using Cairn.Maps.Volumes;
+using Cairn.Volumes.Copying;
 using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes.Clones;
 
 /// <summary>
-/// Flattens a cloned volume while this process owns its lock. It copies up one object at a time and then pauses four
-/// times as long as the copy took, so the busier the cluster is, the more it yields to other clients.
+/// Flattens a cloned volume while this process owns its lock. A job copies up many objects at once. In the background,
+/// it copies up one object at a time and for only a share of the time, so that it yields to other clients.
 /// </summary>
 internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider time)
 {
-    private const int PauseFactor = 4;
+    private const int JobWindow = 16;
+    private const int BackgroundDutyCycle = 20;
 
-    private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan StartDelay = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
     /// <summary>
@@ -27,7 +29,7 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         );
         try
         {
-            await Task.Delay(MinPause, time, stopping.Token).NoContext();
+            await Task.Delay(StartDelay, time, stopping.Token).NoContext();
             while (true)
             {
                 bool isFlat = await TryFlattenAsync(stopping.Token).NoContext();
@@ -46,6 +48,15 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         }
     }
 
+    /// <summary>Copies up every inherited object at full speed. The caller then completes its job.</summary>
+    /// <param name="token">Ends the wait. The copy-ups in flight end when the job closes the volume.</param>
+    public Task CopyUpForJobAsync(IProgress<CopyProgress>? progress, CancellationToken token)
+    {
+        // Without a token, a copy-up reports the loss of the lock as such, and not as a cancellation.
+        ObjectCopy copy = CreateCopy(abandoning: CancellationToken.None);
+        return copy.RunAsync(new CopyEngine(progress), JobWindow, token).WaitAsync(token);
+    }
+
     /// <summary>
     /// Copies each object that a clone still inherits from its parent, and then reports to the monitors that the clone
     /// is flat, which means that it no longer needs the parent.
@@ -55,27 +66,8 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
     {
         try
         {
-            long passStarted = time.GetTimestamp();
-            await foreach (long number in clone.Parent.ListObjectsAsync(0, long.MaxValue, stopping).NoContext())
-            {
-                long copyStarted = time.GetTimestamp();
-                bool didCopy = await clone.CopyUpAsync(number, cancellationToken: stopping).NoContext();
-                if (!didCopy)
-                {
-                    continue;
-                }
-
-                TimeSpan pause = GetPauseAfterCopy(time.GetElapsedTime(copyStarted));
-                await Task.Delay(pause, time, stopping).NoContext();
-
-                // If the query for the parent's objects timed out, this pass would create an empty object for every
-                // hole. It ends after a while instead, and the next pass repeats the query.
-                bool hasQueryTimedOut = clone.Parent.IsInexact(number);
-                if (hasQueryTimedOut && time.GetElapsedTime(passStarted) > RetryDelay)
-                {
-                    return false;
-                }
-            }
+            CopyEngine engine = new(progress: null, new Pacer(BackgroundDutyCycle, time));
+            await CreateCopy(abandoning: stopping).RunAsync(engine, window: 1, stopping).NoContext();
 
             // The parent may be removed as soon as the monitors know that the clone is flat, so no write may still be
             // using it by then.
@@ -90,10 +82,12 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         }
     }
 
-    /// <summary>Returns a pause that grows with the time of a copy, which leaves a busy cluster to others.</summary>
-    private static TimeSpan GetPauseAfterCopy(TimeSpan copyDuration)
+    /// <param name="abandoning">Abandons the I/O of the copy-ups. See <see cref="CloneLayer.CopyUpAsync"/>.</param>
+    private ObjectCopy CreateCopy(CancellationToken abandoning)
     {
-        TimeSpan pause = copyDuration * PauseFactor;
-        return pause > MinPause ? pause : MinPause;
+        return new ObjectCopy(volume, clone.Parent.ListConfirmedObjectsAsync, CopyUpAsync);
+
+        async Task CopyUpAsync(long number) =>
+            await clone.CopyUpAsync(number, cancellationToken: abandoning).NoContext();
     }
 }

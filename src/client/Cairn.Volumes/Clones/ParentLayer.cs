@@ -57,11 +57,6 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     public bool IsKnownToHaveObject(long number) =>
         number < Objects && _objects.IsLoaded(number) && _objects.MayExist(number);
 
-    /// <summary>
-    /// Whether the parent may only be assumed to have data for this object, because a query timed out.
-    /// </summary>
-    public bool IsInexact(long number) => _inexactChunks.ContainsKey(ObjectBitmap.GetChunkIndex(number));
-
     /// <summary>Reads a range within a single object.</summary>
     /// <returns>The data, which the caller must dispose.</returns>
     public async ValueTask<ObjectChunk> ReadAsync(long offset, int length, CancellationToken cancellationToken)
@@ -148,6 +143,62 @@ internal sealed class ParentLayer(Volume parent, long overlap)
                 yield return number;
             }
         }
+    }
+
+    /// <summary>
+    /// Lists the numbers of all objects for which the parent has data. Unlike <see cref="ListObjectsAsync"/>, it lists
+    /// no object that is only assumed to exist, and waits for that object's PG instead.
+    /// </summary>
+    public async IAsyncEnumerable<long> ListConfirmedObjectsAsync(
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
+    {
+        long confirmations = 0;
+        await foreach (long number in ListObjectsAsync(0, long.MaxValue, cancellationToken).NoContext())
+        {
+            if (!IsInexact(number))
+            {
+                yield return number;
+                continue;
+            }
+
+            bool exists = await ConfirmObjectAsync(number).WaitAsync(cancellationToken).NoContext();
+            if (exists)
+            {
+                yield return number;
+            }
+
+            // The answer suggests that the outage is over, and then one query settles all other objects of the chunk.
+            // That query is repeated less and less often, because it takes seconds for as long as any PG is down.
+            confirmations++;
+            if (long.IsPow2(confirmations))
+            {
+                await QueryObjectAsync(number, isRetry: true).NoContext();
+            }
+        }
+    }
+
+    /// <summary>
+    /// Whether the parent may only be assumed to have data for this object, because a query timed out.
+    /// </summary>
+    private bool IsInexact(long number) => _inexactChunks.ContainsKey(ObjectBitmap.GetChunkIndex(number));
+
+    /// <summary>Asks the OSDs, without a timeout, whether the parent has or inherits an object.</summary>
+    private async Task<bool> ConfirmObjectAsync(long number)
+    {
+        if (number >= Objects)
+        {
+            return false;
+        }
+
+        long? size = await parent.Changes.GetObjectSizeAsync(number).NoContext();
+        if (size is not null)
+        {
+            return true;
+        }
+
+        ParentLayer? grandparent = parent.View.Parent;
+        return grandparent is not null && await grandparent.ConfirmObjectAsync(number).NoContext();
     }
 
     /// <summary>Repeats the queries that timed out for the chunks that overlap a range of objects.</summary>

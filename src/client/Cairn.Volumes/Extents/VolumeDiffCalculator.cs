@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Volumes.Clones;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Volumes.Extents;
 
@@ -57,12 +58,15 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// <summary>
     /// Rolls back every object to a snapshot. The exclusive lock is held, and no client is writing to the volume.
     /// </summary>
-    public async Task RestoreObjectsAsync(long snapshot, IProgress<long>? progress, CancellationToken cancellationToken)
+    public async Task RestoreObjectsAsync(
+        long snapshot,
+        IProgress<CopyProgress>? progress,
+        CancellationToken cancellationToken
+    )
     {
         long[] changed = await ListOwnChangedObjectsAsync(snapshot, cancellationToken).NoContext();
-        await Concurrency
-            .ForEachAsync(changed, Volume.ObjectConcurrency, RestoreObjectAsync, cancellationToken)
-            .NoContext();
+        ObjectCopy rollback = new(volume, _ => changed.ToAsyncEnumerable(), RestoreObjectAsync);
+        await rollback.RunAsync(new CopyEngine(progress), Volume.ObjectConcurrency, cancellationToken).NoContext();
 
         async Task RestoreObjectAsync(long number)
         {
@@ -77,8 +81,6 @@ internal sealed class VolumeDiffCalculator(Volume volume)
                 // The object has too many scattered changes for the OSD to restore it in one operation.
                 await CopyFromSnapshotAsync(number, snapshot, cancellationToken).NoContext();
             }
-
-            progress?.Report(volume.Info.ObjectSize);
         }
     }
 

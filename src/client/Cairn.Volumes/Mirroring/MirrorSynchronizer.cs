@@ -2,6 +2,7 @@ using System.Globalization;
 using Cairn.Client;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Copying;
 using Cairn.Volumes.Transfer;
 
 namespace Cairn.Volumes.Mirroring;
@@ -492,9 +493,11 @@ internal sealed class MirrorSynchronizer(
             await using (content.NoContext())
             {
                 bool hasWriters = source.Info.Users.Any(static user => user.IsWritable);
-                VolumeCopier copier = new(options.Progress, hasWriters ? options.Pace : null);
-                (_, long bytes) = await copier.CopyAsync(content, since, destination, token).NoContext();
-                return bytes;
+                Pacer pacer = hasWriters ? new Pacer(options.DutyCycle, source.Pool.Catalog.Time) : Pacer.Unlimited;
+                CopyEngine engine = new(options.Progress, pacer);
+                ExtentSource changes = SnapshotSource.InBatches(content, since);
+                CopyTotals copied = await engine.RunAsync(changes, new VolumeSink(destination), token).NoContext();
+                return copied.DataBytes;
             }
         }
     }

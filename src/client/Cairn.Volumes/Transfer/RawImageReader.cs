@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Volumes.Transfer;
 
@@ -21,7 +22,7 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         long? length = input is { CanSeek: true, Length: > 0 } ? input.Length - input.Position : null;
 
         byte[] buffer = new byte[ForeignFormats.HeadBytes];
-        int headLength = await TransferChunks.FillAsync(input, buffer, cancellationToken).NoContext();
+        int headLength = await TransferInput.FillAsync(input, buffer, cancellationToken).NoContext();
         ReadOnlyMemory<byte> head = buffer.AsMemory(0, headLength);
         if (head.IsEmpty)
         {
@@ -52,11 +53,8 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         return new RawImageReader(input, head, minLength: length ?? size.Value, size.Value);
     }
 
-    /// <summary>
-    /// Reads the image in chunks, omitting each chunk's leading and trailing zeros, which a new volume does not need.
-    /// </summary>
+    /// <summary>Reads the image in chunks, each of which has a buffer of its own.</summary>
     public async IAsyncEnumerable<DiffRecord> ReadRecordsAsync(
-        IProgress<long>? progress,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
@@ -66,16 +64,14 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         {
             byte[] data = AllocateChunk(offset);
             int read = CopyHeadIfFirstChunk(offset, data);
-            read += await TransferChunks.FillAsync(input, data.AsMemory(read), cancellationToken).NoContext();
+            read += await TransferInput.FillAsync(input, data.AsMemory(read), cancellationToken).NoContext();
             RequireWithinVolume(offset + read);
 
-            DiffRecord? record = TrimZeroBlocks(offset, data, read);
-            if (record is not null)
+            if (read > 0)
             {
-                yield return record.Value;
+                yield return new DiffRecord(offset, read, data.AsMemory(0, read));
             }
 
-            progress?.Report(read);
             offset += read;
             hasEnded = read < data.Length;
         }
@@ -88,7 +84,7 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
     {
         // One byte more than fits in the volume is requested, to detect an input that is too long.
         long requested = size - offset + 1;
-        return new byte[Math.Clamp(requested, ForeignFormats.HeadBytes, TransferChunks.MaxBytes)];
+        return new byte[Math.Clamp(requested, ForeignFormats.HeadBytes, ExtentBatch.MaxExtentBytes)];
     }
 
     /// <summary>Starts the first chunk with the bytes that have already been read to check the format.</summary>
@@ -123,24 +119,6 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
             );
         }
     }
-
-    /// <summary>Returns a chunk without its leading and trailing blocks of zeros, or null if it is all zeros.</summary>
-    /// <param name="length">The number of bytes that were read into the chunk's buffer.</param>
-    private static DiffRecord? TrimZeroBlocks(long offset, ReadOnlyMemory<byte> chunk, int length)
-    {
-        int firstNonZero = chunk.Span.IndexOfAnyExcept((byte)0);
-        if (firstNonZero < 0)
-        {
-            return null;
-        }
-
-        int lastNonZero = chunk.Span.LastIndexOfAnyExcept((byte)0);
-        int from = GetBlockStart(firstNonZero);
-        int to = Math.Min(length, GetBlockStart(lastNonZero) + VolumePool.BlockBytes);
-        return new DiffRecord(offset + from, to - from, chunk[from..to]);
-    }
-
-    private static int GetBlockStart(int offset) => offset - (offset % VolumePool.BlockBytes);
 
     /// <summary>Throws if the start or the end of the input shows that it is not a raw image.</summary>
     private static async Task RejectForeignFormatAsync(
@@ -180,7 +158,7 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         {
             long position = input.Position;
             input.Seek(-sector.Length, SeekOrigin.End);
-            await TransferChunks.FillAsync(input, sector, cancellationToken).NoContext();
+            await TransferInput.FillAsync(input, sector, cancellationToken).NoContext();
             input.Position = position;
         }
 

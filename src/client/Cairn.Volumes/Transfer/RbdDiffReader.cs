@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using System.Text;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Volumes.Transfer;
 
@@ -80,7 +81,7 @@ internal sealed class RbdDiffReader(Stream input)
             {
                 while (length > 0)
                 {
-                    byte[] data = new byte[Math.Min(length, TransferChunks.MaxBytes)];
+                    byte[] data = new byte[Math.Min(length, ExtentBatch.MaxExtentBytes)];
                     await ReadExactlyAsync(data, cancellationToken).NoContext();
                     yield return new DiffRecord(offset, data.Length, data);
                     offset += data.Length;
@@ -92,7 +93,7 @@ internal sealed class RbdDiffReader(Stream input)
         }
 
         // The input must end with the end tag.
-        int extraBytes = await TransferChunks.FillAsync(input, _scratch.AsMemory(0, 1), cancellationToken).NoContext();
+        int extraBytes = await TransferInput.FillAsync(input, _scratch.AsMemory(0, 1), cancellationToken).NoContext();
         if (extraBytes > 0)
         {
             throw CreateCorruptionError("data follows the end of the diff; import diffs one at a time");
@@ -156,7 +157,7 @@ internal sealed class RbdDiffReader(Stream input)
 
     private async Task ReadExactlyAsync(Memory<byte> bytes, CancellationToken cancellationToken)
     {
-        int read = await TransferChunks.FillAsync(input, bytes, cancellationToken).NoContext();
+        int read = await TransferInput.FillAsync(input, bytes, cancellationToken).NoContext();
         _position += read;
         if (read < bytes.Length)
         {

@@ -1,4 +1,5 @@
 using Cairn.Maps.Volumes;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Volumes.Transfer;
 
@@ -11,14 +12,15 @@ internal sealed class VolumeExporter(VolumePool pool)
         VolumeReference volume,
         Stream output,
         string? snapshot,
-        IProgress<long>? progress,
+        IProgress<CopyProgress>? progress,
         CancellationToken cancellationToken
     )
     {
         Volume source = await OpenAsync(volume, snapshot, cancellationToken).NoContext();
         await using (source.NoContext())
         {
-            await WriteImageAsync(source, output, progress, cancellationToken).NoContext();
+            ExtentSource data = SnapshotSource.ByExtent(source, since: null);
+            await RawImageWriter.CopyAsync(new CopyEngine(progress), data, output, cancellationToken).NoContext();
         }
     }
 
@@ -30,7 +32,7 @@ internal sealed class VolumeExporter(VolumePool pool)
         Stream output,
         string? from,
         string? to,
-        IProgress<long>? progress,
+        IProgress<CopyProgress>? progress,
         CancellationToken cancellationToken
     )
     {
@@ -68,72 +70,6 @@ internal sealed class VolumeExporter(VolumePool pool)
         }
     }
 
-    /// <summary>
-    /// Writes a volume as a raw image. Its holes are skipped by seeking if possible, or else written as zeros.
-    /// </summary>
-    private static async Task WriteImageAsync(
-        Volume source,
-        Stream output,
-        IProgress<long>? progress,
-        CancellationToken cancellationToken
-    )
-    {
-        // Holes can be skipped by seeking only if the output has no existing data that would remain in them.
-        bool skipsHoles = output.CanSeek && output.Position >= output.Length;
-        byte[] zeros = skipsHoles ? [] : new byte[Math.Min(source.Size, TransferChunks.MaxBytes)];
-        ImageOutput image = new(output, skipsHoles, zeros);
-
-        IAsyncEnumerable<VolumeExtent> extents = source.MapAsync(0, source.Size, cancellationToken);
-        await CopyAsync(
-                source,
-                extents,
-                record => WriteImageRecordAsync(image, record, progress, cancellationToken),
-                cancellationToken
-            )
-            .NoContext();
-
-        // If the image ends with a hole, seeking alone has not extended the output.
-        if (skipsHoles)
-        {
-            output.SetLength(output.Position);
-        }
-
-        await output.FlushAsync(cancellationToken).NoContext();
-    }
-
-    /// <summary>Appends the next run of data, or the next hole, to a raw image.</summary>
-    private static async Task WriteImageRecordAsync(
-        ImageOutput image,
-        DiffRecord record,
-        IProgress<long>? progress,
-        CancellationToken cancellationToken
-    )
-    {
-        if (record.Data is not null)
-        {
-            await image.Stream.WriteAsync(record.Data.Value, cancellationToken).NoContext();
-            progress?.Report(record.Length);
-            return;
-        }
-
-        if (image.SkipsHoles)
-        {
-            image.Stream.Position += record.Length;
-            progress?.Report(record.Length);
-            return;
-        }
-
-        // A hole can be of any size, so its zeros are written in chunks.
-        long remaining = record.Length;
-        while (remaining > 0)
-        {
-            int length = (int)Math.Min(remaining, TransferChunks.MaxBytes);
-            await image.Stream.WriteAsync(image.Zeros.AsMemory(0, length), cancellationToken).NoContext();
-            progress?.Report(length);
-            remaining -= length;
-        }
-    }
-
     /// <summary>Writes a diff: its header, a record for each changed extent, and the end tag.</summary>
     /// <param name="source">The content at the end of the diff.</param>
     /// <param name="start">The base snapshot, or null for a full diff.</param>
@@ -143,26 +79,15 @@ internal sealed class VolumeExporter(VolumePool pool)
         VolumeSnapshot? start,
         VolumeSnapshot? end,
         Stream output,
-        IProgress<long>? progress,
+        IProgress<CopyProgress>? progress,
         CancellationToken cancellationToken
     )
     {
         DiffHeader header = new(GetExportName(start), GetExportName(end), source.Size);
         await output.WriteAsync(RbdDiff.Encode(header), cancellationToken).NoContext();
 
-        IAsyncEnumerable<VolumeExtent> changes = source.MapChangesAsync(start?.Id, 0, source.Size, cancellationToken);
-        await CopyAsync(source, changes, WriteRecordAsync, cancellationToken).NoContext();
-
-        await output.WriteAsync(new[] { RbdDiff.Tag.End }, cancellationToken).NoContext();
-        await output.FlushAsync(cancellationToken).NoContext();
-
-        async Task WriteRecordAsync(DiffRecord record)
-        {
-            ReadOnlyMemory<byte> data = record.Data ?? ReadOnlyMemory<byte>.Empty;
-            await output.WriteAsync(RbdDiff.Encode(record), cancellationToken).NoContext();
-            await output.WriteAsync(data, cancellationToken).NoContext();
-            progress?.Report(data.Length);
-        }
+        ExtentSource changes = SnapshotSource.ByExtent(source, since: start?.Id);
+        await new CopyEngine(progress).RunAsync(changes, new RbdDiffWriter(output), cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -192,46 +117,6 @@ internal sealed class VolumeExporter(VolumePool pool)
     private static string? GetExportName(VolumeSnapshot? snapshot) =>
         snapshot is null ? null : DiffSnapshotNames.Get(snapshot.Volume.Id, snapshot.Id, snapshot.Name);
 
-    /// <summary>Reads the extents concurrently, and writes them one at a time and in order.</summary>
-    private static Task CopyAsync(
-        Volume source,
-        IAsyncEnumerable<VolumeExtent> extents,
-        Func<DiffRecord, Task> write,
-        CancellationToken cancellationToken
-    )
-    {
-        // Each chunk is read at once, but waits for the task of the previous chunk before it is written.
-        Task latestCopy = Task.CompletedTask;
-        IAsyncEnumerable<VolumeExtent> chunks = TransferChunks.SplitAsync(extents);
-        return Concurrency.ForEachAsync(chunks, TransferChunks.InFlight, StartNextChunk, cancellationToken);
-
-        Task StartNextChunk(VolumeExtent chunk)
-        {
-            latestCopy = CopyChunkAsync(source, chunk, previous: latestCopy, write, cancellationToken);
-            return latestCopy;
-        }
-    }
-
-    /// <summary>Reads a chunk at once, and writes it when the copy of the previous chunk has completed.</summary>
-    private static async Task CopyChunkAsync(
-        Volume source,
-        VolumeExtent chunk,
-        Task previous,
-        Func<DiffRecord, Task> write,
-        CancellationToken cancellationToken
-    )
-    {
-        DiffRecord record = new(chunk.Offset, chunk.Length, Data: null);
-        if (chunk.IsData)
-        {
-            byte[] data = await TransferChunks.ReadAsync(source, chunk, cancellationToken).NoContext();
-            record = record with { Data = data };
-        }
-
-        await previous.NoContext();
-        await write(record).NoContext();
-    }
-
     /// <summary>Looks up a snapshot, or returns null if none is given.</summary>
     private async Task<VolumeSnapshot?> GetOptionalSnapshotAsync(
         VolumeInfo volume,
@@ -252,9 +137,4 @@ internal sealed class VolumeExporter(VolumePool pool)
         snapshot is null
             ? pool.Snapshots.OpenTemporaryAsync(volume, cancellationToken)
             : pool.Snapshots.OpenAsync(volume, snapshot, cancellationToken);
-
-    /// <param name="Stream">The stream that receives a raw image.</param>
-    /// <param name="SkipsHoles">Whether holes are skipped by seeking.</param>
-    /// <param name="Zeros">The buffer from which holes are written otherwise.</param>
-    private sealed record ImageOutput(Stream Stream, bool SkipsHoles, byte[] Zeros);
 }

@@ -1,6 +1,8 @@
+using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Volumes.Transfer;
 
@@ -18,7 +20,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         string name,
         Stream input,
         VolumeImportOptions options,
-        IProgress<long>? progress,
+        IProgress<CopyProgress>? progress,
         CancellationToken cancellationToken
     )
     {
@@ -29,45 +31,27 @@ internal sealed class VolumeImporter(VolumePool pool)
 
         Task WriteImageAsync(RunningJob import)
         {
-            // The reader reports the progress, because the records omit the zeros of the input.
-            IAsyncEnumerable<DiffRecord> records = reader.ReadRecordsAsync(progress, cancellationToken);
-            return ApplyAsync(import.Volume, records, progress: null, cancellationToken);
+            ExtentSource image = CreateSource(import.Volume.Size, reader.ReadRecordsAsync);
+            VolumeSink sink = new(import.Volume) { OmitsZeros = true };
+            return new CopyEngine(progress).RunAsync(image, sink, cancellationToken);
         }
     }
 
-    public async Task<VolumeInfo> ImportExtentsAsync(
+    /// <summary>Creates a volume with the content of a source.</summary>
+    public async Task<VolumeInfo> ImportAsync(
         string name,
-        long size,
-        IAsyncEnumerable<(long Offset, ReadOnlyMemory<byte> Data)> extents,
+        ExtentSource source,
         int objectSize,
-        IProgress<long>? progress,
+        IProgress<CopyProgress>? progress,
         CancellationToken cancellationToken
     )
     {
-        VolumeCommand create = CreateCommand(size, objectSize, newSnapshot: null, force: false);
-        RunningJob job = await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
-        return await RunAsync(job, WriteExtentsAsync, cancellationToken).NoContext();
-
-        Task WriteExtentsAsync(RunningJob import) =>
-            ApplyAsync(import.Volume, extents.Select(ToRecord), progress, cancellationToken);
-
-        static DiffRecord ToRecord((long Offset, ReadOnlyMemory<byte> Data) extent) =>
-            new(extent.Offset, extent.Data.Length, extent.Data);
-    }
-
-    public async Task<VolumeInfo> CopyAsync(
-        string name,
-        Volume source,
-        IProgress<long>? progress,
-        CancellationToken cancellationToken
-    )
-    {
-        VolumeCommand create = CreateCommand(source.Size, source.Info.ObjectSize, newSnapshot: null, force: false);
+        VolumeCommand create = CreateCommand(source.Size, objectSize, newSnapshot: null, force: false);
         RunningJob job = await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
         return await RunAsync(job, CopyContentAsync, cancellationToken).NoContext();
 
         Task CopyContentAsync(RunningJob import) =>
-            new VolumeCopier(progress).CopyAsync(source, since: null, import.Volume, cancellationToken);
+            new CopyEngine(progress).RunAsync(source, new VolumeSink(import.Volume), cancellationToken);
     }
 
     /// <summary>Applies a diff to the volume with this name, or creates that volume from a full diff.</summary>
@@ -76,7 +60,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         string name,
         Stream input,
         bool force,
-        IProgress<long>? progress,
+        IProgress<CopyProgress>? progress,
         CancellationToken cancellationToken
     )
     {
@@ -151,43 +135,21 @@ internal sealed class VolumeImporter(VolumePool pool)
         return renamed;
     }
 
-    /// <summary>
-    /// Writes the records concurrently. The volume applies overlapping writes in the order of the calls, so later
-    /// records win.
-    /// </summary>
-    private static Task ApplyAsync(
-        Volume volume,
-        IAsyncEnumerable<DiffRecord> records,
-        IProgress<long>? progress,
-        CancellationToken cancellationToken
+    /// <summary>Returns a source with a batch for each record that is read from a stream.</summary>
+    private static ExtentSource CreateSource(
+        long size,
+        Func<CancellationToken, IAsyncEnumerable<DiffRecord>> readRecords
     )
     {
-        return Concurrency.ForEachAsync(
-            records,
-            TransferChunks.InFlight,
-            record => ApplyRecordAsync(volume, record, progress, cancellationToken),
-            cancellationToken
-        );
-    }
+        return new ExtentSource(size, ExtentSource.StreamWindow, ListBatchesAsync);
 
-    /// <summary>Writes a record's data, or zeroes its range if it has none.</summary>
-    private static async Task ApplyRecordAsync(
-        Volume volume,
-        DiffRecord record,
-        IProgress<long>? progress,
-        CancellationToken cancellationToken
-    )
-    {
-        if (record.Data is null)
+        async IAsyncEnumerable<ExtentBatch> ListBatchesAsync([EnumeratorCancellation] CancellationToken token)
         {
-            await volume.WriteZeroesAsync(record.Offset, record.Length, allocate: false, cancellationToken).NoContext();
+            await foreach (DiffRecord record in readRecords(token).NoContext())
+            {
+                yield return ExtentBatch.FromRecord(record);
+            }
         }
-        else
-        {
-            await volume.WriteAsync(record.Offset, record.Data.Value, cancellationToken).NoContext();
-        }
-
-        progress?.Report(record.Data?.Length ?? 0);
     }
 
     /// <summary>Writes the records of a diff to the volume of an import job.</summary>
@@ -195,7 +157,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         RunningJob import,
         RbdDiffReader reader,
         DiffHeader header,
-        IProgress<long>? progress,
+        IProgress<CopyProgress>? progress,
         CancellationToken cancellationToken
     )
     {
@@ -208,12 +170,9 @@ internal sealed class VolumeImporter(VolumePool pool)
             await VerifyBaseAsync(before, volume.Info, header.From, import.Job.Snapshot, cancellationToken).NoContext();
         }
 
-        IAsyncEnumerable<DiffRecord> records = reader.ReadRecordsAsync(cancellationToken);
-        await ApplyAsync(volume, records, progress, cancellationToken).NoContext();
-
-        // Completing the job shrinks the volume. The truncated data must not reappear if the volume grows later.
-        long truncatedBytes = volume.Size - header.Size;
-        await volume.WriteZeroesAsync(header.Size, truncatedBytes, allocate: false, cancellationToken).NoContext();
+        // The format allows records in any order, and a later one wins where they overlap.
+        ExtentSource records = CreateSource(header.Size, reader.ReadRecordsAsync) with { IsAscending = false };
+        await new CopyEngine(progress).RunAsync(records, new VolumeSink(volume), cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -238,50 +197,9 @@ internal sealed class VolumeImporter(VolumePool pool)
             throw CreateMismatchError(volume, from, fromId);
         }
 
-        long? since = baseline?.Info.SnapshotId;
-        IAsyncEnumerable<VolumeExtent> changes = current.MapChangesAsync(since, 0, current.Size, cancellationToken);
-        IAsyncEnumerable<VolumeExtent> chunks = TransferChunks.SplitAsync(changes);
-        await Concurrency
-            .ForEachAsync(chunks, TransferChunks.InFlight, VerifyExtentAsync, cancellationToken)
-            .NoContext();
-
-        async Task VerifyExtentAsync(VolumeExtent changed)
-        {
-            // Without a base, every extent is data, so the volume is not empty.
-            if (baseline is null)
-            {
-                throw CreateMismatchError(volume, from, fromId);
-            }
-
-            bool isSame = await HaveSameDataAsync(baseline, current, changed, cancellationToken).NoContext();
-            if (!isSame)
-            {
-                throw CreateMismatchError(volume, from, fromId);
-            }
-        }
-    }
-
-    /// <summary>Compares an extent of two volumes. It reads in chunks, because a hole can be of any size.</summary>
-    private static async Task<bool> HaveSameDataAsync(
-        Volume baseline,
-        Volume current,
-        VolumeExtent extent,
-        CancellationToken cancellationToken
-    )
-    {
-        for (long done = 0; done < extent.Length; done += TransferChunks.MaxBytes)
-        {
-            long length = Math.Min(TransferChunks.MaxBytes, extent.Length - done);
-            VolumeExtent chunk = new(extent.Offset + done, length, IsData: true);
-            byte[] before = await TransferChunks.ReadAsync(baseline, chunk, cancellationToken).NoContext();
-            byte[] now = await TransferChunks.ReadAsync(current, chunk, cancellationToken).NoContext();
-            if (!before.AsSpan().SequenceEqual(now))
-            {
-                return false;
-            }
-        }
-
-        return true;
+        ExtentSource changes = SnapshotSource.ByExtent(current, since: baseline?.Info.SnapshotId);
+        BaseComparer comparer = new(baseline, () => CreateMismatchError(volume, from, fromId));
+        await new CopyEngine().RunAsync(changes, comparer, cancellationToken).NoContext();
     }
 
     private static VolumeException CreateMismatchError(VolumeInfo volume, string? from, ulong fromId)

@@ -1,5 +1,6 @@
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Copying;
 
 namespace Cairn.Volumes.Transfer;
 
@@ -44,7 +45,7 @@ internal sealed class VolumeMover(
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(3);
 
     private readonly TimeProvider _time = pool.Catalog.Time;
-    private readonly VolumeCopier _copier = new(options.Progress);
+    private readonly CopyEngine _engine = new(options.Progress);
     private VolumeMovePace _pace = new();
     private string _lastNotice = "";
 
@@ -296,8 +297,8 @@ internal sealed class VolumeMover(
         }
 
         long started = _time.GetTimestamp();
-        (long extents, long bytes) = await CopyAsync(present).NoContext();
-        return new Round(extents, bytes, _time.GetElapsedTime(started));
+        CopyTotals copied = await CopyAsync(present).NoContext();
+        return new Round(copied.Extents, copied.DataBytes, _time.GetElapsedTime(started));
     }
 
     /// <summary>Copies, oldest first, the snapshots of the source that have not been copied yet.</summary>
@@ -358,7 +359,7 @@ internal sealed class VolumeMover(
     /// Makes the copy equal to a snapshot, by copying the changes since the snapshot that it equals now.
     /// </summary>
     /// <param name="snapshot">The snapshot, which this method takes ownership of.</param>
-    private async Task<(long Extents, long Bytes)> CopyAsync(Volume snapshot)
+    private async Task<CopyTotals> CopyAsync(Volume snapshot)
     {
         Volume? previous = _lastCopiedSnapshot;
         _lastCopiedSnapshot = snapshot;
@@ -371,7 +372,8 @@ internal sealed class VolumeMover(
                 await copy.RefreshAsync(token).NoContext();
             }
 
-            Task<(long, long)> copying = _copier.CopyAsync(snapshot, previous?.Info.SnapshotId, copy, token);
+            ExtentSource changes = SnapshotSource.InBatches(snapshot, since: previous?.Info.SnapshotId);
+            Task<CopyTotals> copying = _engine.RunAsync(changes, new VolumeSink(copy), token);
             await ReportWaitReasonsAsync(copying, snapshot).NoContext();
             return await copying.NoContext();
         }

@@ -52,7 +52,7 @@ internal static class BackupActions
             context["target"],
             volume,
             isFull: false,
-            job.Progress,
+            job.Progress.CountData(),
             job.Token
         );
 
@@ -80,7 +80,7 @@ internal static class BackupActions
         VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, job.Token);
         BackupInfo backup = await target.GetAsync(context["backup"], job.Token);
 
-        await target.RestoreAsync(backup, pool, path.Name, job.Progress, job.Token);
+        await target.RestoreAsync(backup, pool, path.Name, job.Progress.CountData(), job.Token);
         return $"restored the backup to {path}";
     }
 

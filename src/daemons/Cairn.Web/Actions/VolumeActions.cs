@@ -226,7 +226,7 @@ internal static class VolumeActions
             snapshot.Volume,
             $"{snapshot.Id}",
             force: false,
-            job.Progress,
+            job.Progress.CountData(),
             job.Token
         );
         if (previous is null || previous.Id == snapshot.Id)
