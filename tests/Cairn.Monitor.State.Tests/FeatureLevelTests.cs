@@ -94,6 +94,12 @@ public sealed class FeatureLevelTests
     public void An_OSD_from_before_the_first_release_cannot_boot() =>
         Assert.False(World.WithOsds(1, featureLevel: FeatureLevel.Oldest - 1).Osd(0).Up);
 
+    [Theory]
+    [InlineData(FeatureLevel.Oldest)]
+    [InlineData(FeatureLevel.Release02)]
+    public void A_new_cluster_requires_the_level_of_its_first_entry_of_all_OSDs(uint level) =>
+        Assert.Equal(level, new World(level).Map.RequiredOsdLevel);
+
     [Fact]
     public void A_new_level_is_required_once_the_monitors_and_all_OSDs_support_it()
     {

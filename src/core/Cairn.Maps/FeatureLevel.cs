@@ -17,8 +17,14 @@ public static class FeatureLevel
     /// </summary>
     public const uint Oldest = 18;
 
+    /// <summary>
+    /// The level of release 0.2. This release still writes entries at <see cref="Oldest"/> until the leader has heard
+    /// from every monitor. That happens after an upgrade, and in a cluster that is created while a monitor is down.
+    /// </summary>
+    public const uint Release02 = 19;
+
     /// <summary>The level that this release supports.</summary>
-    public const uint Latest = Oldest;
+    public const uint Latest = Release02;
 
     /// <summary>
     /// Stands for a future release in tests of the negotiation. It has the same behavior as <see cref="Latest"/>.

@@ -1,6 +1,7 @@
 using Cairn.Common;
 using Cairn.Crush;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Stats;
@@ -128,7 +129,25 @@ internal sealed class EntryApplier
             ModifiedUnixMs = stampUnixMs,
             Crush = CrushMap.CreateDefault(),
             Monitors = featureLevel == ProvisionalLevel.Level ? MonitorMap.None : MonitorMap.FromWire(genesis.Monitors),
+            Revocations = CreateFirstRevocationList(featureLevel),
         };
+
+    /// <summary>
+    /// Returns the revocation list of epoch 1, which also stores the level that is required of OSDs. A new cluster has
+    /// no older OSDs to wait for, so it requires the level of release 0.2 from the start.
+    /// </summary>
+    private static RevocationList CreateFirstRevocationList(uint featureLevel)
+    {
+        if (featureLevel < FeatureLevel.Release02)
+        {
+            return RevocationList.Empty;
+        }
+
+        return RevocationList.Empty with
+        {
+            RequiredOsdLevel = FeatureLevel.Release02,
+        };
+    }
 
     /// <summary>Returns the index of the entry's first genesis change, or -1 if it has none.</summary>
     private static int FindGenesis(LogEntry entry)
