@@ -22,7 +22,11 @@ public sealed class PoolAdminTests(ClusterFixture fixture)
         await Cluster.CairnAsync("pool", "rename", "listed", "listed-renamed");
         await Cluster.CairnAsync("pool", "create", "listed", "--pg-num", "1");
 
-        Func<Task>[] changes = [() => admin.Pools.SetAsync(listed, "size", "2"), () => admin.Pools.RemoveAsync(listed)];
+        Func<Task>[] changes =
+        [
+            () => admin.Pools.SetAsync(listed.Reference, "size", "2"),
+            () => admin.Pools.RemoveAsync(listed.Reference, "listed", confirm: true),
+        ];
         foreach (Func<Task> change in changes)
         {
             Assert.Equal(ErrorCode.ConcurrentChange, (await Assert.ThrowsAsync<AdminException>(change)).Reason);

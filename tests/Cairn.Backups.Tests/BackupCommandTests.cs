@@ -72,6 +72,36 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     }
 
     [Fact]
+    public async Task A_slow_removal_spares_a_later_target_of_that_name_and_its_snapshot()
+    {
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        await using CairnClient client = await Cluster.ConnectAsync();
+        BackupCatalog catalog = new(client, await client.OpenPoolAsync(BackupCatalog.PoolName), TimeProvider.System);
+
+        BackupException refusal = await Assert.ThrowsAsync<BackupException>(() =>
+            catalog.RemoveTargetAsync(_name, ListPoolsAfterReplacingTarget())
+        );
+
+        Assert.Equal(ErrorCode.ConcurrentChange, refusal.Code);
+        Assert.Single(await fixture.Pool.Snapshots.ListAsync(_name));
+        await Cluster.CairnAsync("backup", "target", "rm", _name);
+    }
+
+    /// <summary>A removal enumerates the pools after it has looked up its target, so this runs in between.</summary>
+    private IEnumerable<string> ListPoolsAfterReplacingTarget()
+    {
+        Task.Run(ReplaceAsync).GetAwaiter().GetResult();
+        yield return "vms";
+
+        async Task ReplaceAsync()
+        {
+            await Cluster.CairnAsync("backup", "target", "rm", _name);
+            await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+            await CreateAsync();
+        }
+    }
+
+    [Fact]
     public async Task Space_is_freed_without_an_inventory_once_the_list_of_backups_is_confirmed()
     {
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");

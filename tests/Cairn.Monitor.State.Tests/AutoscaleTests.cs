@@ -115,9 +115,9 @@ public sealed class AutoscaleTests
     public void A_manually_set_PG_count_overrides_an_autoscaler_step_in_flight()
     {
         CreatePool("data", 4000 * GiB);
-        PoolSet step = PgAutoscaler.CreateStepCommand(GetPlan("data"));
+        Command step = PgAutoscaler.CreateStepCommand(_world.Map, GetPlan("data"));
         Assert.Contains("pg_autoscale_mode on", SetOption("pg_num", "33").Message, StringComparison.Ordinal);
-        Assert.Equal(CommandStatus.Refused, _world.Command(new Command { PoolSet = step }).Status);
+        Assert.Equal(CommandStatus.Refused, _world.Command(step).Status);
         Assert.Equal(33u, GetPool("data").PgNum);
     }
 
@@ -125,9 +125,9 @@ public sealed class AutoscaleTests
     public void A_step_in_flight_spares_another_pool_that_has_taken_the_name()
     {
         CreatePool("data", 4000 * GiB);
-        PoolSet split = PgAutoscaler.CreateStepCommand(GetPlan("data"));
+        Command split = PgAutoscaler.CreateStepCommand(_world.Map, GetPlan("data"));
         ApplyStep(GetPlan("data"));
-        PoolSet migration = Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews));
+        Command migration = Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews));
         _world.Command(
             new Command
             {
@@ -136,9 +136,7 @@ public sealed class AutoscaleTests
         );
         CreatePool("data", 0);
 
-        Assert.All([split, migration], step =>
-            ResultAssert.Is(ErrorCode.ConcurrentChange, _world.Command(new Command { PoolSet = step }))
-        );
+        Assert.All([split, migration], step => ResultAssert.Is(ErrorCode.ConcurrentChange, _world.Command(step)));
     }
 
     /// <summary>Returns the fraction of all hashes that belong to a new PG.</summary>
@@ -174,13 +172,9 @@ public sealed class AutoscaleTests
         );
 
     private void ApplyStep(PoolScalingPlan poolPlan) =>
-        Assert.Equal(
-            CommandStatus.Ok,
-            _world.Command(new Command { PoolSet = PgAutoscaler.CreateStepCommand(poolPlan) }).Status
-        );
+        Assert.Equal(CommandStatus.Ok, _world.Command(PgAutoscaler.CreateStepCommand(_world.Map, poolPlan)).Status);
 
-    private void RaisePgpNum() =>
-        _world.Command(new Command { PoolSet = Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews)) });
+    private void RaisePgpNum() => _world.Command(Assert.Single(PgpNumPolicy.Evaluate(_world.Map, GetViews)));
 
     private Pool GetPool(string name) => _world.Map.FindPool(name)!;
 

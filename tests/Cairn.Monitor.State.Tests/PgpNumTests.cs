@@ -34,8 +34,8 @@ public sealed class PgpNumTests
     [Fact]
     public void Pgp_num_is_raised_when_all_PGs_of_the_split_pool_are_clean()
     {
-        PoolSet raise = Assert.Single(Evaluate(CreateViews(16, static _ => Clean)));
-        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { PoolSet = raise }).Status);
+        Command raise = Assert.Single(Evaluate(CreateViews(16, static _ => Clean)));
+        Assert.Equal(CommandStatus.Ok, _world.Command(raise).Status);
         Assert.Equal(16u, Pool.PgpNum);
         Assert.Empty(Evaluate(CreateViews(16, static _ => Clean)));
     }
@@ -88,7 +88,7 @@ public sealed class PgpNumTests
         );
     }
 
-    private ImmutableArray<PoolSet> Evaluate(IReadOnlyList<PgView> pgs) => PgpNumPolicy.Evaluate(_world.Map, () => pgs);
+    private ImmutableArray<Command> Evaluate(IReadOnlyList<PgView> pgs) => PgpNumPolicy.Evaluate(_world.Map, () => pgs);
 
     private IReadOnlyList<PgView> CreateViews(uint count, Func<uint, PgStates> state) =>
         [

@@ -5,7 +5,9 @@ using Cairn.Monitor.State.Applying;
 
 namespace Cairn.Monitor.State.Tests;
 
-/// <summary>A command that was decided for one pool does not reach another that has taken its name since.</summary>
+/// <summary>
+/// A command of release 0.1 that was decided for one pool does not reach another that has taken its name since.
+/// </summary>
 public sealed class PoolPreconditionTests
 {
     [Theory]

@@ -121,6 +121,7 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
     {
         await Cluster.CairnAsync("volume", "create", "vms/old", "1MiB");
         await Cluster.CairnAsync("volume", "rm", "vms/old");
+        await Cluster.CairnAsync("backup", "policy", "add", "p", "nas", "daily=1", "--from", "vms/db");
         using ApiClient admin = await Console.LogInAsync(),
             viewer = await Console.LogInAsync("--user", "client.web-viewer");
         Dictionary<string, string> values = new()

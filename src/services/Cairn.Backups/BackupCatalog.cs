@@ -85,7 +85,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     /// <param name="pools">The pools in which to remove the snapshots that were kept for it.</param>
     public async Task RemoveTargetAsync(string name, IEnumerable<string> pools, CancellationToken token = default)
     {
-        RequireUnusedTarget(await ReadAsync(token), name);
+        BackupConfig initial = await ReadAsync(token);
+        ResourceReference target = new(name, RequireTarget(initial, name).Id);
+        RequireUnusedTarget(initial, target);
 
         foreach (string poolName in pools)
         {
@@ -94,6 +96,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
                 .Snapshots.ListNamedAsync(cancellationToken: token)
                 .Where(snapshot => VolumeBackup.IsSnapshotFor(name, snapshot))
                 .ToListAsync(token);
+
+            // Snapshots are named after their target, so those in the list could belong to a successor of this one.
+            RequireUnusedTarget(await ReadAsync(token), target);
             await VolumeBackup.RemoveSnapshotsAsync(volumes, snapshots, token);
         }
 
@@ -102,7 +107,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
 
         void Remove(BackupConfig config)
         {
-            RequireUnusedTarget(config, name);
+            RequireUnusedTarget(config, target);
             config.Targets.Remove(name);
         }
     }
@@ -190,17 +195,23 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         return pools;
     }
 
+    /// <summary>Returns a reference to the policy that has a name now.</summary>
+    public async Task<ResourceReference> ResolvePolicyAsync(string name, CancellationToken token = default)
+    {
+        BackupConfig config = await ReadAsync(token);
+        return new ResourceReference(name, RequirePolicy(config, name).Id);
+    }
+
     /// <summary>Stops a policy. Its backups are kept, until a policy of the same name expires them.</summary>
-    public Task RemovePolicyAsync(string name, CancellationToken token = default)
+    /// <param name="policy">A name, or the result of <see cref="ResolvePolicyAsync"/>.</param>
+    public Task RemovePolicyAsync(ResourceReference policy, CancellationToken token = default)
     {
         return ChangeAsync(Remove, token);
 
         void Remove(BackupConfig config)
         {
-            if (!config.Policies.Remove(name))
-            {
-                throw new BackupException(ErrorCode.NotFound, $"policy '{name}' does not exist");
-            }
+            RequireIdentity("policy", policy, RequirePolicy(config, policy.Name).Id);
+            config.Policies.Remove(policy.Name);
         }
     }
 
@@ -354,12 +365,29 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         return target;
     }
 
-    private static void RequireUnusedTarget(BackupConfig config, string name)
+    /// <summary>Returns a policy, or throws if it does not exist.</summary>
+    private static PolicyRecord RequirePolicy(BackupConfig config, string name) =>
+        config.Policies.GetValueOrDefault(name)
+        ?? throw new BackupException(ErrorCode.NotFound, $"policy '{name}' does not exist");
+
+    /// <summary>Throws unless the record that has a name now is the one that a reference was resolved to.</summary>
+    private static void RequireIdentity(string kind, ResourceReference reference, string currentId)
     {
-        RequireTarget(config, name);
+        if (!reference.RefersTo(currentId))
+        {
+            throw new BackupException(
+                ErrorCode.ConcurrentChange,
+                $"the name '{reference}' now refers to another {kind}, which was not changed"
+            );
+        }
+    }
+
+    private static void RequireUnusedTarget(BackupConfig config, ResourceReference target)
+    {
+        RequireIdentity("target", target, RequireTarget(config, target.Name).Id);
         foreach ((string policyName, PolicyRecord policy) in config.Policies)
         {
-            if (policy.Target == name)
+            if (policy.Target == target.Name)
             {
                 throw new BackupException(
                     ErrorCode.InUse,
@@ -472,6 +500,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(target.DutyCycle, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(target.DutyCycle, 100);
+        target.Id = $"{Guid.NewGuid():N}";
 
         // The change is tried on a copy of the configuration first, so that an invalid request prepares no target.
         BackupConfig trial = await ReadAsync(token);

@@ -24,7 +24,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
 
     public S3Catalog Catalog { get; } = new(pool);
 
-    public UserDirectory Users => new(Catalog);
+    public UserDirectory Users => new(Catalog, options);
 
     public long NowMs => options.GetNowMs?.Invoke() ?? client.Time.GetUtcNow().ToUnixTimeMilliseconds();
 

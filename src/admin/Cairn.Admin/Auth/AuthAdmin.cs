@@ -216,9 +216,10 @@ public sealed class AuthAdmin
     }
 
     /// <summary>Replaces all capabilities of a client.</summary>
+    /// <param name="client">A name, or a <see cref="ClientInfo.Reference"/>.</param>
     /// <param name="confirm">Whether to proceed even if the client loses access to volumes that it has open.</param>
     public Task<CommandOutcome> SetCapabilitiesAsync(
-        string client,
+        ResourceReference client,
         ClientCapabilities caps,
         bool confirm = false,
         CancellationToken cancellationToken = default
@@ -226,23 +227,28 @@ public sealed class AuthAdmin
     {
         AuthCaps replace = new()
         {
-            Entity = client,
+            Entity = client.Name,
             Caps = new() { Mon = caps.Mon, Osd = caps.Osd },
             Confirm = confirm,
         };
-        return _monitors.ApplyAsync(new Command { AuthCaps = replace }, cancellationToken);
+        Command command = new() { AuthCaps = replace };
+        command.Expect(ResourceKind.Entity, client);
+        return _monitors.ApplyAsync(command, cancellationToken);
     }
 
     /// <summary>Removes a client's capabilities, unpublishes its volumes and revokes its certificates.</summary>
+    /// <param name="client">A name, or a <see cref="ClientInfo.Reference"/>.</param>
     /// <param name="confirm">Whether to proceed even if the client has volumes open.</param>
     public Task<CommandOutcome> RemoveClientAsync(
-        string client,
+        ResourceReference client,
         bool confirm = false,
         CancellationToken cancellationToken = default
     )
     {
-        AuthRemove remove = new() { Entity = client, Confirm = confirm };
-        return _monitors.ApplyAsync(new Command { AuthRemove = remove }, cancellationToken);
+        AuthRemove remove = new() { Entity = client.Name, Confirm = confirm };
+        Command command = new() { AuthRemove = remove };
+        command.Expect(ResourceKind.Entity, client);
+        return _monitors.ApplyAsync(command, cancellationToken);
     }
 
     /// <summary>

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+using Cairn.Common;
 using Cairn.Crush.Text;
 
 namespace Cairn.Admin.Auth;
@@ -48,6 +50,10 @@ public sealed record ClientInfo(
 {
     /// <summary>The number of unused join tokens.</summary>
     public int OpenTokens => Tokens.Count;
+
+    /// <summary>Refers to this client until it is removed or all its certificates are revoked.</summary>
+    [JsonIgnore]
+    public ResourceReference Reference { get; internal init; }
 }
 
 /// <summary>A certificate, as of its latest renewal.</summary>

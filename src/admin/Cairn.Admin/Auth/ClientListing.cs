@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 
@@ -35,7 +36,11 @@ internal static class ClientListing
         foreach (string name in names.Distinct().Order(StringComparer.Ordinal))
         {
             ClientCaps caps = ClientCaps.Get(map, name);
-            clients.Add(new ClientInfo(name, caps.Mon, caps.Osd, [.. certificates[name]], [.. tokens[name]]));
+            ClientInfo client = new(name, caps.Mon, caps.Osd, [.. certificates[name]], [.. tokens[name]])
+            {
+                Reference = ResourceIdentity.Resolve(map, ResourceKind.Entity, name),
+            };
+            clients.Add(client);
         }
 
         return clients;

@@ -76,13 +76,13 @@ internal static class OsdMapLookupExtensions
         map.Crush.Tree.GetLocation(osd) is [var parent, ..] ? parent.Name : null;
 
     /// <summary>Selects OSDs by ID or by CRUSH bucket, because administrators usually work with entire hosts.</summary>
-    public static async Task<int[]> SelectOsdsAsync(
+    public static async Task<SelectedOsds> SelectOsdsAsync(
         this MonitorConnection connection,
         IEnumerable<string> names,
         CancellationToken cancellationToken
     )
     {
-        OsdMap? map = null;
+        OsdMap map = await connection.GetMapAsync(cancellationToken);
         List<int> chosen = [];
         foreach (string name in names)
         {
@@ -93,12 +93,10 @@ internal static class OsdMapLookupExtensions
                 continue;
             }
 
-            // The name is that of a bucket. The map is fetched on first use, because plain IDs do not need it.
-            map ??= await connection.GetMapAsync(cancellationToken);
             chosen.AddRange(RequireOsdsInBucket(map, name));
         }
 
-        return [.. chosen.Distinct()];
+        return new SelectedOsds(map, [.. chosen.Distinct()]);
     }
 
     private static int[] RequireOsdsInBucket(OsdMap map, string name)

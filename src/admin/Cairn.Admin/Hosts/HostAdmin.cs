@@ -1,4 +1,5 @@
 using Cairn.Admin.Connection;
+using Cairn.Admin.Osds;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -188,10 +189,10 @@ public sealed class HostAdmin
         CancellationToken cancellationToken
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
+        SelectedOsds osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
         OsdMaintenance maintenance = new()
         {
-            Osds = { osds },
+            Osds = { osds.Ids },
             Maintenance = true,
             Release = release,
             Force = force,
@@ -203,7 +204,7 @@ public sealed class HostAdmin
         {
             try
             {
-                return await _monitors.ApplyAsync(new() { OsdMaintenance = maintenance }, cancellationToken);
+                return await _monitors.ApplyAsync(osds.Bind(new() { OsdMaintenance = maintenance }), cancellationToken);
             }
             catch (AdminException e)
                 when (e.Reason == ErrorCode.PgUnavailable && _monitors.Time.GetElapsedTime(started) < PeeringTimeout)

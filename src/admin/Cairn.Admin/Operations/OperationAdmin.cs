@@ -1,5 +1,6 @@
 using Cairn.Admin.Auth;
 using Cairn.Admin.Connection;
+using Cairn.Admin.Osds;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
 
@@ -7,7 +8,7 @@ namespace Cairn.Admin.Operations;
 
 /// <summary>
 /// Starts, lists and cancels long operations. A method that starts one returns immediately, and returns the existing
-/// operation if an identical one is in progress. OSDs are selected as in <see cref="Osds.OsdManager"/>.
+/// operation if an identical one is in progress. OSDs are selected as in <see cref="OsdManager"/>.
 /// </summary>
 public sealed class OperationAdmin
 {
@@ -31,22 +32,43 @@ public sealed class OperationAdmin
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        SelectedOsds osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        return await DrainAsync(osds, force, cancellationToken);
+    }
+
+    /// <summary>Drains OSDs from <see cref="OsdManager.SelectAsync"/>.</summary>
+    public Task<OperationInfo> DrainAsync(
+        SelectedOsds osds,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
+    {
         OperationStart start = new()
         {
             Kind = OperationKind.Drain,
-            Osds = { osds },
+            Osds = { osds.Ids },
             Force = force,
         };
-        return await StartAsync(start, cancellationToken);
+        return StartAsync(osds.Bind(new() { OperationStart = start }), cancellationToken);
     }
 
     /// <summary>Drains an OSD, then stops and destroys it when that is safe. Its ID is kept for the new disk.</summary>
     /// <param name="skipDrain">
     /// Whether to stop it immediately. Its PGs are then degraded until the new disk is backfilled.
     /// </param>
-    public Task<OperationInfo> ReplaceAsync(
+    public async Task<OperationInfo> ReplaceAsync(
         int osd,
+        bool skipDrain = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        SelectedOsds selected = await _monitors.SelectOsdsAsync([$"{osd}"], cancellationToken);
+        return await ReplaceAsync(selected, skipDrain, cancellationToken);
+    }
+
+    /// <summary>Replaces a single OSD from <see cref="OsdManager.SelectAsync"/>.</summary>
+    public Task<OperationInfo> ReplaceAsync(
+        SelectedOsds osd,
         bool skipDrain = false,
         CancellationToken cancellationToken = default
     )
@@ -54,10 +76,10 @@ public sealed class OperationAdmin
         OperationStart start = new()
         {
             Kind = OperationKind.Replace,
-            Osds = { osd },
+            Osds = { osd.Ids },
             SkipDrain = skipDrain,
         };
-        return StartAsync(start, cancellationToken);
+        return StartAsync(osd.Bind(new() { OperationStart = start }), cancellationToken);
     }
 
     /// <summary>Drains OSDs, then stops and removes them when that is safe.</summary>
@@ -66,14 +88,24 @@ public sealed class OperationAdmin
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
-        return await StartAsync(new() { Kind = OperationKind.Retire, Osds = { osds } }, cancellationToken);
+        SelectedOsds osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        return await RetireAsync(osds, cancellationToken);
+    }
+
+    /// <summary>Retires OSDs from <see cref="OsdManager.SelectAsync"/>.</summary>
+    public Task<OperationInfo> RetireAsync(SelectedOsds osds, CancellationToken cancellationToken = default)
+    {
+        OperationStart start = new() { Kind = OperationKind.Retire, Osds = { osds.Ids } };
+        return StartAsync(osds.Bind(new() { OperationStart = start }), cancellationToken);
     }
 
     /// <summary>Retires all OSDs of a host, and removes the host from the CRUSH map.</summary>
     /// <exception cref="AdminException">The host runs a monitor, or the other OSDs cannot take its data.</exception>
-    public Task<OperationInfo> RemoveHostAsync(string host, CancellationToken cancellationToken = default) =>
-        StartAsync(new() { Kind = OperationKind.RemoveHost, Host = host }, cancellationToken);
+    public Task<OperationInfo> RemoveHostAsync(string host, CancellationToken cancellationToken = default)
+    {
+        OperationStart start = new() { Kind = OperationKind.RemoveHost, Host = host };
+        return StartAsync(new() { OperationStart = start }, cancellationToken);
+    }
 
     /// <summary>Lists the operations in progress and the last 100 that have ended, oldest first.</summary>
     public async Task<IReadOnlyList<OperationInfo>> ListAsync(CancellationToken cancellationToken = default)
@@ -176,9 +208,9 @@ public sealed class OperationAdmin
         return TimeSpan.FromTicks(ticks);
     }
 
-    private async Task<OperationInfo> StartAsync(OperationStart start, CancellationToken cancellationToken)
+    private async Task<OperationInfo> StartAsync(Command start, CancellationToken cancellationToken)
     {
-        CommandResult result = await _monitors.ExecuteCommandAsync(new() { OperationStart = start }, cancellationToken);
+        CommandResult result = await _monitors.ExecuteCommandAsync(start, cancellationToken);
         return await GetAsync(result.Operation, cancellationToken);
     }
 }

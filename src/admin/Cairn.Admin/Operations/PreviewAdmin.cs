@@ -1,4 +1,5 @@
 using Cairn.Admin.Connection;
+using Cairn.Admin.Osds;
 using Cairn.Admin.Pools;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
@@ -7,7 +8,7 @@ namespace Cairn.Admin.Operations;
 
 /// <summary>
 /// Asks the monitors what a change would do now, without making it. A preview reserves nothing.
-/// OSDs are selected as in <see cref="Osds.OsdManager"/>.
+/// OSDs are selected with <see cref="OsdManager.SelectAsync"/>, so that the change can apply to the same ones.
 /// </summary>
 public sealed class PreviewAdmin
 {
@@ -16,19 +17,18 @@ public sealed class PreviewAdmin
     internal PreviewAdmin(MonitorConnection monitors) => _monitors = monitors;
 
     /// <summary>Previews draining, replacing or retiring OSDs.</summary>
-    /// <param name="skipDrain">See <see cref="OperationAdmin.ReplaceAsync"/>.</param>
+    /// <param name="skipDrain">Whether a replacement stops the OSD without draining it.</param>
     public async Task<ChangePreview> StartAsync(
         OperationType type,
-        IEnumerable<string> names,
+        SelectedOsds osds,
         bool skipDrain = false,
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
         OperationStart start = new()
         {
             Kind = (OperationKind)type,
-            Osds = { osds },
+            Osds = { osds.Ids },
             SkipDrain = skipDrain,
         };
         return await PreviewChangeAsync(new() { OperationStart = start }, cancellationToken);
@@ -36,20 +36,19 @@ public sealed class PreviewAdmin
 
     /// <summary>Previews marking OSDs in or out.</summary>
     public async Task<ChangePreview> MarkAsync(
-        IEnumerable<string> names,
+        SelectedOsds osds,
         bool isIn,
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
         Command command = new();
         if (isIn)
         {
-            command.OsdIn = new OsdIn { Osds = { osds } };
+            command.OsdIn = new OsdIn { Osds = { osds.Ids } };
         }
         else
         {
-            command.OsdOut = new OsdOut { Osds = { osds } };
+            command.OsdOut = new OsdOut { Osds = { osds.Ids } };
         }
 
         return await PreviewChangeAsync(command, cancellationToken);
@@ -62,10 +61,10 @@ public sealed class PreviewAdmin
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
+        SelectedOsds osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
         OsdMaintenance maintenance = new()
         {
-            Osds = { osds },
+            Osds = { osds.Ids },
             Maintenance = true,
             Release = !isEntering,
             DisplayName = host,

@@ -90,6 +90,11 @@ public sealed class OsdManager
         CancellationToken cancellationToken = default
     ) => CheckAsync(SafetyCheckKind.Destroy, names, cancellationToken);
 
+    /// <summary>Resolves names now, for a change that is made later, such as after a person has confirmed it.</summary>
+    /// <exception cref="AdminException">A bucket does not exist, or has no OSDs.</exception>
+    public Task<SelectedOsds> SelectAsync(IEnumerable<string> names, CancellationToken cancellationToken = default) =>
+        _monitors.SelectOsdsAsync(names, cancellationToken);
+
     /// <summary>
     /// Marks OSDs out, so that their data moves to other OSDs. They stay out until they are marked in.
     /// </summary>
@@ -99,9 +104,19 @@ public sealed class OsdManager
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
-        OsdOut change = new() { Osds = { osds }, Force = force };
-        return await _monitors.ApplyAsync(new() { OsdOut = change }, cancellationToken);
+        SelectedOsds osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        return await MarkOutAsync(osds, force, cancellationToken);
+    }
+
+    /// <summary>Marks OSDs from <see cref="SelectAsync"/> out.</summary>
+    public Task<CommandOutcome> MarkOutAsync(
+        SelectedOsds osds,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        OsdOut change = new() { Osds = { osds.Ids }, Force = force };
+        return _monitors.ApplyAsync(osds.Bind(new() { OsdOut = change }), cancellationToken);
     }
 
     /// <summary>Marks OSDs in, so that PGs are mapped to them again.</summary>
@@ -111,9 +126,19 @@ public sealed class OsdManager
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
-        OsdIn change = new() { Osds = { osds }, Force = force };
-        return await _monitors.ApplyAsync(new() { OsdIn = change }, cancellationToken);
+        SelectedOsds osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        return await MarkInAsync(osds, force, cancellationToken);
+    }
+
+    /// <summary>Marks OSDs from <see cref="SelectAsync"/> in.</summary>
+    public Task<CommandOutcome> MarkInAsync(
+        SelectedOsds osds,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        OsdIn change = new() { Osds = { osds.Ids }, Force = force };
+        return _monitors.ApplyAsync(osds.Bind(new() { OsdIn = change }), cancellationToken);
     }
 
     /// <summary>Marks OSDs down. An OSD that is still running is marked up again automatically.</summary>
@@ -123,9 +148,9 @@ public sealed class OsdManager
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
-        OsdDown change = new() { Osds = { osds }, Force = force };
-        return await _monitors.ApplyAsync(new() { OsdDown = change }, cancellationToken);
+        SelectedOsds osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        OsdDown change = new() { Osds = { osds.Ids }, Force = force };
+        return await _monitors.ApplyAsync(osds.Bind(new() { OsdDown = change }), cancellationToken);
     }
 
     /// <summary>
@@ -137,14 +162,14 @@ public sealed class OsdManager
         CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        SelectedOsds osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
         OsdMaintenance change = new()
         {
-            Osds = { osds },
+            Osds = { osds.Ids },
             Release = !isSet,
             DisplayName = string.Join(' ', names),
         };
-        return await _monitors.ApplyAsync(new() { OsdMaintenance = change }, cancellationToken);
+        return await _monitors.ApplyAsync(osds.Bind(new() { OsdMaintenance = change }), cancellationToken);
     }
 
     /// <summary>Sets an OSD's override weight, from 0 (out) to 1.</summary>
@@ -219,11 +244,13 @@ public sealed class OsdManager
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        int[] osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
-        foreach (int osd in osds)
+        SelectedOsds osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        foreach (int osd in osds.Ids)
         {
             OsdRemove remove = new() { Osd = osd, Confirm = confirm };
-            yield return await _monitors.ApplyAsync(new() { OsdRemove = remove }, cancellationToken);
+            Command command = new() { OsdRemove = remove };
+            command.Expect(ResourceKind.Osd, osds.GetReference(osd));
+            yield return await _monitors.ApplyAsync(command, cancellationToken);
         }
 
         foreach (string bucket in names.Where(IsBucketName))

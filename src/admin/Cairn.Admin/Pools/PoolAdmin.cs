@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization;
 using Cairn.Admin.Connection;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Hosting;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -95,13 +96,14 @@ public sealed class PoolAdmin
     /// Asks the monitors to remove a pool and all its objects. They refuse unless the pool is known to be empty, or the
     /// caller accepts the loss of its data with <paramref name="confirm"/> or <paramref name="force"/>.
     /// </summary>
+    /// <param name="pool">A name, or a <see cref="PoolInfo.Reference"/>.</param>
     /// <param name="confirmName">
     /// The name typed a second time, as a guard against mistakes. It must always match.
     /// </param>
     /// <param name="confirm">Allows the removal of a pool that is not empty.</param>
     /// <param name="force">Allows what <paramref name="confirm"/> does, and also the removal of volumes in use.</param>
     public async Task<CommandOutcome> RemoveAsync(
-        string name,
+        ResourceReference pool,
         string confirmName,
         bool confirm = false,
         bool force = false,
@@ -110,7 +112,7 @@ public sealed class PoolAdmin
     {
         PoolRemove remove = new()
         {
-            Name = name,
+            Name = pool.Name,
             ConfirmName = confirmName,
             Confirm = confirm,
             Force = force,
@@ -118,32 +120,20 @@ public sealed class PoolAdmin
 
         // Either flag makes the monitors skip their check for emptiness. Without one, this client must list the pool to
         // show that it is empty, because the monitors' statistics may be out of date.
+        Command command = new() { PoolRemove = remove };
+        command.Expect(ResourceKind.Pool, pool);
         if (!confirm && !force)
         {
-            long? emptyPoolId = await GetIdIfEmptyAsync(name, cancellationToken);
-            if (emptyPoolId is not null)
+            ResourceReference? emptyPool = await FindIfEmptyAsync(pool.Name, cancellationToken);
+            if (emptyPool is not null)
             {
-                // The ID protects another pool that may have taken the name since the listing.
+                // The identity protects another pool that may have taken the name since the listing.
                 remove.ListedEmpty = true;
-                remove.ExpectedId = emptyPoolId.Value;
+                command.Expect(ResourceKind.Pool, emptyPool.Value);
             }
         }
 
-        return await _monitors.ApplyAsync(new() { PoolRemove = remove }, cancellationToken);
-    }
-
-    /// <summary>Removes a pool from <see cref="ListAsync"/> and all its objects, even if it is not empty.</summary>
-    /// <exception cref="AdminException">Its name now refers to another pool, or its volumes are open.</exception>
-    public Task<CommandOutcome> RemoveAsync(PoolInfo pool, CancellationToken cancellationToken = default)
-    {
-        PoolRemove change = new()
-        {
-            Name = pool.Name,
-            ConfirmName = pool.Name,
-            Confirm = true,
-            ExpectedId = pool.Id,
-        };
-        return _monitors.ApplyAsync(new() { PoolRemove = change }, cancellationToken);
+        return await _monitors.ApplyAsync(command, cancellationToken);
     }
 
     /// <summary>Renames a pool.</summary>
@@ -165,36 +155,21 @@ public sealed class PoolAdmin
     }
 
     /// <summary>Changes a pool setting.</summary>
+    /// <param name="pool">A name, or a <see cref="PoolInfo.Reference"/>.</param>
     /// <param name="value">The new value. Sizes and durations can have units, such as 10GiB or 12h.</param>
     /// <param name="force">Whether to allow a size of 1, or a value that the OSDs cannot currently satisfy.</param>
     public Task<CommandOutcome> SetAsync(
-        string pool,
+        ResourceReference pool,
         string setting,
         string value,
         bool force = false,
         CancellationToken cancellationToken = default
     ) => _monitors.ApplyAsync(GetSetCommand(pool, setting, value, force), cancellationToken);
 
-    /// <summary>Changes a setting of a pool from <see cref="ListAsync"/>.</summary>
-    /// <exception cref="AdminException">
-    /// Its name now refers to another pool, or the value is invalid or unsafe.
-    /// </exception>
-    public Task<CommandOutcome> SetAsync(
-        PoolInfo pool,
-        string setting,
-        string value,
-        CancellationToken cancellationToken = default
-    )
-    {
-        Command command = GetSetCommand(pool.Name, setting, value, force: false);
-        command.PoolSet.ExpectedId = pool.Id;
-        return _monitors.ApplyAsync(command, cancellationToken);
-    }
-
     /// <summary>
     /// Builds the command that changes a setting. A size or a duration is converted to bytes or seconds.
     /// </summary>
-    internal static Command GetSetCommand(string pool, string setting, string value, bool force)
+    internal static Command GetSetCommand(ResourceReference pool, string setting, string value, bool force)
     {
         long? number = PoolOptions.Find(setting)?.Unit switch
         {
@@ -204,12 +179,14 @@ public sealed class PoolAdmin
         };
         PoolSet change = new()
         {
-            Pool = pool,
+            Pool = pool.Name,
             Variable = setting,
             Value = number is null ? value : $"{number}",
             Force = force,
         };
-        return new Command { PoolSet = change };
+        Command command = new() { PoolSet = change };
+        command.Expect(ResourceKind.Pool, pool);
+        return command;
     }
 
     /// <summary>Gets a pool's settings by name.</summary>
@@ -261,16 +238,22 @@ public sealed class PoolAdmin
     }
 
     /// <summary>Lists a pool to check that it is empty. The directory of a volume catalog does not count.</summary>
-    /// <returns>The pool's ID, or null if it has an object or cannot be listed.</returns>
-    private async Task<long?> GetIdIfEmptyAsync(string name, CancellationToken cancellationToken)
+    /// <returns>The pool that was listed, or null if it has an object or cannot be listed.</returns>
+    private async Task<ResourceReference?> FindIfEmptyAsync(string name, CancellationToken cancellationToken)
     {
         using TimeoutSource limit = new(ListTimeout, _monitors.Time, cancellationToken);
         try
         {
             CairnClient client = await _monitors.GetClientAsync(limit.Token);
             PoolContext pool = await client.OpenPoolAsync(name, limit.Token);
-            Pool? mapEntry = client.Map.FindPool(name);
-            bool hasCatalog = mapEntry is not null && mapEntry.Flags.HasFlag(PoolFlags.VolumeCatalog);
+            OsdMap map = client.Map;
+            Pool? mapEntry = map.FindPool(name);
+            if (mapEntry is null || mapEntry.Id != pool.PoolId)
+            {
+                return null;
+            }
+
+            bool hasCatalog = mapEntry.Flags.HasFlag(PoolFlags.VolumeCatalog);
             await foreach (ListedObject entry in pool.ListAllObjectsAsync(limit.Token))
             {
                 bool isCatalogDirectory = hasCatalog && entry is { Namespace: "", Name: VolumeDirectory.ObjectName };
@@ -280,7 +263,7 @@ public sealed class PoolAdmin
                 }
             }
 
-            return pool.PoolId;
+            return ResourceIdentity.Resolve(map, ResourceKind.Pool, name);
         }
         catch (Exception e) when (e is CairnException or AdminException or OperationCanceledException)
         {
@@ -375,6 +358,10 @@ public sealed record PoolInfo(
     /// <summary>The stripe unit of an erasure-coded pool, and otherwise 0.</summary>
     public int StripeUnitBytes { get; init; }
 
+    /// <summary>Refers to this pool, and never to a later one with its name.</summary>
+    [JsonIgnore]
+    public ResourceReference Reference { get; private init; }
+
     internal static PoolInfo From(Pool pool, OsdMap map)
     {
         string rule = map.Crush.Rules.GetValueOrDefault(pool.CrushRule)?.Name ?? $"{pool.CrushRule}";
@@ -396,6 +383,7 @@ public sealed record PoolInfo(
         {
             DataShards = pool.DataShards,
             StripeUnitBytes = pool.StripeUnitBytes,
+            Reference = ResourceIdentity.Resolve(map, ResourceKind.Pool, pool.Name),
         };
     }
 

@@ -7,6 +7,7 @@ using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 using Cairn.Client;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 
@@ -15,7 +16,10 @@ namespace Cairn.Admin.S3;
 /// <summary>
 /// Manages the users, access keys and quotas of the S3 gateway. A change applies to every gateway's next request.
 /// </summary>
-/// <remarks>This needs the OSD capability <c>allow rw pool=s3</c>.</remarks>
+/// <remarks>
+/// This needs the OSD capability <c>allow rw pool=s3</c>. A <see cref="ResourceReference"/> is either a name, or the
+/// result of a <c>Resolve</c> method, with which a change is refused if the name has been reused since.
+/// </remarks>
 public sealed class S3Admin
 {
     /// <summary>
@@ -144,9 +148,30 @@ public sealed class S3Admin
         return key;
     }
 
+    /// <summary>Returns a reference to the user who has a name now.</summary>
+    public Task<ResourceReference> ResolveUserAsync(string name, CancellationToken cancellationToken = default) =>
+        RunAsync(store => store.Users.ResolveAsync(name, cancellationToken), cancellationToken);
+
+    /// <summary>Returns a reference to an access key that a user has now.</summary>
+    public Task<ResourceReference> ResolveKeyAsync(
+        string user,
+        string accessKey,
+        CancellationToken cancellationToken = default
+    ) => RunAsync(store => store.Users.ResolveKeyAsync(user, accessKey, cancellationToken), cancellationToken);
+
+    /// <summary>Returns a reference to the bucket that has a name now.</summary>
+    public async Task<ResourceReference> ResolveBucketAsync(string name, CancellationToken cancellationToken = default)
+    {
+        BucketRecord bucket = await RunAsync(
+            store => GetBucketAsync(store, name, cancellationToken),
+            cancellationToken
+        );
+        return new ResourceReference(name, bucket.Id);
+    }
+
     /// <summary>Changes a user.</summary>
     public async Task<S3User> SetUserAsync(
-        string name,
+        ResourceReference name,
         S3UserSettings settings,
         CancellationToken cancellationToken = default
     )
@@ -159,7 +184,7 @@ public sealed class S3Admin
     }
 
     /// <summary>Removes a user who owns no buckets, and the user's keys.</summary>
-    public async Task<S3User> RemoveUserAsync(string name, CancellationToken cancellationToken = default)
+    public async Task<S3User> RemoveUserAsync(ResourceReference name, CancellationToken cancellationToken = default)
     {
         UserRecord removed = await RunAsync(
             store => store.Users.RemoveAsync(name, cancellationToken),
@@ -180,14 +205,14 @@ public sealed class S3Admin
     /// <summary>Adds an access key to a user, who can have 100.</summary>
     /// <param name="existing">An access key and its secret from another system, or null to generate them.</param>
     public async Task<S3Credentials> AddKeyAsync(
-        string user,
+        ResourceReference user,
         (string AccessKey, string SecretKey)? existing = null,
         CancellationToken cancellationToken = default
     )
     {
         S3Credentials key = existing is null
-            ? CreateCredentials(user)
-            : new S3Credentials(user, existing.Value.AccessKey, existing.Value.SecretKey);
+            ? CreateCredentials(user.Name)
+            : new S3Credentials(user.Name, existing.Value.AccessKey, existing.Value.SecretKey);
         await RunAsync(
             store => store.Users.AddKeyAsync(user, key.AccessKey, key.SecretKey, cancellationToken),
             cancellationToken
@@ -198,7 +223,7 @@ public sealed class S3Admin
     /// <summary>Removes an access key, which also invalidates the URLs that were presigned with it.</summary>
     public async Task<S3User> RemoveKeyAsync(
         string user,
-        string accessKey,
+        ResourceReference accessKey,
         CancellationToken cancellationToken = default
     )
     {
@@ -210,23 +235,8 @@ public sealed class S3Admin
     }
 
     /// <summary>Replaces the quota for all buckets of a user together.</summary>
-    public Task<S3Quota> SetUserQuotaAsync(string user, S3Quota quota, CancellationToken cancellationToken = default)
-    {
-        return RunAsync(SetQuotaAsync, cancellationToken);
-
-        async Task<S3Quota> SetQuotaAsync(BucketStore store)
-        {
-            await store.Users.UpdateAsync(user, record => record.Quota = ToRecord(quota), cancellationToken);
-
-            // This call is needed only for its effect of publishing the usage of each of the user's buckets.
-            await DescribeBucketsAsync(store, user, publish: true, cancellationToken);
-            return quota;
-        }
-    }
-
-    /// <summary>Replaces the quota of a bucket.</summary>
-    public Task<S3Quota> SetBucketQuotaAsync(
-        string bucket,
+    public Task<S3Quota> SetUserQuotaAsync(
+        ResourceReference user,
         S3Quota quota,
         CancellationToken cancellationToken = default
     )
@@ -235,7 +245,29 @@ public sealed class S3Admin
 
         async Task<S3Quota> SetQuotaAsync(BucketStore store)
         {
-            BucketRecord current = await GetBucketAsync(store, bucket, cancellationToken);
+            await store.Users.UpdateAsync(user, record => record.Quota = ToRecord(quota), cancellationToken);
+
+            // This call is needed only for its effect of publishing the usage of each of the user's buckets.
+            await DescribeBucketsAsync(store, user.Name, publish: true, cancellationToken);
+            return quota;
+        }
+    }
+
+    /// <summary>Replaces the quota of a bucket.</summary>
+    public Task<S3Quota> SetBucketQuotaAsync(
+        ResourceReference bucket,
+        S3Quota quota,
+        CancellationToken cancellationToken = default
+    )
+    {
+        return RunAsync(SetQuotaAsync, cancellationToken);
+
+        async Task<S3Quota> SetQuotaAsync(BucketStore store)
+        {
+            BucketRecord current = await GetBucketAsync(store, bucket.Name, cancellationToken);
+            S3Catalog.RequireIdentity("bucket", bucket, current.Id);
+
+            // The update is conditional on the ID in this record.
             BucketRecord updated = await store.Catalog.UpdateBucketAsync(
                 current,
                 record => record.Quota = ToRecord(quota),
@@ -545,6 +577,11 @@ public sealed class S3Admin
         if (error.Error == S3Error.EntityAlreadyExists)
         {
             return ErrorCode.AlreadyExists;
+        }
+
+        if (error.Error == S3Error.OperationAborted)
+        {
+            return ErrorCode.ConcurrentChange;
         }
 
         return (HttpStatusCode)error.HttpStatus switch

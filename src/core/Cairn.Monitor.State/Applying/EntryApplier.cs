@@ -461,13 +461,18 @@ internal sealed class EntryApplier
 
     private static ChangeResult RunHandler(Draft draft, Command command, string entity, Sender? sender)
     {
+        ChangeResult? refusal = IdentityGuard.Check(draft.Map, command);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
         if (command.Volume is not null)
         {
             return VolumeCommandHandler.Apply(draft, command, entity, sender?.Salt ?? 0);
         }
 
-        ChangeResult? refusal = PoolIdentityHandler.Validate(draft, command);
-        refusal ??= CatalogLoader.RefuseCatalogBypass(draft, command);
+        refusal = CatalogLoader.RefuseCatalogBypass(draft, command);
         if (refusal is not null)
         {
             return refusal;

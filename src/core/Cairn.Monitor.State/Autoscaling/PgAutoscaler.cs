@@ -47,16 +47,21 @@ public static class PgAutoscaler
         return [.. plans];
     }
 
-    /// <summary>Creates the command for the next step of a plan.</summary>
-    public static PoolSet CreateStepCommand(PoolScalingPlan poolPlan) =>
-        new()
+    /// <summary>Creates the command for the next step of a plan. It has no ID yet.</summary>
+    /// <param name="map">The map from which the plan was made.</param>
+    public static Command CreateStepCommand(OsdMap map, PoolScalingPlan poolPlan)
+    {
+        PoolSet step = new()
         {
             Pool = poolPlan.Pool.Name,
-            ExpectedId = poolPlan.Pool.Id,
             Variable = "pg_num",
             Value = poolPlan.NextPgNum.ToString(CultureInfo.InvariantCulture),
             AutoscalerReason = $"target is {poolPlan.TargetPgNum}; {poolPlan.Reason}",
         };
+        Command command = new() { PoolSet = step };
+        command.Expect(ResourceKind.Pool, step.Pool, map);
+        return command;
+    }
 
     /// <summary>
     /// Gives a plan that is ready to run a reason to wait, unless it is the chosen one and the cluster is ready too.

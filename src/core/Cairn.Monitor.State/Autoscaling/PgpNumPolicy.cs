@@ -19,7 +19,7 @@ public static class PgpNumPolicy
     /// </summary>
     /// <param name="getPgs">Lists the PGs. That is expensive, so it is only called while a pool is splitting.</param>
     /// <returns>The commands to propose. They have no IDs yet.</returns>
-    public static ImmutableArray<PoolSet> Evaluate(OsdMap map, Func<IReadOnlyList<PgView>> getPgs)
+    public static ImmutableArray<Command> Evaluate(OsdMap map, Func<IReadOnlyList<PgView>> getPgs)
     {
         Pool[] splittingPools = [.. map.Pools.Values.Where(IsSplitting)];
         if (splittingPools.Length == 0)
@@ -28,13 +28,13 @@ public static class PgpNumPolicy
         }
 
         IReadOnlyList<PgView> pgs = getPgs();
-        var commands = ImmutableArray.CreateBuilder<PoolSet>();
+        var commands = ImmutableArray.CreateBuilder<Command>();
         foreach (Pool pool in splittingPools)
         {
             PgView[] poolPgs = [.. pgs.Where(view => view.Pg.Pool == pool.Id)];
             if (poolPgs.Length == pool.PgNum && poolPgs.All(IsActiveAndClean))
             {
-                commands.Add(CreateRaiseCommand(pool));
+                commands.Add(CreateRaiseCommand(map, pool));
             }
         }
 
@@ -48,12 +48,16 @@ public static class PgpNumPolicy
     private static bool IsActiveAndClean(PgView view) =>
         view.States.HasFlag(PgStates.Active) && view.States.HasFlag(PgStates.Clean);
 
-    private static PoolSet CreateRaiseCommand(Pool pool) =>
-        new()
+    private static Command CreateRaiseCommand(OsdMap map, Pool pool)
+    {
+        PoolSet raise = new()
         {
             Pool = pool.Name,
-            ExpectedId = pool.Id,
             Variable = "pgp_num",
             Value = pool.PgNum.ToString(CultureInfo.InvariantCulture),
         };
+        Command command = new() { PoolSet = raise };
+        command.Expect(ResourceKind.Pool, pool.Name, map);
+        return command;
+    }
 }

@@ -1,3 +1,4 @@
+using System.IO.Hashing;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -143,9 +144,20 @@ internal static class PoolCreateHandler
         }
 
         draft.Map = map with { MaxPoolId = pool.Id, Pools = map.Pools.SetItem(pool.Id, pool) };
-        PoolIdentityHandler.Assign(draft, pool.Id, commandId);
+        AssignIdentity(draft, pool.Id, commandId);
         Volumes.CatalogLoader.OnPoolCreated(draft, pool.Id);
         return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = pool.Id };
+    }
+
+    /// <summary>Gives a new pool its entry in <see cref="OsdMap.PoolIdentities"/>.</summary>
+    /// <param name="commandId">
+    /// The ID of the command that creates the pool. It is random, and the same on every monitor.
+    /// </param>
+    private static void AssignIdentity(Draft draft, long pool, ByteString commandId)
+    {
+        // The identity 0 is reserved for a pool that has none.
+        ulong identity = Math.Max(XxHash3.HashToUInt64(commandId.Span), 1);
+        draft.Map = draft.Map with { PoolIdentities = draft.Map.PoolIdentities.SetItem(pool, identity) };
     }
 
     /// <summary>

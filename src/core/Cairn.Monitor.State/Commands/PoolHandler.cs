@@ -22,14 +22,7 @@ internal static class PoolHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Name}' does not exist");
         }
 
-        long? expectedId = command.HasExpectedId ? command.ExpectedId : null;
-        ChangeResult? refusal = PoolIdentityHandler.ValidateName(pool, expectedId);
-        if (refusal is not null)
-        {
-            return refusal;
-        }
-
-        refusal = CheckRemovalSafeguards(pool, command);
+        ChangeResult? refusal = CheckRemovalSafeguards(pool, command);
         if (refusal is not null)
         {
             return refusal;

@@ -24,13 +24,6 @@ internal static class PoolSetHandler
             return ChangeResult.NotFound(ErrorCode.PoolNotFound, $"pool '{command.Pool}' does not exist");
         }
 
-        long? expectedId = command.HasExpectedId ? command.ExpectedId : null;
-        ChangeResult? refusal = PoolIdentityHandler.ValidateName(pool, expectedId);
-        if (refusal is not null)
-        {
-            return refusal;
-        }
-
         PoolUpdate update = GetUpdate(draft, pool, command);
         if (update.IsRefused)
         {

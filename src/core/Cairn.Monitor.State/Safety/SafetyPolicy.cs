@@ -89,6 +89,14 @@ public static class SafetyPolicy
         }
 
         change.CheckedRevision = state.SafetyRevision;
+
+        // A verdict on a successor with the same name would say nothing about what the command is meant for.
+        ChangeResult? wrongTarget = IdentityGuard.Check(state.RequireMap(), command);
+        if (wrongTarget is not null)
+        {
+            return wrongTarget;
+        }
+
         if (OnlyMovesPgs(command))
         {
             return CheckMove(state, change);

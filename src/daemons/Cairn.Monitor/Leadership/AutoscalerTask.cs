@@ -75,13 +75,14 @@ internal sealed class AutoscalerTask(
             return;
         }
 
-        await ProposeStepUnlessUnsafeAsync(duePlan, stop);
+        await ProposeStepUnlessUnsafeAsync(map, duePlan, stop);
     }
 
     /// <summary>Proposes a pool's next PG count unless moving data is unsafe now, and logs the outcome.</summary>
-    private async Task ProposeStepUnlessUnsafeAsync(PoolScalingPlan plan, CancellationToken stop)
+    private async Task ProposeStepUnlessUnsafeAsync(OsdMap map, PoolScalingPlan plan, CancellationToken stop)
     {
-        Command step = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = PgAutoscaler.CreateStepCommand(plan) };
+        Command step = PgAutoscaler.CreateStepCommand(map, plan);
+        step.Id = WireGuid.Write(Guid.NewGuid());
         Change change = new() { Command = step };
         ChangeResult? refusal = SafetyPolicy.CheckMove(feed.State, change);
         if (refusal is not null)

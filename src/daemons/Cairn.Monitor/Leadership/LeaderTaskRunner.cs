@@ -242,9 +242,9 @@ internal sealed class LeaderTaskRunner(
 
     private void AddPgpNumChanges(List<Change> changes, OsdMap map)
     {
-        foreach (PoolSet poolSet in PgpNumPolicy.Evaluate(map, () => GetPgViews(map)))
+        foreach (Command command in PgpNumPolicy.Evaluate(map, () => GetPgViews(map)))
         {
-            Command command = new() { Id = WireGuid.Write(Guid.NewGuid()), PoolSet = poolSet };
+            command.Id = WireGuid.Write(Guid.NewGuid());
             changes.Add(new Change { Command = command });
         }
     }

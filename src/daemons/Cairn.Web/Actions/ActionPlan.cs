@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Web.Api;
 
 namespace Cairn.Web.Actions;
@@ -29,10 +30,24 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
     public Verdict? Verdict { get; init; }
 
     /// <summary>The name that the user must type, if the action is destructive.</summary>
-    public string? Confirm { get; init; }
+    public string? Confirm { get; private init; }
 
-    /// <summary>The ID behind that name. It differs if the name has been reused since the preview.</summary>
+    /// <summary>
+    /// The identity of what <see cref="Run"/> changes, which differs if a name has been reused since the preview. The
+    /// name can also be reused after planning, so <see cref="Run"/> must pass the same identity to the cluster.
+    /// </summary>
     public string? Identity { get; init; }
+
+    /// <summary>Returns this plan as a destructive one, which must have an <see cref="Identity"/>.</summary>
+    /// <param name="name">The name that the user must type.</param>
+    public ActionPlan WithConfirmation(string name)
+    {
+        Invariant.Require(Identity is not null, "a destructive action must be bound to the identity of its target");
+        return this with { Confirm = name };
+    }
+
+    /// <summary>Returns this plan with the identity of the resource that it changes.</summary>
+    public ActionPlan BoundTo(ResourceReference target) => this with { Identity = target.Identity };
 
     /// <summary>Creates a plan for a command whose reply is the message for the user.</summary>
     public static ActionPlan For(

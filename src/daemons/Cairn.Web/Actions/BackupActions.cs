@@ -1,5 +1,6 @@
 using Cairn.Admin.Volumes;
 using Cairn.Backups;
+using Cairn.Common;
 using Cairn.Volumes;
 using static Cairn.Web.Actions.ActionField;
 using static Cairn.Web.Queries.QueryCatalog;
@@ -100,21 +101,17 @@ internal static class BackupActions
         );
     }
 
-    private static Task<ActionPlan> PlanPolicyRemovalAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanPolicyRemovalAsync(PlanContext context)
     {
-        string policy = context["policy"];
+        BackupCatalog catalog = await OpenCatalogAsync(context, context.Token);
+        ResourceReference policy = await catalog.ResolvePolicyAsync(context["policy"], context.Token);
+
         ActionPlan plan = ActionPlan.WithResult(
-            RemoveAsync,
+            token => catalog.RemovePolicyAsync(policy, token),
             $"removed policy {policy}",
             "Its volumes are no longer backed up. The existing backups are kept."
         );
-        return plan with { Confirm = policy };
-
-        async Task RemoveAsync(CancellationToken token)
-        {
-            BackupCatalog catalog = await OpenCatalogAsync(context, token);
-            await catalog.RemovePolicyAsync(policy, token);
-        }
+        return plan.BoundTo(policy).WithConfirmation(policy.Name);
     }
 
     private static Task<BackupCatalog> OpenCatalogAsync(PlanContext context, CancellationToken token) =>

@@ -124,10 +124,14 @@ internal static class ClusterActions
             ? "The pool then survives fewer failures."
             : GetQuotaWarning(setting, value, usage);
         ActionPlan plan = ActionPlan.For(
-            token => context.Admin.Pools.SetAsync(pool, setting, value, token),
+            token => context.Admin.Pools.SetAsync(pool.Reference, setting, value, force: false, token),
             $"It is {current} now. {warning}"
         );
-        plan = plan with { Confirm = reducesRedundancy ? pool.Name : null, Identity = $"{pool.Id}" };
+        plan = plan.BoundTo(pool.Reference);
+        if (reducesRedundancy)
+        {
+            plan = plan.WithConfirmation(pool.Name);
+        }
 
         ChangePreview preview = await context.Admin.Previews.SetPoolAsync(pool.Name, setting, value, context.Token);
         return OsdActions.WithPreview(plan, preview);
@@ -190,11 +194,11 @@ internal static class ClusterActions
                 : "an unknown amount of data, as the OSDs have not reported all PGs";
 
         ActionPlan plan = ActionPlan.For(
-            token => context.Admin.Pools.RemoveAsync(pool, token),
+            token => context.Admin.Pools.RemoveAsync(pool.Reference, pool.Name, confirm: true, force: false, token),
             $"Everything in the pool is lost for good: {amount}.",
             DescribePoolContents(pool.Name, volumes.Count)
         );
-        return plan with { Confirm = pool.Name, Identity = $"{pool.Id}" };
+        return plan.BoundTo(pool.Reference).WithConfirmation(pool.Name);
     }
 
     private static string DescribePoolContents(string pool, int volumeCount)
@@ -293,14 +297,17 @@ internal static class ClusterActions
         );
     }
 
-    private static Task<ActionPlan> PlanRoleChangeAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanRoleChangeAsync(PlanContext context)
     {
-        string client = GetOtherClient(context);
-        return ActionPlan.For(
-            token => context.Admin.Auth.SetCapabilitiesAsync(client, GetCapabilities(context), confirm: false, token),
-            $"These replace all capabilities of {client}. Its sessions in the console end.",
+        ClientInfo client = await context.Admin.Auth.GetClientAsync(GetOtherClient(context), context.Token);
+
+        ClientCapabilities caps = GetCapabilities(context);
+        ActionPlan plan = ActionPlan.For(
+            token => context.Admin.Auth.SetCapabilitiesAsync(client.Reference, caps, confirm: false, token),
+            $"These replace all capabilities of {client.Entity}. Its sessions in the console end.",
             DescribeOsdAccess(context)
         );
+        return plan.BoundTo(client.Reference);
     }
 
     private static async Task<ActionPlan> PlanClientRemovalAsync(PlanContext context)
@@ -309,10 +316,10 @@ internal static class ClusterActions
 
         string certificates = Pluralize(client.Certificates.Count, "known certificate");
         ActionPlan plan = ActionPlan.For(
-            token => context.Admin.Auth.RemoveClientAsync(client.Entity, confirm: false, token),
+            token => context.Admin.Auth.RemoveClientAsync(client.Reference, confirm: false, token),
             $"Its capabilities, its secrets and its {certificates} are lost. Programs that use it lose access at once."
         );
-        return plan with { Confirm = client.Entity };
+        return plan.BoundTo(client.Reference).WithConfirmation(client.Entity);
     }
 
     private static ClientCapabilities GetCapabilities(PlanContext context) => new(context["mon"], context["osd"]);

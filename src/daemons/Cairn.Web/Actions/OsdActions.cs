@@ -87,6 +87,8 @@ internal static class OsdActions
         int id = OsdManager.ParseId(name)
             ?? throw new FormatException($"invalid OSD '{name}': expected a name such as osd.3");
 
+        // The identity is resolved first, so that the action is refused if a successor is described below.
+        SelectedOsds selected = await context.Admin.Osds.SelectAsync([name], context.Token);
         OsdMapInfo map = await context.Admin.Osds.GetMapAsync(context.Token);
         OsdInfo osd = map.Osds.FirstOrDefault(o => o.Id == id)
             ?? throw new AdminException(ErrorCode.OsdNotFound, $"osd.{id} does not exist");
@@ -96,17 +98,17 @@ internal static class OsdActions
         bool skipDrain = context.Arguments.IsSet("now");
         string[] effects = DescribeReplacement(osd, hostName, skipDrain);
         ActionPlan plan = new(
-            job => ReportStartAsync(context.Admin.Operations.ReplaceAsync(id, skipDrain, job.Token)),
+            job => ReportStartAsync(context.Admin.Operations.ReplaceAsync(selected, skipDrain, job.Token)),
             effects
         )
         {
-            Confirm = $"osd.{id}",
-            Identity = $"{osd.Uuid}",
+            Identity = selected.Identity,
         };
+        plan = plan.WithConfirmation($"osd.{id}");
 
         ChangePreview preview = await context.Admin.Previews.StartAsync(
             OperationType.Replace,
-            [name],
+            selected,
             skipDrain,
             context.Token
         );
@@ -153,11 +155,14 @@ internal static class OsdActions
 
     private static async Task<ActionPlan> PlanDrainAsync(PlanContext context)
     {
-        string[] osds = GetOsds(context);
+        SelectedOsds osds = await SelectOsdsAsync(context);
         ActionPlan plan = new(
             job => ReportStartAsync(context.Admin.Operations.DrainAsync(osds, force: false, job.Token)),
             "The OSDs keep running, but store nothing afterward. Canceling the operation undoes this."
-        );
+        )
+        {
+            Identity = osds.Identity,
+        };
 
         ChangePreview preview = await context.Admin.Previews.StartAsync(
             OperationType.Drain,
@@ -170,15 +175,16 @@ internal static class OsdActions
 
     private static async Task<ActionPlan> PlanRetirementAsync(PlanContext context)
     {
-        string[] osds = GetOsds(context);
+        SelectedOsds osds = await SelectOsdsAsync(context);
         ActionPlan plan = new(
             job => ReportStartAsync(context.Admin.Operations.RetireAsync(osds, job.Token)),
             "The OSDs are drained, stopped and removed from the cluster for good. "
                 + "Their disks cannot rejoin without being wiped."
         )
         {
-            Confirm = string.Join(' ', osds),
+            Identity = osds.Identity,
         };
+        plan = plan.WithConfirmation(string.Join(' ', GetOsds(context)));
 
         ChangePreview preview = await context.Admin.Previews.StartAsync(
             OperationType.Retire,
@@ -191,11 +197,12 @@ internal static class OsdActions
 
     private static async Task<ActionPlan> PlanMarkOutAsync(PlanContext context)
     {
-        string[] osds = GetOsds(context);
+        SelectedOsds osds = await SelectOsdsAsync(context);
         ActionPlan plan = ActionPlan.For(
             token => context.Admin.Osds.MarkOutAsync(osds, force: false, token),
             "The OSDs stay out until they are marked in."
         );
+        plan = plan with { Identity = osds.Identity };
 
         ChangePreview preview = await context.Admin.Previews.MarkAsync(osds, isIn: false, context.Token);
         return WithPreview(plan, preview);
@@ -203,8 +210,9 @@ internal static class OsdActions
 
     private static async Task<ActionPlan> PlanMarkInAsync(PlanContext context)
     {
-        string[] osds = GetOsds(context);
+        SelectedOsds osds = await SelectOsdsAsync(context);
         ActionPlan plan = ActionPlan.For(token => context.Admin.Osds.MarkInAsync(osds, force: false, token));
+        plan = plan with { Identity = osds.Identity };
 
         ChangePreview preview = await context.Admin.Previews.MarkAsync(osds, isIn: true, context.Token);
         return WithPreview(plan, preview);
@@ -350,6 +358,9 @@ internal static class OsdActions
     }
 
     private static string[] GetOsds(PlanContext context) => context.Arguments.GetList("osds");
+
+    private static Task<SelectedOsds> SelectOsdsAsync(PlanContext context) =>
+        context.Admin.Osds.SelectAsync(GetOsds(context), context.Token);
 
     /// <summary>Waits until the monitors have started an operation, and returns the message for the user.</summary>
     private static async Task<string> ReportStartAsync(Task<OperationInfo> start)

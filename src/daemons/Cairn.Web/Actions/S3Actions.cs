@@ -1,4 +1,5 @@
 using Cairn.Admin.S3;
+using Cairn.Common;
 using static Cairn.Web.Actions.ActionField;
 
 namespace Cairn.Web.Actions;
@@ -51,79 +52,87 @@ internal static class S3Actions
         }
     }
 
-    private static Task<ActionPlan> PlanSuspendAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanSuspendAsync(PlanContext context)
     {
-        string user = context["user"];
-        return ActionPlan.WithResult(
+        ResourceReference user = await ResolveUserAsync(context);
+        ActionPlan plan = ActionPlan.WithResult(
             token => context.Admin.S3.SetUserAsync(user, new S3UserSettings(IsSuspended: true), token),
             $"suspended the user {user}",
             "The user's keys and buckets are blocked. Nothing is deleted."
         );
+        return plan.BoundTo(user);
     }
 
-    private static Task<ActionPlan> PlanResumeAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanResumeAsync(PlanContext context)
     {
-        string user = context["user"];
-        return ActionPlan.WithResult(
+        ResourceReference user = await ResolveUserAsync(context);
+        ActionPlan plan = ActionPlan.WithResult(
             token => context.Admin.S3.SetUserAsync(user, new S3UserSettings(IsSuspended: false), token),
             $"resumed the user {user}"
         );
+        return plan.BoundTo(user);
     }
 
-    private static Task<ActionPlan> PlanUserRemovalAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanUserRemovalAsync(PlanContext context)
     {
-        string user = context["user"];
+        ResourceReference user = await ResolveUserAsync(context);
         ActionPlan plan = ActionPlan.WithResult(
             token => context.Admin.S3.RemoveUserAsync(user, token),
             $"removed the user {user}",
             "All of the user's keys are lost. A user who owns buckets cannot be removed."
         );
-        return plan with { Confirm = user };
+        return plan.BoundTo(user).WithConfirmation(user.Name);
     }
 
-    private static Task<ActionPlan> PlanNewKeyAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanNewKeyAsync(PlanContext context)
     {
-        return new ActionPlan(AddAsync, ShownOnce);
+        ResourceReference user = await ResolveUserAsync(context);
+        return new ActionPlan(AddAsync, ShownOnce).BoundTo(user);
 
         async Task<string> AddAsync(JobContext job)
         {
-            S3Credentials key = await context.Admin.S3.AddKeyAsync(context["user"], existing: null, job.Token);
+            S3Credentials key = await context.Admin.S3.AddKeyAsync(user, existing: null, job.Token);
             return Format(key);
         }
     }
 
-    private static Task<ActionPlan> PlanKeyRemovalAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanKeyRemovalAsync(PlanContext context)
     {
-        string key = context["key"];
+        ResourceReference key = await context.Admin.S3.ResolveKeyAsync(context["user"], context["key"], context.Token);
         ActionPlan plan = ActionPlan.WithResult(
             token => context.Admin.S3.RemoveKeyAsync(context["user"], key, token),
             $"removed the access key {key}",
             "The key is lost. Programs that use it, and URLs that were presigned with it, stop working at once."
         );
-        return plan with { Confirm = key };
+        return plan.BoundTo(key).WithConfirmation(key.Name);
     }
 
-    private static Task<ActionPlan> PlanUserQuotaAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanUserQuotaAsync(PlanContext context)
     {
-        string user = context["user"];
+        ResourceReference user = await ResolveUserAsync(context);
         S3Quota quota = GetQuota(context.Arguments);
-        return ActionPlan.WithResult(
+        ActionPlan plan = ActionPlan.WithResult(
             token => context.Admin.S3.SetUserQuotaAsync(user, quota, token),
             $"set the quota of user {user}",
             QuotaEffect
         );
+        return plan.BoundTo(user);
     }
 
-    private static Task<ActionPlan> PlanBucketQuotaAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanBucketQuotaAsync(PlanContext context)
     {
-        string bucket = context["bucket"];
+        ResourceReference bucket = await context.Admin.S3.ResolveBucketAsync(context["bucket"], context.Token);
         S3Quota quota = GetQuota(context.Arguments);
-        return ActionPlan.WithResult(
+        ActionPlan plan = ActionPlan.WithResult(
             token => context.Admin.S3.SetBucketQuotaAsync(bucket, quota, token),
             $"set the quota of bucket {bucket}",
             QuotaEffect
         );
+        return plan.BoundTo(bucket);
     }
+
+    private static Task<ResourceReference> ResolveUserAsync(PlanContext context) =>
+        context.Admin.S3.ResolveUserAsync(context["user"], context.Token);
 
     private static S3Quota GetQuota(ActionArguments arguments) =>
         new(arguments.GetBytes("max-size"), arguments.GetNumber("max-objects"));

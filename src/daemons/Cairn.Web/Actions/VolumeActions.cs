@@ -94,7 +94,8 @@ internal static class VolumeActions
             $"{volume} ({FormatBytes(volume.Size)}) moves to the trash. "
                 + "After 7 days, its data and its snapshots are lost for good."
         );
-        return plan with { Confirm = $"{volume}", Identity = volume.Id };
+        plan = plan with { Identity = volume.Id };
+        return plan.WithConfirmation($"{volume}");
     }
 
     private static async Task<ActionPlan> PlanTrashRestoreAsync(PlanContext context)
@@ -144,11 +145,8 @@ internal static class VolumeActions
         SnapshotRule[] rules = ruleTexts is ["none"] ? [] : [.. ruleTexts.Select(SnapshotRule.Parse)];
 
         bool canLoseSnapshots = rules.Length > 0 && scheduledCount > 0;
-        return new ActionPlan(SetRulesAsync, DescribeSchedule(rules, scheduledCount))
-        {
-            Confirm = canLoseSnapshots ? $"{volume}" : null,
-            Identity = volume.Id,
-        };
+        ActionPlan plan = new(SetRulesAsync, DescribeSchedule(rules, scheduledCount)) { Identity = volume.Id };
+        return canLoseSnapshots ? plan.WithConfirmation($"{volume}") : plan;
 
         async Task<string> SetRulesAsync(JobContext job)
         {
@@ -183,7 +181,8 @@ internal static class VolumeActions
             $"removed snapshot {snapshot}",
             $"The volume's state of {snapshot.Created:u} is lost for good."
         );
-        return plan with { Confirm = snapshot.Label, Identity = GetIdentity(snapshot) };
+        plan = plan with { Identity = GetIdentity(snapshot) };
+        return plan.WithConfirmation(snapshot.Label);
     }
 
     private static async Task<ActionPlan> PlanCloneAsync(PlanContext context)
@@ -213,11 +212,11 @@ internal static class VolumeActions
             $"Its size becomes that of the snapshot, {FormatBytes(snapshot.Volume.Size)}.",
             "Its present contents are saved as a new snapshot first.",
         ];
-        return new ActionPlan(job => RestoreSnapshotAsync(pool, snapshot, job), effects)
+        ActionPlan plan = new(job => RestoreSnapshotAsync(pool, snapshot, job), effects)
         {
-            Confirm = $"{snapshot.Volume.Pool}/{snapshot.Volume.Name}",
             Identity = GetIdentity(snapshot),
         };
+        return plan.WithConfirmation($"{snapshot.Volume.Pool}/{snapshot.Volume.Name}");
     }
 
     private static async Task<string> RestoreSnapshotAsync(VolumePool pool, VolumeSnapshot snapshot, JobContext job)

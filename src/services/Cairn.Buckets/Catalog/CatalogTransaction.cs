@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Buckets.Catalog;
 
 /// <summary>
@@ -24,10 +26,26 @@ internal sealed class CatalogTransaction(S3Catalog catalog, CancellationToken to
         return S3Catalog.Parse<T>(raw);
     }
 
-    public async Task<UserRecord> GetUserAsync(string name)
+    /// <exception cref="S3Exception">The user does not exist, or is not the one that was looked up.</exception>
+    public async Task<UserRecord> GetUserAsync(ResourceReference reference)
     {
-        UserRecord? user = await GetAsync<UserRecord>(S3Catalog.Users + name);
-        return user ?? throw new S3Exception(S3Error.NoSuchUser, $"The user '{name}' does not exist.");
+        UserRecord user = await GetAsync<UserRecord>(S3Catalog.Users + reference.Name)
+            ?? throw new S3Exception(S3Error.NoSuchUser, $"The user '{reference}' does not exist.");
+        S3Catalog.RequireIdentity("user", reference, user.Id);
+        return user;
+    }
+
+    /// <exception cref="S3Exception">The user has no such key, or it is not the one that was looked up.</exception>
+    public async Task<AccessKeyRecord> GetKeyAsync(string user, ResourceReference reference)
+    {
+        AccessKeyRecord? key = await GetAsync<AccessKeyRecord>(S3Catalog.Keys + reference.Name);
+        if (key is null || key.User != user)
+        {
+            throw new S3Exception(S3Error.NoSuchKey, $"The user '{user}' has no access key '{reference}'.");
+        }
+
+        S3Catalog.RequireIdentity("access key", reference, key.Id);
+        return key;
     }
 
     /// <summary>Gets the current record of a bucket.</summary>

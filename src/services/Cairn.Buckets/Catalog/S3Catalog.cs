@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Cairn.Common;
 
 namespace Cairn.Buckets.Catalog;
 
@@ -37,6 +38,20 @@ public sealed class S3Catalog
 
     public static S3Exception CreateNoSuchBucket(string name) =>
         new(S3Error.NoSuchBucket, $"The bucket '{name}' does not exist.");
+
+    /// <summary>Throws unless the record that has a name now is the one that a reference was resolved to.</summary>
+    /// <param name="kind">What the name stands for, such as "user".</param>
+    /// <param name="currentId">The ID in the record.</param>
+    public static void RequireIdentity(string kind, ResourceReference reference, string currentId)
+    {
+        if (!reference.RefersTo(currentId))
+        {
+            throw new S3Exception(
+                S3Error.OperationAborted,
+                $"The name '{reference}' now refers to another {kind}, so nothing was changed."
+            );
+        }
+    }
 
     /// <summary>
     /// Returns a view that includes every change that completed before this call. Concurrent callers share one read.

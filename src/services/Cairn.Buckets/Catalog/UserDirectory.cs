@@ -1,7 +1,9 @@
+using Cairn.Common;
+
 namespace Cairn.Buckets.Catalog;
 
 /// <summary>Changes users and their access keys.</summary>
-public sealed class UserDirectory(S3Catalog catalog)
+public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
 {
     private const int MaxKeys = 100;
     private const int MaxDisplayNameLength = 128;
@@ -24,7 +26,7 @@ public sealed class UserDirectory(S3Catalog catalog)
 
     /// <summary>Changes the attributes of a user.</summary>
     /// <param name="change">Changes anything but the name and the keys. It can be called several times.</param>
-    public Task<UserRecord> UpdateAsync(string name, Action<UserRecord> change, CancellationToken token)
+    public Task<UserRecord> UpdateAsync(ResourceReference name, Action<UserRecord> change, CancellationToken token)
     {
         return UpdateAsync(name, ApplyAsync, token);
 
@@ -35,35 +37,47 @@ public sealed class UserDirectory(S3Catalog catalog)
         }
     }
 
-    public Task<UserRecord> AddKeyAsync(string name, string keyId, string secret, CancellationToken token) =>
+    public Task<UserRecord> AddKeyAsync(ResourceReference name, string keyId, string secret, CancellationToken token) =>
         UpdateAsync(name, (transaction, user) => AddKeyAsync(transaction, user, keyId, secret), token);
 
-    public Task<UserRecord> RemoveKeyAsync(string name, string keyId, CancellationToken token)
+    public Task<UserRecord> RemoveKeyAsync(string name, ResourceReference key, CancellationToken token)
     {
         return UpdateAsync(name, ApplyAsync, token);
 
-        Task ApplyAsync(CatalogTransaction transaction, UserRecord user)
+        async Task ApplyAsync(CatalogTransaction transaction, UserRecord user)
         {
-            if (!user.AccessKeys.Remove(keyId))
-            {
-                throw new S3Exception(S3Error.NoSuchKey, $"The user '{name}' has no access key '{keyId}'.");
-            }
+            // This throws unless the user has the key, and makes the transaction conditional on the key's record.
+            await transaction.GetKeyAsync(name, key);
 
-            transaction.Remove(S3Catalog.Keys + keyId);
-            return Task.CompletedTask;
+            user.AccessKeys.Remove(key.Name);
+            transaction.Remove(S3Catalog.Keys + key.Name);
         }
+    }
+
+    /// <summary>Returns a reference to the user who has a name now.</summary>
+    public async Task<ResourceReference> ResolveAsync(string name, CancellationToken token)
+    {
+        UserRecord user = await new CatalogTransaction(catalog, token).GetUserAsync(name);
+        return new ResourceReference(name, user.Id);
+    }
+
+    /// <summary>Returns a reference to an access key that a user has now.</summary>
+    public async Task<ResourceReference> ResolveKeyAsync(string name, string keyId, CancellationToken token)
+    {
+        AccessKeyRecord key = await new CatalogTransaction(catalog, token).GetKeyAsync(name, keyId);
+        return new ResourceReference(keyId, key.Id);
     }
 
     /// <summary>
     /// Removes a user who owns no buckets. The name is recorded, so that it is not reused by accident.
     /// </summary>
-    public Task<UserRecord> RemoveAsync(string name, CancellationToken token) =>
+    public Task<UserRecord> RemoveAsync(ResourceReference name, CancellationToken token) =>
         catalog.UpdateAsync(transaction => RemoveUserAsync(transaction, name), token);
 
     /// <summary>
     /// Removes a user's entries from the catalog, leaves a tombstone, and returns the removed record.
     /// </summary>
-    private static async Task<UserRecord> RemoveUserAsync(CatalogTransaction transaction, string name)
+    private static async Task<UserRecord> RemoveUserAsync(CatalogTransaction transaction, ResourceReference name)
     {
         UserRecord user = await transaction.GetUserAsync(name);
         if (user.Buckets > 0)
@@ -80,8 +94,8 @@ public sealed class UserDirectory(S3Catalog catalog)
         }
 
         transaction.Remove(S3Catalog.Emails + user.Email);
-        transaction.Remove(S3Catalog.Users + name);
-        transaction.Set(S3Catalog.RemovedUsers + name, new ReferenceRecord { Name = name });
+        transaction.Remove(S3Catalog.Users + user.Name);
+        transaction.Set(S3Catalog.RemovedUsers + user.Name, new ReferenceRecord { Name = user.Name });
         return user;
     }
 
@@ -115,7 +129,7 @@ public sealed class UserDirectory(S3Catalog catalog)
     }
 
     /// <summary>Adds an access key to the catalog and to the user's record, which the caller must then save.</summary>
-    private static async Task AddKeyAsync(CatalogTransaction transaction, UserRecord user, string id, string secret)
+    private async Task AddKeyAsync(CatalogTransaction transaction, UserRecord user, string id, string secret)
     {
         Require(
             IsToken(id, minLength: 3, maxLength: 128, "._-"),
@@ -131,7 +145,13 @@ public sealed class UserDirectory(S3Catalog catalog)
         RequireNew(existing, $"The access key '{id}' already exists.");
 
         user.AccessKeys.Add(id);
-        transaction.Set(S3Catalog.Keys + id, new AccessKeyRecord { User = user.Name, Secret = secret });
+        AccessKeyRecord key = new()
+        {
+            Id = options.NewId(),
+            User = user.Name,
+            Secret = secret,
+        };
+        transaction.Set(S3Catalog.Keys + id, key);
     }
 
     private static void ValidateName(string name)
@@ -184,7 +204,7 @@ public sealed class UserDirectory(S3Catalog catalog)
     }
 
     /// <summary>Adds a user and its first access key to the catalog, and returns the stored record.</summary>
-    private static async Task<UserRecord> AddUserAsync(
+    private async Task<UserRecord> AddUserAsync(
         CatalogTransaction transaction,
         UserRecord user,
         string keyId,
@@ -210,6 +230,7 @@ public sealed class UserDirectory(S3Catalog catalog)
         }
 
         UserRecord created = user.Clone();
+        created.Id = options.NewId();
         transaction.Remove(S3Catalog.RemovedUsers + name);
         await AddKeyAsync(transaction, created, keyId, secret);
         return await SaveAsync(transaction, oldEmail: "", created);
@@ -217,7 +238,7 @@ public sealed class UserDirectory(S3Catalog catalog)
 
     /// <summary>Reads, changes and saves a user in one transaction.</summary>
     private Task<UserRecord> UpdateAsync(
-        string name,
+        ResourceReference name,
         Func<CatalogTransaction, UserRecord, Task> change,
         CancellationToken token
     )
