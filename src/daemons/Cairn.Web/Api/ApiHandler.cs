@@ -341,7 +341,10 @@ internal sealed class ApiHandler(
     private async Task WriteJobAsync(HttpContext context, Session session, Job job, TimeSpan wait)
     {
         await Task.WhenAny(job.Result, Task.Delay(wait, time));
-        if (job.Result.IsCompleted)
+
+        // The job can end at any moment, so its state is read only once. A result must not bypass the checks below.
+        JobInfo info = job.Describe();
+        if (!info.IsRunning)
         {
             // A result that has been delivered is not kept, because it may contain a secret.
             session.Account.Forget(job);
@@ -357,7 +360,6 @@ internal sealed class ApiHandler(
             await job.Result;
         }
 
-        JobInfo info = job.Describe();
         int status = info.IsRunning ? StatusCodes.Status202Accepted : StatusCodes.Status200OK;
         await ResponseBody.From(info).WriteAsync(context, status);
     }
