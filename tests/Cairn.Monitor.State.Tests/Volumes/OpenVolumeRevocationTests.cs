@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Maps.Wire;
@@ -86,6 +87,35 @@ public sealed class OpenVolumeRevocationTests
             result.Code == ErrorCode.ConfirmationRequired && result.Message.Contains("vms/db on host1")
         );
         CatalogWorld.Ok(SetCaps(confirm: losesAccess));
+    }
+
+    [Theory]
+    [InlineData("client.host1", FeatureLevel.Release02, true)]
+    [InlineData("client.host1:7", FeatureLevel.Release02, true)]
+    [InlineData("client.host1:007", FeatureLevel.Release02, true)]
+    [InlineData("client.host1:8", FeatureLevel.Release02, false)]
+    [InlineData("client.host", FeatureLevel.Release02, false)]
+    [InlineData("client.host1", FeatureLevel.Oldest, false)]
+    public void Blocklisting_a_process_that_has_a_volume_open_requires_confirmation(
+        string entry,
+        uint level,
+        bool needsConfirmation
+    )
+    {
+        CatalogWorld world = new(CatalogWorld.CreateCluster(level));
+        Caller host = world.AddClient("host1", "profile volumes pool=vms") with { Id = 7 };
+        CatalogWorld.Ok(world.Create("db"));
+        CatalogWorld.Ok(world.Open("db", host));
+
+        ChangeResult result = world.World.Command(new Command { BlocklistAdd = new() { Entity = entry } });
+
+        Assert.Equal(needsConfirmation, !world.World.Map.Blocklist.ContainsKey(entry));
+        if (needsConfirmation)
+        {
+            ErrorAssert.Is(ErrorCode.ConfirmationRequired, result.Code, result.Message, "vms/db on host1");
+            BlocklistAdd confirmed = new() { Entity = entry, Confirm = true };
+            CatalogWorld.Ok(world.World.Command(new Command { BlocklistAdd = confirmed }));
+        }
     }
 
     [Fact]

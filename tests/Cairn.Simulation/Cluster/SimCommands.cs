@@ -55,7 +55,12 @@ public static class SimCommands
     public static Command Blocklist(string client) =>
         new()
         {
-            BlocklistAdd = new BlocklistAdd { Entity = client, DurationMs = 1_000_000_000 },
+            BlocklistAdd = new BlocklistAdd
+            {
+                Entity = client,
+                DurationMs = 1_000_000_000,
+                Confirm = true,
+            },
         };
 
     public static Command AddClient(string entity, string osd)

@@ -303,16 +303,23 @@ public sealed class OsdManager
     /// Blocklists a client, and returns when all running OSDs reject its operations, including queued ones.
     /// </summary>
     /// <param name="client">A client ("client.backup"), or one process of it ("client.backup:1234567").</param>
+    /// <param name="confirm">Whether to proceed even if it has volumes open, whose I/O then fails.</param>
     /// <exception cref="AdminException">
     /// An OSD did not acknowledge the change, and may still serve the client.
     /// </exception>
     public async Task<CommandOutcome> AddToBlocklistAsync(
         string client,
         TimeSpan duration,
+        bool confirm = false,
         CancellationToken cancellationToken = default
     )
     {
-        BlocklistAdd change = new() { Entity = client, DurationMs = (ulong)duration.TotalMilliseconds };
+        BlocklistAdd change = new()
+        {
+            Entity = client,
+            DurationMs = (ulong)duration.TotalMilliseconds,
+            Confirm = confirm,
+        };
         CommandOutcome outcome = await _monitors.ApplyAsync(new() { BlocklistAdd = change }, cancellationToken);
 
         using OsdAdminClients osds = new(_monitors);

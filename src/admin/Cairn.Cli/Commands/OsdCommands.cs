@@ -340,7 +340,9 @@ internal static class OsdCommands
                 + "in that case, the command fails and reports that OSD.",
             Client,
             Duration("--ttl", "Duration of the blocklist entry. Default: 1h.", "1h"),
-            (cli, client, ttl) => cli.ShowAsync(cli.Admin.Osds.AddToBlocklistAsync(client, ttl, cli.Token))
+            Confirm("Proceed even if the client has volumes open. Its I/O to them fails."),
+            (cli, client, ttl, confirm) =>
+                cli.ShowAsync(cli.Admin.Osds.AddToBlocklistAsync(client, ttl, confirm, cli.Token))
         );
 
     private static Command DefineBlocklistRemove() =>

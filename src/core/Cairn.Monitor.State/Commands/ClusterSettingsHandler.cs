@@ -2,6 +2,7 @@ using System.Text.RegularExpressions;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Keys;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -62,7 +63,10 @@ internal static partial class ClusterSettingsHandler
         return ChangeResult.Ok("updated the full ratios");
     }
 
-    /// <summary>Blocklists a client for the given duration, or for the default one if that is 0.</summary>
+    /// <summary>
+    /// Blocklists a client for the given duration, or for the default one if that is 0. Cutting off an open volume
+    /// needs a confirmation, except in release 0.1.
+    /// </summary>
     public static ChangeResult AddToBlocklist(Draft draft, BlocklistAdd command)
     {
         // OSDs match the name exactly, so any other form would silently block nothing. A caller that is fencing a
@@ -77,6 +81,11 @@ internal static partial class ClusterSettingsHandler
         }
 
         ChangeResult? refusal = CheckDuration(command.DurationMs);
+        if (!command.Confirm && draft.FeatureLevel >= FeatureLevel.Release02)
+        {
+            refusal ??= OpenVolumeGuard.CheckBlocklistEntry(draft, command.Entity);
+        }
+
         if (refusal is not null)
         {
             return refusal;

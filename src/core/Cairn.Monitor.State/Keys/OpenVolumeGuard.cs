@@ -7,12 +7,40 @@ using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Keys;
 
-/// <summary>Finds the open volumes whose I/O would block after a change of keys or capabilities.</summary>
+/// <summary>Finds the open volumes that a change of keys, capabilities or the blocklist would cut off.</summary>
 internal static class OpenVolumeGuard
 {
     /// <summary>Lists the open volumes that match, with their hosts. Returns null if there are none.</summary>
     /// <param name="isAffected">Takes a client and a volume that it has open.</param>
-    public static string? List(Draft draft, Func<string, VolumeKey, bool> isAffected)
+    public static string? List(Draft draft, Func<string, VolumeKey, bool> isAffected) =>
+        ListByProcess(draft, (process, volume) => isAffected(process.Entity, volume));
+
+    /// <summary>Refuses a blocklist entry that matches a process with an open volume.</summary>
+    /// <param name="entry">A client, or one process of it.</param>
+    /// <returns>The refusal, which asks for a confirmation, or null if no open volume is affected.</returns>
+    public static ChangeResult? CheckBlocklistEntry(Draft draft, string entry)
+    {
+        // The entry is matched by the code that enforces it on the OSDs.
+        OsdMap withOnlyEntry = draft.Map with { Blocklist = draft.Map.Blocklist.Clear().Add(entry, 0) };
+        ClientPermissions client = new(entity: entry.Split(':')[0]);
+        bool IsCutOff(VolumeSession process) =>
+            process.Entity == client.Entity && client.IsBlocklisted(withOnlyEntry, process.Client);
+
+        string? openVolumes = ListByProcess(draft, (process, _) => IsCutOff(process));
+        if (openVolumes is null)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.ConfirmationRequired,
+            $"cannot blocklist {entry}: it has volumes open ({openVolumes}), and I/O to them would fail; "
+                + "close them, or pass --yes-i-really-mean-it"
+        );
+    }
+
+    /// <param name="isAffected">Takes a process of a client, and a volume that it has open.</param>
+    private static string? ListByProcess(Draft draft, Func<VolumeSession, VolumeKey, bool> isAffected)
     {
         CatalogView view = new(draft.Map, draft.Volumes);
         List<string> withHandle = ListHandles(draft, view, isAffected);
@@ -60,15 +88,20 @@ internal static class OpenVolumeGuard
         return ancestors.Any(ancestor => Loses(ancestor.Key, Access.Read));
     }
 
-    private static List<string> ListHandles(Draft draft, CatalogView view, Func<string, VolumeKey, bool> isAffected)
+    private static List<string> ListHandles(
+        Draft draft,
+        CatalogView view,
+        Func<VolumeSession, VolumeKey, bool> isAffected
+    )
     {
         List<string> open = [];
         foreach ((VolumeSession session, IEnumerable<VolumeKey> keys) in draft.Volumes.Sessions)
         {
-            foreach (VolumeKey key in keys.Where(key => isAffected(session.Entity, key)))
+            foreach (VolumeKey key in keys.Where(key => isAffected(session, key)))
             {
                 CatalogVolume volume = draft.Volumes.Find(key)!;
-                foreach (VolumeHandle handle in volume.LiveHandles.Where(h => h.Entity == session.Entity))
+                IEnumerable<VolumeHandle> handles = volume.LiveHandles.Where(h => h.Entity == session.Entity);
+                foreach (VolumeHandle handle in handles.Where(h => isAffected(VolumeSession.Of(h), key)))
                 {
                     open.Add($"{view.GetPath(volume)} on {handle.Client.Host}");
                 }
@@ -85,7 +118,7 @@ internal static class OpenVolumeGuard
     private static List<string> ListWritersWithoutHandle(
         Draft draft,
         CatalogView view,
-        Func<string, VolumeKey, bool> isAffected
+        Func<VolumeSession, VolumeKey, bool> isAffected
     )
     {
         List<string> open = [];
@@ -94,7 +127,8 @@ internal static class OpenVolumeGuard
             foreach (NamespaceWriter writer in state.Writers.Where(static w => !w.HasHandle))
             {
                 VolumeKey? key = VolumeKey.FromNamespace(state.Id);
-                if (key is null || !isAffected(writer.Entity, key.Value))
+                VolumeSession process = new(writer.Entity, writer.Incarnation);
+                if (key is null || !isAffected(process, key.Value))
                 {
                     continue;
                 }

@@ -111,5 +111,5 @@ internal static class OsdCommandFormatter
     }
 
     private static string FormatBlocklistAdd(BlocklistAdd add) =>
-        $"osd blocklist add {add.Entity}{FormatDuration(add.DurationMs)}";
+        $"osd blocklist add {add.Entity}{FormatDuration(add.DurationMs)}{FormatConfirmFlag(add.Confirm)}";
 }
