@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
@@ -21,6 +22,33 @@ public sealed class VolumeMoveTests
             );
             ResultAssert.Is(ErrorCode.PermissionDenied, _world.Move("a", "gold/a", half));
         }
+    }
+
+    [Fact]
+    public void A_volume_of_Kubernetes_cannot_be_moved_although_it_is_not_published()
+    {
+        Ok(_world.Update("a", CreateKubernetesLabel()));
+
+        ChangeResult refusal = _world.Move("a", "gold/a");
+
+        ErrorAssert.Is(ErrorCode.VolumeInUse, refusal.Code, refusal.Message, "Kubernetes");
+        Assert.Empty(_world.Catalog.Pools[Gold].Volumes);
+    }
+
+    [Fact]
+    public void A_log_of_release_01_that_has_moved_a_volume_of_Kubernetes_still_does()
+    {
+        CatalogWorld world = new(CreateCluster(FeatureLevel.Oldest));
+        Ok(world.Create("a"));
+        Ok(world.Update("a", CreateKubernetesLabel()));
+
+        Ok(world.Move("a", "gold/a"));
+    }
+
+    private static VolumeUpdate CreateKubernetesLabel()
+    {
+        Maps.Wire.Option label = new() { Name = VolumeLabels.CsiRequest, Value = "hash" };
+        return new VolumeUpdate { Labels = { label } };
     }
 
     [Fact]

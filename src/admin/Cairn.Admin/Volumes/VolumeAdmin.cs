@@ -427,9 +427,7 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>Moves a volume to another pool. See <see cref="VolumePool.MoveAsync"/>.</summary>
-    /// <exception cref="AdminException">
-    /// The volume does not fit, or Kubernetes refers to it by its pool and ID.
-    /// </exception>
+    /// <exception cref="AdminException">The volume does not fit.</exception>
     public async Task<VolumeInfo> MoveAsync(
         VolumePath from,
         VolumePath to,
@@ -445,7 +443,7 @@ public sealed class VolumeAdmin
         ulong quota = map.FindPool(to.Pool)?.QuotaMaxBytes ?? 0;
         bool hasQuota = quota > 0;
         long availableBytes = await GetAvailableBytesAsync(to.Pool, quota, cancellationToken);
-        ThrowIfCannotMove(from, to, source, availableBytes);
+        ThrowIfTooLarge(from, to, source, availableBytes);
 
         VolumeMoveOptions options = new()
         {
@@ -464,32 +462,22 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>
-    /// Refuses to move a volume that does not fit into the destination pool with its snapshots, or that Kubernetes
-    /// manages. Space that could not be counted is taken as 0.
+    /// Refuses to move a volume that does not fit into the destination pool with its snapshots. Space that could not
+    /// be counted is taken as 0.
     /// </summary>
-    private static void ThrowIfCannotMove(VolumePath from, VolumePath to, VolumeReport source, long availableBytes)
+    private static void ThrowIfTooLarge(VolumePath from, VolumePath to, VolumeReport source, long availableBytes)
     {
         long snapshotBytes = source.Snapshots?.Sum(static s => s.ExclusiveBytes ?? 0) ?? 0;
         long neededBytes = (source.AllocatedBytes ?? 0) + snapshotBytes;
 
-        bool isManagedByKubernetes = source.Volume.Labels.ContainsKey("csi/request");
         bool changesPool = from.Pool != to.Pool;
-        bool mustFit = changesPool || isManagedByKubernetes;
-        if (mustFit && neededBytes > availableBytes)
+        if (changesPool && neededBytes > availableBytes)
         {
             throw new AdminException(
                 ErrorCode.QuotaExceeded,
                 $"cannot move volume {from}: it needs {UnitFormatter.FormatBytes(neededBytes)}, "
                     + $"but pool '{to.Pool}' has room for {UnitFormatter.FormatBytes(availableBytes)}; "
                     + "raise its quota, add disks, or remove what an interrupted move has left"
-            );
-        }
-
-        if (isManagedByKubernetes)
-        {
-            throw new AdminException(
-                ErrorCode.VolumeInUse,
-                $"cannot move volume {from}: Kubernetes manages it; clone its claim instead"
             );
         }
     }

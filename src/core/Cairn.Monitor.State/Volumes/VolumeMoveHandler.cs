@@ -455,6 +455,7 @@ internal static class VolumeMoveHandler
             throw new VolumeRefusedException(ErrorCode.VolumeIncomplete, editor.DescribeJob(source));
         }
 
+        RequireNotManagedByKubernetes(editor, source, action);
         editor.RequireNoClones(source, action);
         editor.RequireUnpublished(source, force: false, action);
         if (editor.Map.Pools[pool].Flags.HasFlag(PoolFlags.Full))
@@ -476,6 +477,22 @@ internal static class VolumeMoveHandler
 
         IEnumerable<VolumeHandle> users = editor.GetUsers(source).Where(static h => h.Snapshot == 0);
         RequireClientsKeepAccess(editor, source, pool, users.Select(static h => h.Entity), advice: "");
+    }
+
+    /// <summary>
+    /// The driver does not follow a move, so the pod could not start, and deleting the claim would leave the volume
+    /// behind. In release 0.1, only the command line checked this.
+    /// </summary>
+    private static void RequireNotManagedByKubernetes(CatalogEditor editor, CatalogVolume source, string action)
+    {
+        bool isManaged = source.Record.Labels.Any(static label => label.Name == VolumeLabels.CsiRequest);
+        if (isManaged && editor.Draft.FeatureLevel >= FeatureLevel.Release02)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"cannot {action}: Kubernetes manages it; clone its claim instead"
+            );
+        }
     }
 
     /// <summary>

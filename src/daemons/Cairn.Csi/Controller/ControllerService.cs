@@ -22,7 +22,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     /// <summary>
     /// A hash of the request that created the volume, by which a retry is distinguished from a conflict.
     /// </summary>
-    private const string RequestLabel = "csi/request";
+    private const string RequestLabel = Maps.Volumes.VolumeLabels.CsiRequest;
 
     /// <summary>The PersistentVolumeClaim for which the volume was created, as NAMESPACE/NAME.</summary>
     private const string ClaimLabel = "csi/claim";
