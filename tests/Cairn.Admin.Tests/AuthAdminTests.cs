@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Cairn.Admin.Auth;
 using Cairn.Client;
 using Cairn.Control;
 
@@ -47,6 +48,46 @@ public sealed class AuthAdminTests(ClusterFixture fixture)
         await AssertDeniedAsync(
             admin.Auth.CreateTokenAsync(new(Common.EntityName.Client("k8s-backup"), []), TimeSpan.FromMinutes(1))
         );
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_old_key_is_revoked_only_after_the_new_one_has_been_stored(bool hasCaKey)
+    {
+        await using CairnAdmin admin = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.admin"));
+        string client = hasCaKey ? "client.signed-here" : "client.signed-by-monitors";
+        string directory = Directory.CreateDirectory(Path.Combine(Cluster.DataDirectory, client)).FullName;
+        File.Copy(Path.Combine(admin.Auth.TlsDirectory, "ca.crt"), Path.Combine(directory, "ca.crt"));
+        IssuanceRequest request = new(Common.EntityName.Parse(client), Hosts: []);
+        IssueOptions options = new(hasCaKey ? admin.Auth.TlsDirectory : directory, directory);
+        await admin.Auth.AddClientAsync(client, new(Mon: "allow r"));
+        await admin.Auth.IssueAsync(request, options);
+        string oldKey = Assert.Single(await ListValidKeysAsync(admin, client));
+
+        // A file cannot replace a directory.
+        string unwritable = Path.Combine(directory, "unwritable");
+        Directory.CreateDirectory(Path.Combine(unwritable, $"{client}.key"));
+        await Assert.ThrowsAsync<IOException>(() =>
+            admin.Auth.IssueAsync(request, options with { OutputDirectory = unwritable })
+        );
+        Assert.Contains(oldKey, await ListValidKeysAsync(admin, client));
+        Assert.Empty(Directory.GetFiles(unwritable, $"{client}.*"));
+
+        await admin.Auth.IssueAsync(request, options);
+        Assert.NotEqual(oldKey, Assert.Single(await ListValidKeysAsync(admin, client)));
+        CairnClientOptions withNewKey = CairnClientOptions.FromFile(Cluster.ConfPath, client) with
+        {
+            TlsDirectory = directory,
+        };
+        await using CairnAdmin holder = new(withNewKey);
+        await holder.Pools.ListAsync();
+    }
+
+    private static async Task<IEnumerable<string>> ListValidKeysAsync(CairnAdmin admin, string client)
+    {
+        ClientInfo info = await admin.Auth.GetClientAsync(client);
+        return info.Certificates.Where(static c => !c.Revoked).Select(static c => c.Id);
     }
 
     private static async Task AssertDeniedAsync(Task call)

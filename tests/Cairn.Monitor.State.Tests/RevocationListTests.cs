@@ -62,6 +62,79 @@ public sealed class RevocationListTests
     }
 
     [Fact]
+    public void A_new_certificate_spares_the_earlier_one_for_its_key_until_the_next_revocation()
+    {
+        uint old = Issue(Web, keyId: 1, keepsExisting: true);
+        uint stored = Issue(Web, keyId: 2, keepsExisting: true);
+
+        Issue(Web, keyId: 2, keepsExisting: false);
+
+        RevocationList revocations = OsdMap.Decode(_world.Map.Encode()).Revocations;
+        Assert.True(revocations.IsRevoked(Web, old, keyId: 1));
+        Assert.True(revocations.IsRevoked(Web, stored, keyId: 0));
+        Assert.False(revocations.IsRevoked(Web, stored, keyId: 2));
+
+        _world.Command(new Command { AuthRevoke = new AuthRevoke { Entity = Web } });
+        Assert.True(_world.Map.Revocations.IsRevoked(Web, stored, keyId: 2));
+    }
+
+    [Fact]
+    public void A_spared_key_can_be_revoked_individually()
+    {
+        uint stored = Issue(Web, keyId: 2, keepsExisting: true);
+        Issue(Web, keyId: 2, keepsExisting: false);
+
+        AuthRevokeOne revoke = new() { Entity = Web, KeyId = 2 };
+        _world.Command(new Command { AuthRevokeOne = revoke });
+
+        Assert.True(_world.Map.Revocations.IsRevoked(Web, stored, keyId: 2));
+    }
+
+    [Fact]
+    public void An_OSD_can_boot_with_the_earlier_certificate_for_a_spared_key()
+    {
+        uint stored = Issue("osd.1", keyId: 2, keepsExisting: true);
+        Issue("osd.1", keyId: 2, keepsExisting: false);
+        OsdBooted boot = World.CreateBoot(1, incarnation: 99);
+        boot.Generation = stored;
+
+        boot.KeyId = 1;
+        ResultAssert.Is(ErrorCode.CertificateRejected, _world.Apply(new Change { OsdBooted = boot })[0]);
+        boot.KeyId = 2;
+        Assert.Equal(CommandStatus.Ok, _world.Apply(new Change { OsdBooted = boot })[0].Status);
+    }
+
+    [Fact]
+    public void Preparing_a_revocation_needs_its_confirmation_and_revokes_nothing()
+    {
+        AuthIssue prepare = new()
+        {
+            Certificate = new CertificateRecord { Entity = "osd.1", KeyId = 2 },
+            KeepExisting = true,
+            PreparesRevocation = true,
+        };
+        ResultAssert.Is(ErrorCode.ConfirmationRequired, _world.Command(new Command { AuthIssue = prepare }));
+
+        prepare.Confirm = true;
+        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { AuthIssue = prepare }).Status);
+        Assert.False(_world.Map.Revocations.IsRevoked("osd.1", generation: 0));
+    }
+
+    /// <summary>Registers a certificate, and returns its generation.</summary>
+    private uint Issue(string entity, ulong keyId, bool keepsExisting)
+    {
+        AuthIssue issue = new()
+        {
+            Certificate = new CertificateRecord { Entity = entity, KeyId = keyId },
+            KeepExisting = keepsExisting,
+            Confirm = true,
+        };
+        ChangeResult result = _world.Command(new Command { AuthIssue = issue });
+        Assert.Equal(CommandStatus.Ok, result.Status);
+        return result.Generation;
+    }
+
+    [Fact]
     public void A_removed_OSD_leaves_no_options_to_the_next_OSD_with_its_ID()
     {
         foreach (string section in (string[])["osd", "osd.1", "osd.10"])

@@ -12,16 +12,23 @@ public static class PemFile
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const UnixFileMode WorldReadable = OwnerOnly | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
 
-    /// <summary>Writes NAME.key and NAME.crt to the directory, replacing any existing files.</summary>
+    /// <summary>
+    /// Writes NAME.key and NAME.crt to the directory, replacing any existing files. Both are on disk before either
+    /// replaces an old one, so a full disk does not leave a key without its certificate.
+    /// </summary>
     public static void WriteIdentity(string tlsDirectory, EntityName entity, ECDsa key, X509Certificate2 certificate)
     {
         Directory.CreateDirectory(tlsDirectory);
 
         string keyPath = Path.Combine(tlsDirectory, $"{entity}.key");
-        Replace(keyPath, key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
-
         string certificatePath = Path.Combine(tlsDirectory, $"{entity}.crt");
-        Replace(certificatePath, certificate.ExportCertificatePem() + "\n", isSecret: false);
+        using StagedFile stagedKey = new(keyPath);
+        using StagedFile stagedCertificate = new(certificatePath);
+        stagedKey.Write(key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
+        stagedCertificate.Write(certificate.ExportCertificatePem() + "\n", isSecret: false);
+
+        stagedKey.Commit();
+        stagedCertificate.Commit();
     }
 
     /// <summary>Writes ca.crt to the directory, unless the existing file is at least as up to date.</summary>
@@ -45,24 +52,9 @@ public static class PemFile
     /// </param>
     public static void Replace(string path, string text, bool isSecret)
     {
-        string temporaryPath = $"{path}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
-        try
-        {
-            WriteContent(temporaryPath, FileMode.CreateNew, text, isSecret);
-            if (isSecret)
-            {
-                FileOwnership.Copy(from: path, to: temporaryPath);
-            }
-
-            File.Move(temporaryPath, path, overwrite: true);
-        }
-        catch (IOException) when (File.Exists(temporaryPath))
-        {
-            File.Delete(temporaryPath);
-            throw;
-        }
-
-        DirectorySync.SyncParent(path);
+        using StagedFile staged = new(path);
+        staged.Write(text, isSecret);
+        staged.Commit();
     }
 
     /// <summary>Writes a file, and flushes it and its name to disk.</summary>
@@ -112,4 +104,33 @@ public static class PemFile
 
     internal static bool HaveSameKey(X509Certificate2 a, X509Certificate2 b) =>
         a.GetPublicKey().AsSpan().SequenceEqual(b.GetPublicKey());
+
+    /// <summary>The new contents of a file, under a temporary name. Disposal deletes them unless committed.</summary>
+    private sealed class StagedFile(string path) : IDisposable
+    {
+        private readonly string _temporaryPath = $"{path}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
+
+        public void Write(string text, bool isSecret)
+        {
+            WriteContent(_temporaryPath, FileMode.CreateNew, text, isSecret);
+            if (isSecret)
+            {
+                FileOwnership.Copy(from: path, to: _temporaryPath);
+            }
+        }
+
+        public void Commit()
+        {
+            File.Move(_temporaryPath, path, overwrite: true);
+            DirectorySync.SyncParent(path);
+        }
+
+        public void Dispose()
+        {
+            if (File.Exists(_temporaryPath))
+            {
+                File.Delete(_temporaryPath);
+            }
+        }
+    }
 }

@@ -6,6 +6,7 @@ using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Grpc.Core;
@@ -17,6 +18,11 @@ namespace Cairn.Admin.Auth;
 /// the certificate itself and needs no certificate of its own. On other hosts it creates a join token and redeems it
 /// immediately, so that the monitors sign.
 /// </summary>
+/// <remarks>
+/// The new key is first stored with a certificate that revokes nothing. A second certificate for the same key then
+/// revokes those of all other keys. A failure before that leaves the old keys valid, and one after it leaves a stored
+/// key that works. The second certificate replaces the first only because offline issuance copies its generation.
+/// </remarks>
 internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRequest request, IssueOptions options)
 {
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
@@ -63,21 +69,80 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         return HasValidCertificate(directory, request.Entity, map);
     }
 
-    /// <summary>Has the monitors sign the certificate, by creating a join token and redeeming it at once.</summary>
+    /// <summary>Has the monitors sign the certificates, by creating join tokens and redeeming them at once.</summary>
     private async Task<IssuedCertificate> IssueThroughMonitorsAsync(
         string outputDirectory,
         CancellationToken cancellationToken
     )
     {
-        Token token = await JoinTokenFactory.CreateAsync(
-            monitors,
-            request,
-            TokenLifetime,
-            cancellationToken,
-            isIssue: true
-        );
-        await JoinTokens.RedeemAsync(token, outputDirectory, monitors.Time, cancellationToken);
-        return CreateResult(outputDirectory, revokedPrevious: !request.KeepOld);
+        // The token that revokes is created first, so that no file is replaced if the monitors refuse the revocation.
+        Token? revokingToken = request.KeepOld ? null : await CreateTokenAsync(request, cancellationToken);
+        Token keepingToken = await CreateTokenAsync(request with { KeepOld = true }, cancellationToken);
+
+        using ECDsa key = ClusterCa.GenerateKey();
+        (X509Certificate2 certificate, TrustedCas trustedCas) = await RedeemAsync(keepingToken);
+        using (certificate)
+        {
+            PemFile.WriteTrustedCas(outputDirectory, trustedCas);
+            PemFile.WriteIdentity(outputDirectory, request.Entity, key, certificate);
+        }
+
+        if (revokingToken is not null)
+        {
+            await RevokePreviousAsync(outputDirectory, key, IssueRevokingAsync);
+        }
+
+        return CreateResult(outputDirectory, revokedPrevious: revokingToken is not null);
+
+        async Task<X509Certificate2> IssueRevokingAsync()
+        {
+            (X509Certificate2 revoking, _) = await RedeemAsync(revokingToken);
+            return revoking;
+        }
+
+        Task<(X509Certificate2, TrustedCas)> RedeemAsync(Token token) =>
+            CertificateClient.RedeemJoinTokenAsync(token, new PublicKey(key), monitors.Time, cancellationToken);
+    }
+
+    private Task<Token> CreateTokenAsync(IssuanceRequest tokenRequest, CancellationToken cancellationToken) =>
+        JoinTokenFactory.CreateAsync(monitors, tokenRequest, TokenLifetime, cancellationToken, isIssue: true);
+
+    /// <summary>Revokes the previous certificates, after the new key has been stored with a valid one.</summary>
+    /// <param name="issueRevoking">Obtains the second certificate for the key, which revokes the others.</param>
+    private async Task RevokePreviousAsync(string directory, ECDsa key, Func<Task<X509Certificate2>> issueRevoking)
+    {
+        X509Certificate2 certificate;
+        try
+        {
+            certificate = await issueRevoking();
+        }
+        catch (Exception e) when (e is AdminException or MonitorException)
+        {
+            throw new AdminException(
+                AdminException.From(e).Reason,
+                $"the new key of {request.Entity} is in {directory}, but the previous ones may still be valid: "
+                    + $"{e.Message}. Run this command again to revoke them",
+                e
+            );
+        }
+
+        try
+        {
+            PemFile.WriteIdentity(directory, request.Entity, key, certificate);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new AdminException(
+                ErrorCode.IoError,
+                $"the previous keys of {request.Entity} were revoked, and the new one is in {directory}, "
+                    + $"but its certificate cannot be updated: {e.Message}. Fix that, and run this command again",
+                e
+            );
+        }
+        finally
+        {
+            certificate.Dispose();
+        }
     }
 
     private IssuedCertificate CreateResult(string outputDirectory, bool revokedPrevious) =>
@@ -126,8 +191,6 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         CancellationToken cancellationToken
     )
     {
-        EntityName entity = request.Entity;
-        string tlsDirectory = options.TlsDirectory;
         using ClusterCa? ca = TryOpenSigningCa(trustedCas);
         if (ca is null)
         {
@@ -135,44 +198,20 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         }
 
         using ECDsa key = ClusterCa.GenerateKey();
-        Credential holder = new(entity, KeyId: Credential.GetKeyId(new PublicKey(key)));
+        LocalSigner signer = new(ca, key, request, monitors.Time);
 
         // A certificate has a generation number, by which the monitors recognize it as revoked. They assign the new
         // certificate's generation. Offline, that of the old certificate is reused.
-        uint oldGeneration = Math.Max(ReadGeneration(tlsDirectory, entity), ReadGeneration(outputDirectory, entity));
-        Registration? registration = options.Offline
-            ? new Registration(oldGeneration, HasRevoked: false)
-            : await TryObtainGenerationAsync(ca, trustedCas, holder, oldGeneration, cancellationToken);
-        if (registration is null)
+        uint oldGeneration = Math.Max(
+            ReadGeneration(options.TlsDirectory, request.Entity),
+            ReadGeneration(outputDirectory, request.Entity)
+        );
+        if (options.Offline)
         {
-            return null;
+            signer.Store(outputDirectory, oldGeneration);
+            return CreateResult(outputDirectory, revokedPrevious: false);
         }
 
-        Credential credential = holder with { Generation = registration.Generation };
-        using X509Certificate2 certificate = ca.Sign(credential, new PublicKey(key), request.Hosts, monitors.Time);
-        PemFile.WriteIdentity(outputDirectory, entity, key, certificate);
-        return CreateResult(outputDirectory, revokedPrevious: registration.HasRevoked);
-    }
-
-    /// <returns>
-    /// Null if this host has no usable key for the current CA. Offline that is an error, because nothing else can sign.
-    /// </returns>
-    private ClusterCa? TryOpenSigningCa(TrustedCas trustedCas) =>
-        options.Offline ? ClusterCa.Open(options.TlsDirectory) : TryOpenCa(options.TlsDirectory, trustedCas.Current);
-
-    /// <summary>
-    /// Registers the new certificate with the monitors to obtain its generation, the number by which they recognize
-    /// revoked certificates. If they are unavailable and nothing has to be revoked, the generation is estimated.
-    /// </summary>
-    /// <returns>Null if the cluster now uses another CA.</returns>
-    private async Task<Registration?> TryObtainGenerationAsync(
-        ClusterCa ca,
-        TrustedCas trustedCas,
-        Credential holder,
-        uint oldGeneration,
-        CancellationToken cancellationToken
-    )
-    {
         // This host may have no certificate of its own, so it connects with a temporary one that the CA signs.
         EntityIdentity admin = ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time);
         await using MonitorConnection adminConnection = monitors.WithIdentity(admin);
@@ -181,47 +220,83 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         bool areMonitorsAvailable = replies.Any(static r => r.HasLeader && r.Epoch > 0);
         if (request.KeepOld && !areMonitorsAvailable)
         {
-            return EstimateGeneration(replies, oldGeneration);
+            signer.Store(outputDirectory, EstimateGeneration(replies, oldGeneration));
+            return CreateResult(outputDirectory, revokedPrevious: false);
         }
 
-        uint? generation = await TryRegisterAsync(adminConnection, ca, holder, cancellationToken);
-        if (generation is null)
+        return await TryIssueRegisteredAsync(adminConnection, signer, outputDirectory, cancellationToken);
+    }
+
+    /// <summary>
+    /// Registers and stores the new certificate, and then has the monitors revoke the previous ones unless they are
+    /// kept.
+    /// </summary>
+    /// <param name="adminConnection">A connection with a temporary certificate from this host's CA.</param>
+    /// <returns>Null if the cluster now uses another CA.</returns>
+    private async Task<IssuedCertificate?> TryIssueRegisteredAsync(
+        MonitorConnection adminConnection,
+        LocalSigner signer,
+        string outputDirectory,
+        CancellationToken cancellationToken
+    )
+    {
+        Registration? registration = await TryRegisterAsync(adminConnection, signer, cancellationToken);
+        if (registration is null)
         {
             return null;
         }
 
-        return new Registration(generation.Value, HasRevoked: !request.KeepOld);
+        signer.Store(outputDirectory, registration.Generation);
+        if (!request.KeepOld)
+        {
+            await RevokePreviousAsync(outputDirectory, signer.Key, IssueRevokingAsync);
+        }
+
+        return CreateResult(outputDirectory, revokedPrevious: !request.KeepOld);
+
+        async Task<X509Certificate2> IssueRevokingAsync()
+        {
+            AuthIssue issue = new() { Certificate = signer.Describe(), Confirm = request.Confirm };
+            Command command = new() { AuthIssue = issue };
+            command.Expect(ResourceKind.Entity, registration.Entity);
+            CommandResult result = await adminConnection.ExecuteCommandAsync(command, cancellationToken);
+            return signer.Sign(result.Generation);
+        }
     }
 
+    /// <returns>
+    /// Null if this host has no usable key for the current CA. Offline that is an error, because nothing else can sign.
+    /// </returns>
+    private ClusterCa? TryOpenSigningCa(TrustedCas trustedCas) =>
+        options.Offline ? ClusterCa.Open(options.TlsDirectory) : TryOpenCa(options.TlsDirectory, trustedCas.Current);
+
     /// <summary>Chooses a generation without the monitors, and warns that they may reject it.</summary>
-    private Registration EstimateGeneration(ProbeReply[] replies, uint oldGeneration)
+    private uint EstimateGeneration(ProbeReply[] replies, uint oldGeneration)
     {
         // Generations are map epochs, so the highest known epoch is the least likely to have been revoked.
         uint estimatedGeneration = replies.Select(static r => r.Epoch).Append(oldGeneration).Max();
         monitors.Notify(
             "the monitors are unavailable; if they reject the new certificate as revoked, run this command again"
         );
-        return new Registration(estimatedGeneration, HasRevoked: false);
+        return estimatedGeneration;
     }
 
     /// <summary>
-    /// Registers the new certificate with the monitors, which revoke the previous ones unless they are kept.
+    /// Registers the new certificate without revoking any. Unless the previous ones are kept, the monitors also check
+    /// that they can be revoked.
     /// </summary>
-    /// <param name="adminConnection">A connection with a temporary certificate from this host's CA.</param>
-    /// <param name="holder">The entity and the key that the new certificate is for.</param>
-    /// <returns>The generation of the new certificate, or null if the cluster now uses another CA.</returns>
-    private async Task<uint?> TryRegisterAsync(
+    /// <returns>Null if the cluster now uses another CA.</returns>
+    private async Task<Registration?> TryRegisterAsync(
         MonitorConnection adminConnection,
-        ClusterCa ca,
-        Credential holder,
+        LocalSigner signer,
         CancellationToken cancellationToken
     )
     {
         try
         {
             // Fetching the map updates the trusted CAs of the connection's identity.
-            await adminConnection.GetMapAsync(cancellationToken);
-            bool isCurrentCa = adminConnection.Identity.TrustedCas.Current.Subject == ca.Certificate.Subject;
+            OsdMap map = await adminConnection.GetMapAsync(cancellationToken);
+            bool isCurrentCa = adminConnection.Identity.TrustedCas.Current.Subject == signer.Ca.Certificate.Subject;
             if (!isCurrentCa)
             {
                 return null;
@@ -229,21 +304,23 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
 
             AuthIssue issue = new()
             {
-                Certificate = ca.Describe(holder, monitors.Time),
-                KeepExisting = request.KeepOld,
+                Certificate = signer.Describe(),
+                KeepExisting = true,
+                PreparesRevocation = !request.KeepOld,
                 Confirm = request.Confirm,
             };
             CommandResult result = await adminConnection.ExecuteCommandAsync(
                 new() { AuthIssue = issue },
                 cancellationToken
             );
-            return result.Generation;
+            ResourceReference entity = ResourceIdentity.Resolve(map, ResourceKind.Entity, $"{request.Entity}");
+            return new Registration(entity, result.Generation);
         }
         catch (AdminException e) when (e.Reason == ErrorCode.MonitorUnreachable && !request.KeepOld)
         {
             throw new AdminException(
                 e.Reason,
-                $"no certificate was issued, because the previous ones of {holder.Name} cannot be revoked: "
+                $"no certificate was issued, because the previous ones of {request.Entity} cannot be revoked: "
                     + $"{e.Message}. To issue one without revoking them, use --keep-old or --offline",
                 e
             );
@@ -348,8 +425,26 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         }
     }
 
-    /// <summary>
-    /// The generation of a new certificate, and whether the entity's previous ones have been revoked.
-    /// </summary>
-    private sealed record Registration(uint Generation, bool HasRevoked);
+    /// <summary>The entity for which a certificate was registered, and the generation of that certificate.</summary>
+    private sealed record Registration(ResourceReference Entity, uint Generation);
+
+    /// <summary>Signs certificates for one new key with the CA key of this host.</summary>
+    private sealed record LocalSigner(ClusterCa Ca, ECDsa Key, IssuanceRequest Request, TimeProvider Time)
+    {
+        /// <summary>Returns the record by which the monitors list the certificate.</summary>
+        public CertificateRecord Describe() => Ca.Describe(GetHolder(generation: 0), Time);
+
+        public X509Certificate2 Sign(uint generation) =>
+            Ca.Sign(GetHolder(generation), new PublicKey(Key), Request.Hosts, Time);
+
+        /// <summary>Signs a certificate, and writes it to a directory together with the key.</summary>
+        public void Store(string directory, uint generation)
+        {
+            using X509Certificate2 certificate = Sign(generation);
+            PemFile.WriteIdentity(directory, Request.Entity, Key, certificate);
+        }
+
+        private Credential GetHolder(uint generation) =>
+            new(Request.Entity, generation, Credential.GetKeyId(new PublicKey(Key)));
+    }
 }

@@ -96,7 +96,7 @@ internal static class JoinTokens
     /// directory. A token has a claim for its own entity and, if that is a host, one for each daemon that needs a key.
     /// </summary>
     /// <returns>The entities that have new keys. The token's own is the last.</returns>
-    public static async Task<List<EntityName>> RedeemAsync(
+    private static async Task<List<EntityName>> RedeemAsync(
         Token token,
         string directory,
         TimeProvider time,

@@ -28,6 +28,13 @@ public sealed record RevocationList
         ImmutableSortedDictionary.Create<string, uint>(StringComparer.Ordinal);
 
     /// <summary>
+    /// For each entity whose latest revocation was caused by a new certificate, the ID of that certificate's key. The
+    /// earlier certificates for that same key remain valid, so one can be stored before anything is revoked.
+    /// </summary>
+    public ImmutableSortedDictionary<string, ulong> SparedKeys { get; init; } =
+        ImmutableSortedDictionary.Create<string, ulong>(StringComparer.Ordinal);
+
+    /// <summary>
     /// The certificates that were revoked individually. An entity's entries are dropped when all its keys are revoked.
     /// </summary>
     public ImmutableSortedSet<(string Entity, ulong KeyId)> Keys { get; init; } =
@@ -59,8 +66,17 @@ public sealed record RevocationList
 
     /// <summary>Whether the entity's certificate of that generation was revoked.</summary>
     /// <param name="keyId">The ID of the certificate's key, or 0 if it is unknown.</param>
-    public bool IsRevoked(string entity, uint generation, ulong keyId = 0) =>
-        generation < Generations.GetValueOrDefault(entity) || Keys.Contains((entity, keyId));
+    public bool IsRevoked(string entity, uint generation, ulong keyId = 0)
+    {
+        if (Keys.Contains((entity, keyId)))
+        {
+            return true;
+        }
+
+        return generation < Generations.GetValueOrDefault(entity) && !IsSpared(entity, keyId);
+    }
+
+    private bool IsSpared(string entity, ulong keyId) => keyId != 0 && SparedKeys.GetValueOrDefault(entity) == keyId;
 
     /// <summary>
     /// Returns a message that explains why a certificate is invalid and what to do about it, or null if it is valid.
@@ -94,11 +110,17 @@ public sealed record RevocationList
             return Empty;
         }
 
+        IEnumerable<KeyGeneration> withSparedKey = wire.Generations.Where(static g => g.SparedKeyId != 0);
         return new RevocationList
         {
             Generations = wire.Generations.ToImmutableSortedDictionary(
                 static g => g.Entity,
                 static g => g.MinGeneration,
+                StringComparer.Ordinal
+            ),
+            SparedKeys = withSparedKey.ToImmutableSortedDictionary(
+                static g => g.Entity,
+                static g => g.SparedKeyId,
                 StringComparer.Ordinal
             ),
             Keys = Empty.Keys.Union(wire.RevokedKeys.Select(static k => (k.Entity, k.KeyId))),
@@ -112,15 +134,20 @@ public sealed record RevocationList
     internal Wire.TrustState ToWire() =>
         new()
         {
-            Generations =
-            {
-                Generations.Select(static g => new KeyGeneration { Entity = g.Key, MinGeneration = g.Value }),
-            },
+            Generations = { Generations.Select(ToWire) },
             TrustedCas = TrustedCas,
             Encryption = Encryption,
             RequiredOsdLevel = RequiredOsdLevel,
             JoinTokens = { JoinTokens },
             RevokedKeys = { Keys.Select(static k => new RevokedKey { Entity = k.Entity, KeyId = k.KeyId }) },
+        };
+
+    private KeyGeneration ToWire(KeyValuePair<string, uint> generation) =>
+        new()
+        {
+            Entity = generation.Key,
+            MinGeneration = generation.Value,
+            SparedKeyId = SparedKeys.GetValueOrDefault(generation.Key),
         };
 
     private static int CompareKeys((string Entity, ulong KeyId) a, (string Entity, ulong KeyId) b)

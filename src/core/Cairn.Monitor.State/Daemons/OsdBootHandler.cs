@@ -119,7 +119,12 @@ internal static class OsdBootHandler
         }
 
         // The key may have been revoked while the boot request was waiting to be proposed.
-        string? revocation = draft.Map.Revocations.GetRevocationMessage(osd.ToString(), boot.Generation);
+        string? revocation = draft.Map.Revocations.GetRevocationMessage(
+            osd.ToString(),
+            boot.Generation,
+            boot.KeyId,
+            draft.Map.Epoch
+        );
         if (revocation is not null)
         {
             return ChangeResult.Refused(ErrorCode.CertificateRejected, revocation);

@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -16,8 +17,9 @@ internal static class CertificateHandler
     {
         string entity = command.Certificate?.Entity ?? "";
         ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity);
-        refusal ??= CheckRoom(draft, entity, command.KeepExisting);
-        if (!command.KeepExisting)
+        bool leadsToRevocation = !command.KeepExisting || command.PreparesRevocation;
+        refusal ??= CheckRoom(draft, entity, keepsExisting: !leadsToRevocation);
+        if (leadsToRevocation)
         {
             refusal ??= KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
         }
@@ -27,7 +29,10 @@ internal static class CertificateHandler
             return refusal;
         }
 
-        uint generation = Register(draft, entity, command.KeepExisting, command.Certificate);
+        // A thief who has filled the entity's list of certificates must not be able to prevent their revocation. The
+        // certificate that prepares it is then not listed.
+        bool canList = draft.Certificates.HasRoom(entity, command.KeepExisting, draft.Map.Revocations);
+        uint generation = Register(draft, entity, command.KeepExisting, canList ? command.Certificate : null);
         return ChangeResult.Ok($"issued a certificate for {entity}") with { Generation = generation };
     }
 
@@ -43,6 +48,7 @@ internal static class CertificateHandler
         else
         {
             generation = KeyRevocationHandler.RevokeCertificates(draft, entity);
+            SpareKey(draft, entity, certificate?.KeyId ?? 0);
         }
 
         if (certificate is not null)
@@ -52,6 +58,22 @@ internal static class CertificateHandler
         }
 
         return generation;
+    }
+
+    /// <summary>
+    /// Exempts the key of a new certificate from the revocation that it has caused. Its holder may have stored an
+    /// earlier certificate for that key, and be unable to store the new one. Release 0.1 made no such exception.
+    /// </summary>
+    private static void SpareKey(Draft draft, string entity, ulong keyId)
+    {
+        if (keyId == 0 || draft.FeatureLevel < FeatureLevel.Release02)
+        {
+            return;
+        }
+
+        RevocationList revocations = draft.Map.Revocations;
+        revocations = revocations with { SparedKeys = revocations.SparedKeys.SetItem(entity, keyId) };
+        draft.Map = draft.Map with { Revocations = revocations };
     }
 
     /// <summary>Records a renewed certificate. The monitors may not have known the original.</summary>

@@ -119,6 +119,7 @@ internal static partial class KeyRevocationHandler
         revocations = revocations with
         {
             Generations = revocations.Generations.SetItem(entity, oldestValid),
+            SparedKeys = revocations.SparedKeys.Remove(entity),
             Keys = revocations.Keys.Except(revocations.Keys.Where(key => key.Entity == entity)),
             JoinTokens = revocations.JoinTokens.RemoveAll(token => InvolvesEntity(token, entity)),
         };

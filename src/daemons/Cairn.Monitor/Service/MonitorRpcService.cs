@@ -128,7 +128,7 @@ internal sealed class MonitorRpcService(
         await RequireOsdAsync(context, request.Osd);
         return await leader.RouteToLeaderAsync(
             context,
-            token => osds.HandleBootAsync(request, LeaderGateway.GetCredential(context).Generation, token),
+            token => osds.HandleBootAsync(request, LeaderGateway.GetCredential(context), token),
             (client, options) => client.OsdBootAsync(request, options)
         );
     }

@@ -14,6 +14,7 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Wire;
+using Cairn.Security;
 using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
@@ -35,10 +36,10 @@ internal sealed class OsdRpcHandler(
     private readonly OsdExitVerifier _exitVerifier = new(leaderState, leaderTasks.Wake, time);
 
     /// <summary>Marks an OSD up, and returns the epoch in which that happened.</summary>
-    /// <param name="generation">The generation of the OSD's certificate.</param>
+    /// <param name="credential">What the OSD's certificate states.</param>
     public async Task<OsdBootReply> HandleBootAsync(
         OsdBootRequest request,
-        uint generation,
+        Credential credential,
         CancellationToken cancellationToken
     )
     {
@@ -46,7 +47,7 @@ internal sealed class OsdRpcHandler(
         RequireValidAddress(request.DataAddress);
         RequireValidAddress(request.HeartbeatAddress);
         RequireValidAddress(request.AdminAddress);
-        OsdBooted boot = CreateBootChange(request, generation);
+        OsdBooted boot = CreateBootChange(request, credential);
 
         // The OSD's map reveals whether the monitors have lost history. If the request has only its epoch, the digest
         // is 0, which means unknown.
@@ -89,7 +90,7 @@ internal sealed class OsdRpcHandler(
     }
 
     /// <summary>Converts a boot request into a change. Disk information that is too large is dropped.</summary>
-    private static OsdBooted CreateBootChange(OsdBootRequest request, uint generation)
+    private static OsdBooted CreateBootChange(OsdBootRequest request, Credential credential)
     {
         bool hasUsableDiskInfo = request.Disk is not null && request.Disk.CalculateSize() <= MaxDiskBytes;
         OsdBooted boot = new()
@@ -105,7 +106,8 @@ internal sealed class OsdRpcHandler(
             DeviceClass = request.DeviceClass,
             Incarnation = request.Incarnation,
             FeatureLevel = request.FeatureLevel,
-            Generation = generation,
+            Generation = credential.Generation,
+            KeyId = credential.KeyId,
             Disk = hasUsableDiskInfo ? request.Disk : null,
         };
         if (request.UpdateCrush)
