@@ -240,6 +240,20 @@ groups:
         annotations:
           summary: "Encrypted OSDs cannot unlock their disks after a restart"
           command: "cairn health detail"
+      - alert: CairnServiceKeyLost
+        expr: (ceph_health_detail{name="SERVICE_KEY_LOST"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "S3 access keys or backup targets are unusable after a monitor recovery"
+          command: "cairn secret check"
+      - alert: CairnSecretStoreFull
+        expr: (ceph_health_detail{name="SECRET_STORE_FULL"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Clients cannot store further secrets"
+          command: "cairn health detail"
       - alert: CairnEncryptionKeysAtRisk
         expr: (ceph_health_detail{name=~"OSD_KEY_ROTATION_PENDING|RECOVERY_KEY_UNCONFIRMED"} == 1)
           unless on (cluster, name) cairn_health_muted

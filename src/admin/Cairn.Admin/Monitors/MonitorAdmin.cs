@@ -112,6 +112,14 @@ public sealed class MonitorAdmin
             await MonitorBackupFile.WriteAsync(Path.GetFullPath(path), reply.File.Memory, cancellationToken);
         }
 
+        foreach (string owner in reply.OmittedServiceKeys)
+        {
+            _monitors.Notify(
+                $"the backup lacks the key of {owner}, without which that service's secrets are lost; "
+                    + "back up as client.admin, or run 'cairn encryption recovery-key create FILE' first"
+            );
+        }
+
         return new MonitorBackup(reply.Epoch, reply.File.Memory);
     }
 

@@ -145,6 +145,9 @@ public enum ErrorCode
     /// <summary>A key was specified for a volume that has no LUKS header.</summary>
     NotEncrypted = 311,
 
+    /// <summary>A stored secret is unreadable, because it is damaged or the monitors have lost its key.</summary>
+    SecretLost = 312,
+
     /// <summary>No monitor responded, or the monitors have no quorum.</summary>
     MonitorUnreachable = 400,
 

@@ -49,6 +49,13 @@ public sealed class OsdCaps
     /// <summary>Whether the access is allowed for at least some objects.</summary>
     public bool AllowsAnyObject(Access required) => _grants.Any(g => (g.Access & required) == required);
 
+    /// <summary>Whether the grants that name a pool together allow the access to all of its objects.</summary>
+    public bool AllowsPoolByName(Access required, string pool)
+    {
+        OsdCaps named = new([.. _grants.Where(grant => grant.Pool == pool)]);
+        return named.Allows(required, pool, ns: null, name: null);
+    }
+
     /// <summary>Whether a grant is a role's profile.</summary>
     public bool HasRole => _grants.Any(static g => g.Role != Role.None);
 

@@ -82,6 +82,11 @@ internal static class CommandDispatcher
             Command.ActionOneofCase.EncryptionSet => EncryptionHandler.Set(draft, command.EncryptionSet),
             Command.ActionOneofCase.SecretPut => SecretHandler.Put(draft, command.SecretPut),
             Command.ActionOneofCase.SecretRemove => SecretHandler.Remove(draft, command.SecretRemove),
+            Command.ActionOneofCase.ServiceKeyCreate => ServiceKeyHandler.Create(draft, command.ServiceKeyCreate),
+            Command.ActionOneofCase.ServiceKeyClearLoss => ServiceKeyHandler.ClearLoss(
+                draft,
+                command.ServiceKeyClearLoss
+            ),
 
             Command.ActionOneofCase.MonAdd => MonitorMembershipHandler.Add(draft, command.MonAdd),
             Command.ActionOneofCase.MonRemove => MonitorMembershipHandler.Remove(draft, command.MonRemove),

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Stats;
 using Cairn.Maps.Wire;
 using Cairn.Monitor.State.Secrets;
@@ -14,6 +15,43 @@ internal static class EncryptionHealth
         CheckRecoveryKey(input.Map.Encryption, checks);
         CheckDiskKeys(input.Map, input.State.Secrets, checks);
         CheckUnencryptedOsds(input.Map, checks);
+        CheckServiceKeys(input.Map.Encryption, checks);
+        CheckSecretLimits(input.State.Secrets, checks);
+    }
+
+    private static void CheckServiceKeys(EncryptionPolicy policy, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (ServiceKeyOwner owner in ServiceKeyOwner.All.Where(o => policy.LostServiceKeys.Contains(o.Name)))
+        {
+            detail.Add(
+                $"{owner.Secrets} may be unreadable; run 'cairn secret check' to list them with their remedies, "
+                    + "or restore the monitors from a backup that has the key"
+            );
+        }
+
+        checks.AddIfAny("SERVICE_KEY_LOST", HealthSeverity.HealthErr, detail, static count =>
+            $"a monitor recovery has lost the key that protects the secrets of {count} service(s)"
+        );
+    }
+
+    /// <summary>Reports the limits that keep clients from storing further secrets.</summary>
+    private static void CheckSecretLimits(SecretStore secrets, HealthCheckCollector checks)
+    {
+        bool isStoreFull = secrets.CountClientSecrets() >= SecretHandler.MaxOfAllClients;
+        List<string> detail = [];
+        foreach (string client in secrets.GetClients())
+        {
+            int count = secrets.Of(client).Count;
+            if (isStoreFull || count >= SecretHandler.MaxPerClient)
+            {
+                detail.Add($"{client} has {count} secret(s); as that client, remove some with 'cairn secret rm NAME'");
+            }
+        }
+
+        checks.AddIfAny("SECRET_STORE_FULL", HealthSeverity.HealthWarn, detail, count =>
+            isStoreFull ? "no client can store another secret" : $"{count} client(s) cannot store another secret"
+        );
     }
 
     /// <summary>Warns if traffic between hosts is only checksummed, not encrypted.</summary>

@@ -20,6 +20,7 @@ public static class HealthCodes
         "PG_ORPHANED",
         "PG_RECOVERY_FULL",
         "OSD_KEY_MISSING",
+        "SERVICE_KEY_LOST",
     ];
 
     private static readonly string[] Warnings =
@@ -73,6 +74,7 @@ public static class HealthCodes
         "OSD_KEY_ROTATION_PENDING",
         "OSD_UNENCRYPTED",
         "RECOVERY_KEY_UNCONFIRMED",
+        "SECRET_STORE_FULL",
         "GATEWAY_ERROR",
         "BACKUP_FAILING",
         "BACKUP_SERVICE_DOWN",

@@ -121,6 +121,7 @@ public static class CommandPolicy
             or Action.MonRemove => (Write, Role.None),
             Action.MonAdd => (Write, Role.OsdHost),
             Action.SecretPut or Action.SecretRemove or Action.AuditRecord => (Write, Role.None),
+            Action.ServiceKeyCreate or Action.ServiceKeyClearLoss => (Access.All, Role.None),
 
             // A client that can grant access can grant it to itself.
             Action.AuthCreateToken => (Access.All, Role.OsdHost | Role.VolumeHostIssuer),
@@ -161,6 +162,12 @@ public static class CommandPolicy
         if (isAboutSecret && caps.IsService)
         {
             return true;
+        }
+
+        if (command.ServiceKeyCreate is not null)
+        {
+            ServiceKeyOwner? owner = ServiceKeyOwner.Find(command.ServiceKeyCreate.Owner);
+            return owner is not null && state.Map is not null && owner.IsAccessibleTo(state.Map, client);
         }
 
         AuditRecord? record = command.AuditRecord;

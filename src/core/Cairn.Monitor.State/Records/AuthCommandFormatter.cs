@@ -1,4 +1,5 @@
 using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Secrets;
 using static Cairn.Monitor.State.Records.CommandFormatter;
 using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
 using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
@@ -28,6 +29,9 @@ internal static class AuthCommandFormatter
 
             Action.SecretPut => $"secret put {command.SecretPut.Name}",
             Action.SecretRemove => $"secret rm {command.SecretRemove.Name}",
+            Action.ServiceKeyCreate =>
+                $"secret put {SecretStore.ServiceKeyName} (for {command.ServiceKeyCreate.Owner})",
+            Action.ServiceKeyClearLoss => $"secret check (for {command.ServiceKeyClearLoss.Owner})",
             Action.EncryptionSet => FormatEncryption(command.EncryptionSet),
             _ => null,
         };
@@ -87,7 +91,7 @@ internal static class AuthCommandFormatter
     {
         if (set.HasMode)
         {
-            return $"encryption set-mode {Secrets.EncryptionHandler.FormatMode(set.Mode)}";
+            return $"encryption set-mode {EncryptionHandler.FormatMode(set.Mode)}";
         }
 
         if (set.HasEncryptNewOsds)

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Maps.Monitors;
@@ -58,13 +59,17 @@ public sealed class MonitorRecoveryPlan
     /// <summary>The map to continue from.</summary>
     public OsdMap Map => _osdMaps?.Newest ?? _saved.Map!;
 
-    /// <summary>The clients that stored a secret after the state was saved.</summary>
+    /// <summary>
+    /// The clients that stored a secret after the state was saved, and the services whose key it lacks.
+    /// </summary>
     public string[] ClientsWithLostSecrets
     {
         get
         {
             var lostUpdates = Map.Encryption.SecretUpdates.Except(_saved.Map?.Encryption.SecretUpdates ?? []);
-            return [.. lostUpdates.Select(static update => update.Key)];
+            IEnumerable<string> outdated = lostUpdates.Select(static update => update.Key);
+            IEnumerable<string> keyless = ServiceKeyOwner.All.Where(LacksServiceKey).Select(static owner => owner.Name);
+            return [.. outdated.Union(keyless)];
         }
     }
 
@@ -175,6 +180,18 @@ public sealed class MonitorRecoveryPlan
         return digest == 0 || digest == map.Digest;
     }
 
+    /// <summary>Whether a service has a key according to the map, but the saved state has none for it.</summary>
+    private bool LacksServiceKey(ServiceKeyOwner owner) =>
+        Map.Encryption.SecretUpdates.ContainsKey(owner.Name) && _saved.Secrets.FindServiceKey(owner) is null;
+
+    /// <summary>Records in the map which service keys are lost, so that health reports them.</summary>
+    private OsdMap MarkLostServiceKeys(OsdMap map)
+    {
+        IEnumerable<string> services = ServiceKeyOwner.All.Select(static owner => owner.Name);
+        string[] newlyLost = [.. services.Intersect(ClientsWithLostSecrets).Except(map.Encryption.LostServiceKeys)];
+        return map.WithEncryption(policy => policy.LostServiceKeys.AddRange(newlyLost));
+    }
+
     /// <summary>Builds the first map of the new monitor.</summary>
     private OsdMap BuildNextMap(MonitorEntry monitor)
     {
@@ -184,7 +201,7 @@ public sealed class MonitorRecoveryPlan
         // both.
         uint keyEpoch = HasDiskKeys ? Math.Max(map.Epoch.Value, _saved.Epoch.Value) + 1 : map.Encryption.KeyEpoch;
         OsdMap rotated = map.WithEncryption(policy => policy.KeyEpoch = keyEpoch);
-        OsdMap next = rotated with
+        OsdMap next = MarkLostServiceKeys(rotated) with
         {
             Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
             NewestSnapshot = map.NewestSnapshot + MaxUnknownSnapshots,

@@ -10,6 +10,11 @@ namespace Cairn.Monitor.State.Secrets;
 /// <summary>Stores and removes secrets. No result may contain a value, because results are cached and logged.</summary>
 public static partial class SecretHandler
 {
+    internal const int MaxPerClient = 10_000;
+
+    /// <summary>A backup seals every secret, at about 10,000 per second.</summary>
+    internal const int MaxOfAllClients = 30_000;
+
     /// <summary>A sealed secret must fit into one block of RSA-4096.</summary>
     private const int MaxValueBytes = 256;
 
@@ -18,16 +23,16 @@ public static partial class SecretHandler
     /// </summary>
     private const int MaxPerOsd = 32;
 
-    private const int MaxPerClient = 10_000;
-
-    /// <summary>A backup seals every secret, at about 10,000 per second.</summary>
-    private const int MaxOfAllClients = 30_000;
-
     /// <summary>
     /// Whether the secret's owner exists, and in the case of an OSD, whether the secret is a key for its present disk.
     /// </summary>
     public static bool HasOwner(OsdMap map, Secret secret)
     {
+        if (ServiceKeyOwner.Find(secret.Owner) is not null)
+        {
+            return true;
+        }
+
         if (KeyRevocationHandler.ParseOsdEntity(secret.Owner) is not { } osd)
         {
             return ClientCaps.Exists(map, secret.Owner);
@@ -71,7 +76,7 @@ public static partial class SecretHandler
         }
         else if (existing?.Value != secret.Value)
         {
-            RecordClientUpdate(draft, secret.Owner);
+            RecordUpdate(draft, secret.Owner);
         }
 
         return ChangeResult.Ok($"stored the secret '{secret.Name}'");
@@ -161,10 +166,10 @@ public static partial class SecretHandler
     }
 
     /// <summary>
-    /// Records in the map when a client stored its first and its latest secret. A monitor recovery compares these
-    /// epochs with those in its backup.
+    /// Records in the map when a client or a service stored its first and its latest secret. A monitor recovery
+    /// compares these epochs with those in its backup.
     /// </summary>
-    private static void RecordClientUpdate(Draft draft, string owner)
+    internal static void RecordUpdate(Draft draft, string owner)
     {
         uint epoch = draft.NextEpoch.Value;
         draft.Map = draft.Map.WithEncryption(policy =>

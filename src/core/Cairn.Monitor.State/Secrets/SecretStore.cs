@@ -6,7 +6,8 @@ using Cairn.Maps.Commands;
 namespace Cairn.Monitor.State.Secrets;
 
 /// <summary>
-/// The secrets of OSDs and clients. They are not part of the map, and each is returned only to its owner.
+/// The secrets of OSDs, clients and services. They are not part of the map. Each is returned only to its owner, or in
+/// the case of a service, as <see cref="ServiceKeyOwner.IsAccessibleTo"/> decides.
 /// </summary>
 public sealed class SecretStore
 {
@@ -15,6 +16,9 @@ public sealed class SecretStore
     /// entity has this name.
     /// </summary>
     public const string Monitors = "mon";
+
+    /// <summary>The name of the only secret of a <see cref="ServiceKeyOwner"/>.</summary>
+    internal const string ServiceKeyName = "key";
 
     private static readonly ImmutableSortedDictionary<string, Secret> NoSecrets = ImmutableSortedDictionary.Create<
         string,
@@ -39,6 +43,9 @@ public sealed class SecretStore
     /// <summary>Returns an entity's secrets by name.</summary>
     public ImmutableSortedDictionary<string, Secret> Of(string owner) => _owners.GetValueOrDefault(owner, NoSecrets);
 
+    /// <summary>Returns a service's key, or null if it has none.</summary>
+    public Secret? FindServiceKey(ServiceKeyOwner owner) => Of(owner.Name).GetValueOrDefault(ServiceKeyName);
+
     public SecretStore With(Secret secret) =>
         new(_owners.SetItem(secret.Owner, Of(secret.Owner).SetItem(secret.Name, secret)));
 
@@ -56,8 +63,11 @@ public sealed class SecretStore
     public IEnumerable<OsdId> GetOsdsWithOldKeys(OsdMap map) =>
         map.Encryption.EncryptedOsds.Select(static id => new OsdId(id)).Where(osd => !HasOnlyCurrentKey(map, osd));
 
-    internal int CountClientSecrets() =>
-        _owners.Where(static o => o.Key.StartsWith("client.", StringComparison.Ordinal)).Sum(static o => o.Value.Count);
+    /// <summary>Lists the clients that have secrets.</summary>
+    internal IEnumerable<string> GetClients() =>
+        _owners.Keys.Where(static owner => owner.StartsWith("client.", StringComparison.Ordinal));
+
+    internal int CountClientSecrets() => GetClients().Sum(client => Of(client).Count);
 
     private bool HasOnlyCurrentKey(OsdMap map, OsdId osd)
     {

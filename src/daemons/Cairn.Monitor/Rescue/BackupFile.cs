@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Codecs;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.Hosting;
@@ -18,7 +19,8 @@ namespace Cairn.Monitor.Rescue;
 /// </summary>
 /// <remarks>
 /// It omits past maps and command results, which are useless once the cluster has advanced, so it is only slightly
-/// larger than the map. Its secrets are sealed for the recovery key.
+/// larger than the map. Its secrets are sealed for the recovery key. A cluster without one can have only service keys,
+/// which are stored as they are. They reveal nothing without the catalogs in the pools.
 /// </remarks>
 internal static class BackupFile
 {
@@ -49,16 +51,24 @@ internal static class BackupFile
         return [.. Encoding.ASCII.GetBytes(header), .. snapshot];
     }
 
+    /// <summary>Whether the secrets in a backup of this map are sealed.</summary>
+    public static bool SealsSecrets(OsdMap map) => !map.Encryption.RecoveryKey.IsEmpty;
+
     /// <summary>Seals the secrets for the recovery key. The monitors' own, the recovery keys, are left out.</summary>
     private static SecretStore SealSecrets(SecretStore secrets, OsdMap map)
     {
+        if (!SealsSecrets(map))
+        {
+            return SecretStore.Create(secrets.All.Where(static s => ServiceKeyOwner.Find(s.Owner) is not null));
+        }
+
         using RecoveryKey? key = RecoveryKey.FromPublicKey(map.Encryption.RecoveryKey);
         List<Secret> sealedSecrets = [];
         foreach (Secret secret in secrets.Without(SecretStore.Monitors).All)
         {
             if (key is null)
             {
-                throw new InvalidOperationException("the cluster has secrets, but no recovery key");
+                throw new InvalidOperationException("the cluster has secrets, but its recovery key is invalid");
             }
 
             sealedSecrets.Add(new Secret(secret) { Value = key.Seal(secret) });

@@ -1,6 +1,7 @@
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.History;
 using Cairn.Monitor.Hosting;
@@ -157,21 +158,33 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         uint lastUpdateEpoch = plan.Map.Encryption.SecretUpdates.Values.Max();
         ReportLostSecrets(
             ErrorCode.ConfirmationRequired,
-            $"secrets that {names} stored are lost",
-            $"use 'cairn-mon restore' with a backup of map epoch {lastUpdateEpoch} or later"
+            $"secrets that {names} stored are lost{DescribeLostServiceSecrets(clients)}",
+            $"use 'cairn-mon restore' with a complete backup of map epoch {lastUpdateEpoch} or later"
         );
+    }
+
+    /// <summary>Returns a clause that names what the lost service keys protect, or nothing if none is lost.</summary>
+    private static string DescribeLostServiceSecrets(string[] owners)
+    {
+        string[] secrets = [.. ServiceKeyOwner.All.Where(o => owners.Contains(o.Name)).Select(static o => o.Secrets)];
+        return secrets.Length == 0 ? "" : $", so {string.Join(" and ", secrets)} must be entered again";
     }
 
     /// <summary>Returns the state with its secrets unsealed, and without those that cannot be unsealed.</summary>
     private MonitorState UnsealSecrets(MonitorState saved)
     {
+        if (saved.Map is null || !BackupFile.SealsSecrets(saved.Map))
+        {
+            return saved;
+        }
+
         RecoveryKey? key = FindRecoveryKey(saved.Map);
         Secret?[] secrets = [.. saved.Secrets.All.Select(secret => key?.TryUnseal(secret.Value))];
 
         int lost = secrets.Count(static secret => secret is null);
         if (lost > 0)
         {
-            string fingerprint = RecoveryKey.GetFingerprint(saved.Map!.Encryption.RecoveryKey);
+            string fingerprint = RecoveryKey.GetFingerprint(saved.Map.Encryption.RecoveryKey);
             ReportMissingKey($"without the backup's recovery key ({fingerprint}), its {lost} secret(s) are lost");
         }
 

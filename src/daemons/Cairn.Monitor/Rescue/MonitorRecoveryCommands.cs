@@ -46,7 +46,7 @@ internal static class MonitorRecoveryCommands
     {
         Description =
             "Continue although secrets or a recovery key are missing. "
-            + "Encrypted OSDs may then be unable to start again.",
+            + "Encrypted OSDs may then be unable to start again, and S3 keys and backup targets may be unusable.",
     };
 
     private static readonly Option[] CommonOptions = [Osds, Maps, Skipped, WithoutOsds, RecoveryKeys, AllowLostSecrets];

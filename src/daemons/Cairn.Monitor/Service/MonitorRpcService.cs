@@ -377,11 +377,26 @@ internal sealed class MonitorRpcService(
         );
     }
 
+    public override async Task<GetServiceKeyReply> GetServiceKey(
+        GetServiceKeyRequest request,
+        ServerCallContext context
+    )
+    {
+        await RequireMapAccessAsync(context);
+        return await leader.RouteToLeaderAsync(
+            context,
+            token => secrets.GetServiceKeyAsync(request, LeaderGateway.GetCaller(context), token),
+            (client, options) => client.GetServiceKeyAsync(request, options)
+        );
+    }
+
     public override async Task<BackupReply> Backup(BackupRequest request, ServerCallContext context)
     {
         await RequireAccessAsync(context, Access.Read | Access.Write);
-        return await leader.RouteToLeaderAsync(context, backups.BackupAsync, (client, options) =>
-            client.BackupAsync(request, options)
+        return await leader.RouteToLeaderAsync(
+            context,
+            token => backups.BackupAsync(LeaderGateway.GetCaller(context), token),
+            (client, options) => client.BackupAsync(request, options)
         );
     }
 

@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
@@ -7,10 +8,11 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Secrets;
 using Cairn.Security;
 using Google.Protobuf;
+using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Returns secrets to their owners.</summary>
+/// <summary>Returns secrets to their owners, and service keys to those who may use them.</summary>
 internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
 {
     private const int MaxSealedSecrets = 8;
@@ -42,6 +44,43 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         }
 
         return reply;
+    }
+
+    /// <summary>Returns a service's key. A gateway, such as the console, can request it for a user.</summary>
+    public async Task<GetServiceKeyReply> GetServiceKeyAsync(
+        GetServiceKeyRequest request,
+        RpcCaller caller,
+        CancellationToken cancellationToken
+    )
+    {
+        ServiceKeyOwner owner = ServiceKeyOwner.Find(request.Owner)
+            ?? throw new RpcException(new Status(StatusCode.InvalidArgument, "the request does not name a service"));
+
+        // A deposed leader could miss both a revocation and a new key.
+        await node.ConfirmLeadershipAsync(cancellationToken);
+        MonitorState state = feed.State;
+        OsdMap map = state.Map ?? throw new NotRaftLeaderException("the cluster has no map yet");
+        RequireServiceKeyAccess(caller, map, owner);
+
+        Secret? key = state.Secrets.FindServiceKey(owner);
+        return new GetServiceKeyReply { Key = key?.Value ?? ByteString.Empty };
+    }
+
+    private static void RequireServiceKeyAccess(RpcCaller caller, OsdMap map, ServiceKeyOwner owner)
+    {
+        string? rejection = RpcAuthorizer.GetDenialReason(caller, map, Access.None);
+        if (rejection is not null)
+        {
+            throw RpcAuthorizer.CreateDeniedException(caller, map, rejection);
+        }
+
+        if (!owner.IsAccessibleTo(map, $"{caller.Name}"))
+        {
+            string denial =
+                $"{caller.Name} cannot access {owner.Secrets}; "
+                + $"that requires the OSD capability 'allow rw pool={owner.Pool}', or the mon capability 'allow *'";
+            throw RpcAuthorizer.CreateDeniedException(caller, map, denial);
+        }
     }
 
     /// <summary>Requires that the caller has read and write access, or the capabilities of a service.</summary>

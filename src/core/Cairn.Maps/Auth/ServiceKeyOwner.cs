@@ -1,0 +1,42 @@
+using System.Collections.Immutable;
+
+namespace Cairn.Maps.Auth;
+
+/// <summary>
+/// A service that keeps secrets in its catalog, sealed with a key in the monitors. The service owns that key, and is
+/// not an entity, so the key outlives the service's client.
+/// </summary>
+/// <param name="Name">The owner's name in the secret store.</param>
+/// <param name="Client">The client that the service authenticates as.</param>
+/// <param name="Pool">The pool that contains the catalog.</param>
+/// <param name="Secrets">What the key protects, for messages.</param>
+public sealed record ServiceKeyOwner(string Name, string Client, string Pool, string Secrets)
+{
+    /// <summary>The length of a service key.</summary>
+    public const int KeyBytes = 32;
+
+    public static ServiceKeyOwner S3 { get; } = new("service.s3", ClientCaps.S3Gateway, "s3", "the S3 secret keys");
+
+    public static ServiceKeyOwner Backup { get; } =
+        new("service.backup", ClientCaps.BackupService, "cairn-backup", "the credentials and keys of backup targets");
+
+    public static ImmutableArray<ServiceKeyOwner> All { get; } = [Backup, S3];
+
+    /// <summary>Returns the owner with a name, or null if there is none.</summary>
+    public static ServiceKeyOwner? Find(string name) => All.FirstOrDefault(owner => owner.Name == name);
+
+    /// <summary>
+    /// Whether a client can create and read the key: the service itself, an administrator, or a client that has been
+    /// appointed to manage the service. Access to all pools is not enough, because ordinary clients often have that.
+    /// </summary>
+    public bool IsAccessibleTo(OsdMap map, string client)
+    {
+        ClientCaps caps = ClientCaps.Get(map, client);
+        if (client == Client || MonCaps.Parse(caps.Mon).Allows(Access.All))
+        {
+            return true;
+        }
+
+        return OsdCaps.Parse(caps.Osd).AllowsPoolByName(Access.Read | Access.Write, Pool);
+    }
+}
