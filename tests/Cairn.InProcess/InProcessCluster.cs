@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text;
 using Cairn.Cli.Shell;
 using Cairn.Client;
 using Cairn.Common;
@@ -109,6 +110,33 @@ public sealed class InProcessCluster : IAsyncDisposable
     /// <summary>Runs a <c>cairn-mon</c> command, such as <c>promote</c>, while the monitor is stopped.</summary>
     /// <exception cref="InvalidOperationException">The command has failed.</exception>
     public Task RunMonitorToolAsync(params string[] arguments) => RunMonitorCommand(arguments).WaitForExitAsync();
+
+    /// <summary>Deletes the monitor, and recovers it with <c>rebuild</c> or <c>restore</c> and the OSDs' map.</summary>
+    public async Task RecoverMonitorAsync(params string[] arguments)
+    {
+        string mapFile = Path.Combine(DataDirectory, "osdmap");
+        await File.WriteAllBytesAsync(mapFile, await _osds!.ExportMapAsync());
+        await StopMonitorAsync();
+        Directory.Delete(MonitorDataDirectory, recursive: true);
+        await RunMonitorToolAsync([.. arguments, "--map", mapFile]);
+        await StartMonitorAsync();
+    }
+
+    /// <summary>Returns the data, omap values and xattrs of a pool's objects, with a character for each byte.</summary>
+    public async Task<string> DumpPoolAsync(string name)
+    {
+        await using CairnClient client = await ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync(name);
+        List<byte[]> contents = [];
+        await foreach (ListedObject listed in pool.ListObjectsAsync())
+        {
+            contents.Add(await pool.ReadAsync(listed.Name));
+            contents.AddRange((await pool.GetXattrsAsync(listed.Name)).Values);
+            contents.AddRange(await pool.EnumerateOmapAsync(listed.Name).Select(static e => e.Value).ToListAsync());
+        }
+
+        return string.Concat(contents.Select(Encoding.Latin1.GetString));
+    }
 
     public async ValueTask DisposeAsync()
     {

@@ -7,10 +7,12 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.History;
 using Cairn.Simulation.Time;
+using Google.Protobuf;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -94,6 +96,17 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
         await Hang.UntilAsync(() =>
             _simulator.QueryAsync(static cluster => cluster.Osds.All(static osd => osd.Process!.IsActive))
         );
+    }
+
+    /// <summary>Returns the newest map in the format of <c>cairn-osd store get-osdmap</c>.</summary>
+    public async Task<byte[]> ExportMapAsync()
+    {
+        MapUpdate update = await _monitor.CallAsync(
+            static (monitor, call) => monitor.GetMapsAsync(new GetMapsRequest { Confirm = true }, call),
+            CancellationToken.None
+        );
+        await Hang.UntilAsync(() => Task.FromResult(_map?.Epoch.Value >= update.LastEpoch));
+        return update.ToByteArray();
     }
 
     public void OnMap(OsdMap map)

@@ -99,8 +99,8 @@ public sealed class CairnAdmin : IAsyncDisposable
 
     /// <summary>
     /// Returns an object that makes all calls on behalf of a user: the user's capabilities apply, and the cluster log
-    /// names both clients. This client needs the mon capability <c>profile gateway user=NAME</c>. Secrets and the CA
-    /// key cannot be accessed that way.
+    /// names both clients. This client needs the mon capability <c>profile gateway user=NAME</c>. The user's own
+    /// secrets and the CA key cannot be accessed that way.
     /// </summary>
     /// <remarks>
     /// The result is cheap. It opens connections of its own only for objects and volumes, and must then be disposed.

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Cairn.Backups;
 using Cairn.Client;
 using Cairn.Configuration;
+using Cairn.Control;
 using Cairn.Daemons;
 using Cairn.Daemons.Metrics;
 using Cairn.Maps.Auth;
@@ -57,7 +58,8 @@ internal static class BackupCommandLine
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
         PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName, stopping);
         BackupStatusPublisher publisher = new(cluster);
-        BackupScheduler scheduler = CreateScheduler(client, catalogPool, publisher, time, logger);
+        ServiceKeyring keyring = new(ServiceKeyOwner.Backup, () => new ServiceClient(cluster), time);
+        BackupScheduler scheduler = CreateScheduler(client, catalogPool, keyring, publisher, time, logger);
         var metricsRoutes = CreateMetricsRoutes(publisher);
 
         new SystemdNotifier().Notify(ServiceState.Ready);
@@ -108,12 +110,13 @@ internal static class BackupCommandLine
     private static BackupScheduler CreateScheduler(
         CairnClient client,
         PoolContext catalogPool,
+        ServiceKeyring keyring,
         BackupStatusPublisher publisher,
         TimeProvider time,
         ILogger logger
     )
     {
-        return new BackupScheduler(client, catalogPool, time)
+        return new BackupScheduler(client, catalogPool, keyring, time)
         {
             OnCompleted = result =>
             {

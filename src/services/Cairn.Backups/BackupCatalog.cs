@@ -1,13 +1,14 @@
+using Cairn.Backups.Conversion;
 using Cairn.Common;
+using Cairn.Control;
 using Cairn.Volumes.Copying;
 
 namespace Cairn.Backups;
 
 /// <summary>The targets and policies of a cluster, and the backups to its targets. Thread-safe.</summary>
-/// <param name="pool">
-/// The pool <see cref="PoolName"/>. A client that can read it gets the targets' credentials and keys.
-/// </param>
-public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProvider time)
+/// <param name="pool">The pool <see cref="PoolName"/>.</param>
+/// <param name="keyring">Provides the key with which the targets' credentials and keys are sealed.</param>
+public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceKeyring keyring, TimeProvider time)
 {
     public const string PoolName = "cairn-backup";
 
@@ -35,6 +36,14 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     {
         TargetRecord target = location.ToRecord();
         target.DutyCycle = dutyCycle;
+
+        TargetSecrets secrets = location.GetSecrets();
+        if (!TargetSealing.IsEmpty(secrets))
+        {
+            ServiceKey key = await keyring.GetCurrentAsync(token);
+            TargetSealing.Seal(name, target, secrets, key);
+        }
+
         return await AddTargetAsync(name, target, replace, PrepareAsync, token);
 
         async Task PrepareAsync()
@@ -125,10 +134,54 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
             );
         }
 
-        BackupLocation location = BackupLocation.From(target);
+        BackupLocation location = await GetLocationAsync(name, target, token);
         BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
         repository.ListBusyChainsAsync = listToken => ListLockedChainsAsync(name, listToken);
         return repository;
+    }
+
+    /// <summary>Returns the encryption key of a target.</summary>
+    /// <exception cref="BackupException">The target does not exist, is not encrypted, or has lost its key.</exception>
+    public async Task<byte[]> GetEncryptionKeyAsync(string name, CancellationToken token = default)
+    {
+        TargetRecord target = await ReadTargetAsync(name, token);
+        BackupLocation location = await GetLocationAsync(name, target, token);
+        return location.Key ?? throw new BackupException(ErrorCode.NotFound, $"target '{name}' is not encrypted");
+    }
+
+    /// <summary>Lists the targets whose credentials and key are unreadable.</summary>
+    public async Task<IReadOnlyList<BackupTarget>> ListLostTargetsAsync(CancellationToken token = default)
+    {
+        BackupConfig config = await ReadAsync(token);
+        List<BackupTarget> lost = [];
+        foreach ((string name, TargetRecord target) in config.Targets)
+        {
+            if (await TargetSealing.TryReadAsync(name, target, keyring, token) is null)
+            {
+                lost.Add(Describe(name, target));
+            }
+        }
+
+        return lost;
+    }
+
+    /// <summary>Returns the command that makes a target with unreadable secrets usable again.</summary>
+    public static string FormatRemedy(BackupTarget target)
+    {
+        string keyOption = target.IsEncrypted ? " --key-file FILE" : "";
+        return $"run 'cairn backup target add {target.Name} {target.Url} --replace --duty-cycle {target.DutyCycle}"
+            + $"{keyOption}', for S3 with the credentials in the environment";
+    }
+
+    /// <summary>Seals the secrets that release 0.1 stored in plain text, if there are any, in one write.</summary>
+    public async Task ConvertAsync(CancellationToken token = default)
+    {
+        BackupConfig current = await ReadAsync(token);
+        if (current.Targets.Values.Any(PlainTargets.IsPlain))
+        {
+            ServiceKey key = await keyring.GetCurrentAsync(token);
+            await ChangeAsync(config => PlainTargets.Convert(config, key), token);
+        }
     }
 
     /// <summary>Checks a policy, and records it.</summary>
@@ -297,7 +350,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
         }
 
         // Any other target is a repository of files, in which each volume has a chain of backups.
-        BackupLocation location = BackupLocation.From(record);
+        BackupLocation location = await GetLocationAsync(target, record, token);
         using BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
 
         Pacer pacer = new(GetDutyCyclePercent(record, volume), time);
@@ -334,7 +387,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     }
 
     private static BackupTarget Describe(string name, TargetRecord target) =>
-        new(name, target.Url, target.HasKey, target.DutyCycle) { Pool = target.ClusterPool };
+        new(name, target.Url, TargetSealing.IsEncrypted(target), target.DutyCycle) { Pool = target.ClusterPool };
 
     private static BackupPolicy Describe(string name, PolicyRecord policy)
     {
@@ -418,7 +471,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
             throw new BackupException(ErrorCode.AlreadyExists, $"target '{name}' is of another kind; remove it first");
         }
 
-        if (old.HasKey && !replacement.HasKey)
+        if (TargetSealing.IsEncrypted(old) && !TargetSealing.IsEncrypted(replacement))
         {
             throw new BackupException(
                 ErrorCode.WrongKey,
@@ -486,6 +539,26 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, TimeProv
     {
         BackupConfig config = await ReadAsync(token);
         return RequireTarget(config, name);
+    }
+
+    /// <summary>Returns a target's location with its secrets. The first use of a target of 0.1 seals them.</summary>
+    private async Task<BackupLocation> GetLocationAsync(string name, TargetRecord target, CancellationToken token)
+    {
+        if (PlainTargets.IsPlain(target))
+        {
+            await ConvertAsync(token);
+        }
+
+        TargetSecrets? secrets = await TargetSealing.TryReadAsync(name, target, keyring, token);
+        if (secrets is null)
+        {
+            throw new BackupException(
+                ErrorCode.SecretLost,
+                $"the secrets of target '{name}' are unreadable; {FormatRemedy(Describe(name, target))}"
+            );
+        }
+
+        return BackupLocation.From(target, secrets);
     }
 
     /// <summary>Validates a target, checks that it is usable, and stores it in the configuration.</summary>

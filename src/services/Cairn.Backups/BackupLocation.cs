@@ -57,32 +57,34 @@ public sealed class BackupLocation(string url)
         };
     }
 
-    internal static BackupLocation From(TargetRecord target) =>
+    internal static BackupLocation From(TargetRecord target, TargetSecrets secrets) =>
         new(target.Url)
         {
-            AccessKey = target.AccessKey,
-            SecretKey = target.SecretKey,
+            AccessKey = secrets.AccessKey,
+            SecretKey = secrets.SecretKey,
             Region = target.Region,
             TrustedCas = target.TrustedCas,
-            Key = target.HasKey ? target.Key.ToByteArray() : null,
+            Key = secrets.HasKey ? secrets.Key.ToByteArray() : null,
         };
 
-    internal TargetRecord ToRecord()
-    {
-        TargetRecord record = new()
+    /// <summary>Returns a record with everything but the secrets.</summary>
+    internal TargetRecord ToRecord() =>
+        new()
         {
             Url = Url,
-            AccessKey = AccessKey,
-            SecretKey = SecretKey,
             Region = Region,
             TrustedCas = TrustedCas,
         };
+
+    internal TargetSecrets GetSecrets()
+    {
+        TargetSecrets secrets = new() { AccessKey = AccessKey, SecretKey = SecretKey };
         if (Key is not null)
         {
-            record.Key = ByteString.CopyFrom(Key);
+            secrets.Key = ByteString.CopyFrom(Key);
         }
 
-        return record;
+        return secrets;
     }
 
     internal IBackupStore OpenStore(TimeProvider time)

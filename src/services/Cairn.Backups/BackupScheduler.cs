@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Cairn.Control;
 
 namespace Cairn.Backups;
 
@@ -11,7 +12,8 @@ namespace Cairn.Backups;
 /// dies before that record, the job is still due.
 /// </remarks>
 /// <param name="pool">The pool <see cref="BackupCatalog.PoolName"/>.</param>
-public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimeProvider time)
+/// <param name="keyring">Provides the key with which the targets' credentials and keys are sealed.</param>
+public sealed class BackupScheduler(CairnClient client, PoolContext pool, ServiceKeyring keyring, TimeProvider time)
 {
     internal const string StatusObject = "status";
 
@@ -30,7 +32,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
 
     private const int EvaluationsPerPeriod = 10;
 
-    private readonly BackupCatalog _catalog = new(client, pool, time);
+    private readonly BackupCatalog _catalog = new(client, pool, keyring, time);
 
     /// <summary>
     /// The jobs that are due, by target. Each target has workers of its own, so that one that does not respond delays
@@ -75,6 +77,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, TimePr
 
                     await report([.. jobs.Select(Describe)]);
                     await RemoveStatusRecordsAsync(obsoleteKeys, token);
+
+                    // A target of release 0.1 is converted even if no policy uses it.
+                    await _catalog.ConvertAsync(token);
                 }
                 catch (IOException e) when (!token.IsCancellationRequested && pool.PoolExists)
                 {

@@ -34,6 +34,8 @@ public sealed class ServiceClient(CairnClientOptions options) : IAsyncDisposable
     /// <summary>The identities of the hosts to which this service publishes volumes.</summary>
     public VolumeHostIssuer VolumeHosts => new(_monitors);
 
+    internal MonitorConnection Monitors => _monitors;
+
     /// <summary>Returns the client for objects and volumes. It is shared, and this object disposes it.</summary>
     public Task<CairnClient> GetClientAsync(CancellationToken cancellationToken = default) =>
         _monitors.GetClientAsync(cancellationToken);

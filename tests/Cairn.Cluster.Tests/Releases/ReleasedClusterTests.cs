@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using System.Text.Json.Nodes;
 using Amazon.S3;
 using Amazon.S3.Model;
@@ -48,6 +49,10 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
         await ChangeObjectsAsync(client, manifest);
         await ChangeAndBackUpVolumeAsync(client, "replicated", "plain");
         await ChangeAndBackUpVolumeAsync(client, "erasure", "encrypted");
+
+        // The command fails if a secret is unreadable.
+        await _cluster.CairnAsync("secret", "check");
+        await VerifySecretKeyIsSealedAsync(client, manifest.Bucket);
 
         // The command fails if it finds an inconsistency.
         string[] pools = ["replicated", "erasure", "s3", "s3-data", "cairn-backup"];
@@ -257,6 +262,14 @@ public sealed class ReleasedClusterTests : IAsyncDisposable
         Assert.Equal("new", await anonymous.GetStringAsync($"{url}/{bucket.Name}/public/small"));
         using HttpResponseMessage refused = await anonymous.GetAsync($"{url}/{bucket.Name}/private/large");
         Assert.Equal(HttpStatusCode.Forbidden, refused.StatusCode);
+    }
+
+    private static async Task VerifySecretKeyIsSealedAsync(CairnClient client, ExpectedBucket bucket)
+    {
+        PoolContext pool = await client.OpenPoolAsync("s3");
+        byte[] secret = Encoding.ASCII.GetBytes(bucket.SecretKey);
+        List<KeyValuePair<string, byte[]>> entries = await pool.EnumerateOmapAsync("catalog").ToListAsync();
+        Assert.All(entries, entry => Assert.Equal(-1, entry.Value.AsSpan().IndexOf(secret)));
     }
 
     private static async Task VerifyVersionAsync(AmazonS3Client s3, string bucket, ExpectedVersion version)

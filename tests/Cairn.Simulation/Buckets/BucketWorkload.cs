@@ -90,7 +90,14 @@ public sealed class BucketWorkload(int gateways, bool isVersioned, bool hasFault
         await store.Catalog.ConfigureAsync(settings => settings.DataPool = pool, default);
 
         var user = new UserRecord { Name = Owner, MaxBuckets = 10 };
-        await store.Users.CreateAsync(user, keyId: "key", secret: new string('s', 16), reuseName: false, default);
+        await store.Users.CreateAsync(
+            user,
+            keyId: "key",
+            secret: new string('s', 16),
+            seal: static (secret, _) => secret,
+            reuseName: false,
+            default
+        );
 
         var template = new BucketRecord
         {

@@ -1,5 +1,8 @@
 using Cairn.Admin.Connection;
+using Cairn.Admin.S3;
+using Cairn.Admin.Volumes;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
 using Cairn.Security;
@@ -121,6 +124,38 @@ public sealed class EncryptionAdmin
     {
         using RecoveryKey key = RecoveryKey.Read(path);
         return await SetAsync(new() { ConfirmedRecoveryKey = key.PublicKey }, cancellationToken);
+    }
+
+    /// <summary>
+    /// Reads the secrets of all S3 access keys and backup targets, and seals those that release 0.1 stored in plain
+    /// text. If all secrets of a service are readable, health stops reporting that its key was lost. This requires the
+    /// mon capability <c>allow *</c>.
+    /// </summary>
+    /// <returns>The secrets that have to be entered again.</returns>
+    public async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken cancellationToken = default)
+    {
+        IReadOnlyList<LostSecret> accessKeys = await new S3Admin(_monitors).CheckSecretsAsync(cancellationToken);
+        if (accessKeys.Count == 0)
+        {
+            await ClearLossAsync(ServiceKeyOwner.S3, cancellationToken);
+        }
+
+        IReadOnlyList<LostSecret> targets = await new BackupAdmin(_monitors).CheckSecretsAsync(cancellationToken);
+        if (targets.Count == 0)
+        {
+            await ClearLossAsync(ServiceKeyOwner.Backup, cancellationToken);
+        }
+
+        return [.. accessKeys, .. targets];
+    }
+
+    private async Task ClearLossAsync(ServiceKeyOwner owner, CancellationToken token)
+    {
+        OsdMap map = await _monitors.GetMapAsync(token);
+        if (map.Encryption.LostServiceKeys.Contains(owner.Name))
+        {
+            await _monitors.ApplyAsync(new() { ServiceKeyClearLoss = new() { Owner = owner.Name } }, token);
+        }
     }
 
     private static string GetRecoveryKeyState(OsdMap map)

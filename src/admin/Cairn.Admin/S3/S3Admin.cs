@@ -1,9 +1,11 @@
 using System.Net;
 using System.Security.Cryptography;
 using Cairn.Admin.Auth;
+using Cairn.Admin.Encryption;
 using Cairn.Admin.Pools;
 using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Conversion;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 using Cairn.Client;
@@ -17,8 +19,9 @@ namespace Cairn.Admin.S3;
 /// Manages the users, access keys and quotas of the S3 gateway. A change applies to every gateway's next request.
 /// </summary>
 /// <remarks>
-/// This needs the OSD capability <c>allow rw pool=s3</c>. A <see cref="ResourceReference"/> is either a name, or the
-/// result of a <c>Resolve</c> method, with which a change is refused if the name has been reused since.
+/// This needs the OSD capability <c>allow rw pool=s3</c>. To create access keys, a client that is not an administrator
+/// needs a grant that names the pool. A <see cref="ResourceReference"/> is either a name, or the result of a
+/// <c>Resolve</c> method, with which a change is refused if the name has been reused since.
 /// </remarks>
 public sealed class S3Admin
 {
@@ -141,11 +144,21 @@ public sealed class S3Admin
         UserRecord user = new() { Name = name, MaxBuckets = DefaultMaxBuckets };
         Apply(settings ?? new S3UserSettings(), user);
 
-        await RunAsync(
-            store => store.Users.CreateAsync(user, key.AccessKey, key.SecretKey, reuseName, cancellationToken),
-            cancellationToken
-        );
+        await RunAsync(CreateAsync, cancellationToken);
         return key;
+
+        async Task<UserRecord> CreateAsync(BucketStore store)
+        {
+            SecretSealer seal = await GetSealerAsync(cancellationToken);
+            return await store.Users.CreateAsync(
+                user,
+                key.AccessKey,
+                key.SecretKey,
+                seal,
+                reuseName,
+                cancellationToken
+            );
+        }
     }
 
     /// <summary>Returns a reference to the user who has a name now.</summary>
@@ -213,11 +226,14 @@ public sealed class S3Admin
         S3Credentials key = existing is null
             ? CreateCredentials(user.Name)
             : new S3Credentials(user.Name, existing.Value.AccessKey, existing.Value.SecretKey);
-        await RunAsync(
-            store => store.Users.AddKeyAsync(user, key.AccessKey, key.SecretKey, cancellationToken),
-            cancellationToken
-        );
+        await RunAsync(AddAsync, cancellationToken);
         return key;
+
+        async Task<UserRecord> AddAsync(BucketStore store)
+        {
+            SecretSealer seal = await GetSealerAsync(cancellationToken);
+            return await store.Users.AddKeyAsync(user, key.AccessKey, key.SecretKey, seal, cancellationToken);
+        }
     }
 
     /// <summary>Removes an access key, which also invalidates the URLs that were presigned with it.</summary>
@@ -333,6 +349,43 @@ public sealed class S3Admin
         string bucket,
         CancellationToken cancellationToken = default
     ) => RunAsync(store => DescribeUploadsAsync(store, bucket, cancellationToken), cancellationToken);
+
+    /// <summary>Seals the secret keys of release 0.1, and lists the access keys whose secrets are unreadable.</summary>
+    internal async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken token)
+    {
+        CairnClient client = await _monitors.GetClientAsync(token);
+        BucketStore store;
+        try
+        {
+            store = await BucketStore.OpenAsync(client, new BucketOptions(), token);
+        }
+        catch (CairnException e) when (e.Status == CairnStatus.NotFound)
+        {
+            // S3 has not been set up, so it has no secrets.
+            return [];
+        }
+
+        await PlainAccessKeys.ConvertAsync(store.Catalog, () => GetSealerAsync(token), token);
+
+        ServiceKeyring keyring = new(ServiceKeyOwner.S3, _monitors);
+        List<LostSecret> lost = [];
+        await foreach ((string id, AccessKeyRecord key) in store.Catalog.ListKeysAsync(token))
+        {
+            string? secret = await AccessKeySecrets.TryReadAsync(id, key, keyring.TryUnsealAsync, token);
+            if (secret is null)
+            {
+                lost.Add(new LostSecret("access key", id, AccessKeySecrets.FormatRemedy(id, key.User)));
+            }
+        }
+
+        return lost;
+    }
+
+    private async Task<SecretSealer> GetSealerAsync(CancellationToken token)
+    {
+        ServiceKey key = await new ServiceKeyring(ServiceKeyOwner.S3, _monitors).GetCurrentAsync(token);
+        return key.Seal;
+    }
 
     private async Task ThrowIfIndexPoolIsMissingAsync(CancellationToken token)
     {

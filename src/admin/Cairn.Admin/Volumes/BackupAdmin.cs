@@ -1,4 +1,5 @@
 using Cairn.Admin.Auth;
+using Cairn.Admin.Encryption;
 using Cairn.Admin.Pools;
 using Cairn.Backups;
 using Cairn.Client;
@@ -59,7 +60,7 @@ public sealed class BackupAdmin
     {
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
         PoolContext pool = await OpenPoolAsync(create, cancellationToken);
-        return new BackupCatalog(client, pool, _monitors.Time);
+        return new BackupCatalog(client, pool, CreateKeyring(), _monitors.Time);
     }
 
     /// <summary>
@@ -110,8 +111,45 @@ public sealed class BackupAdmin
     {
         PoolContext pool = await OpenPoolAsync(create: false, cancellationToken);
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
-        BackupScheduler scheduler = new(client, pool, _monitors.Time);
+        BackupScheduler scheduler = new(client, pool, CreateKeyring(), _monitors.Time);
         return await scheduler.GetStatusAsync(cancellationToken);
+    }
+
+    /// <summary>Writes the encryption key of a target to a new file that only its owner can read.</summary>
+    /// <exception cref="IOException">The file exists, or the target has no key.</exception>
+    public async Task ExportKeyAsync(string target, string path, CancellationToken cancellationToken = default)
+    {
+        BackupCatalog catalog = await OpenAsync(create: false, cancellationToken);
+        byte[] key = await catalog.GetEncryptionKeyAsync(target, cancellationToken);
+
+        FileStreamOptions options = new()
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            Options = FileOptions.WriteThrough,
+            UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+        };
+        await using FileStream file = new(path, options);
+        await file.WriteAsync(key, cancellationToken);
+    }
+
+    /// <summary>Seals the secrets of release 0.1, and lists the targets whose secrets are unreadable.</summary>
+    internal async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken token)
+    {
+        BackupCatalog catalog;
+        try
+        {
+            catalog = await OpenAsync(create: false, token);
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.NotFound)
+        {
+            // The cluster has no backup targets.
+            return [];
+        }
+
+        await catalog.ConvertAsync(token);
+        IReadOnlyList<BackupTarget> lost = await catalog.ListLostTargetsAsync(token);
+        return [.. lost.Select(static t => new LostSecret("backup target", t.Name, BackupCatalog.FormatRemedy(t)))];
     }
 
     /// <summary>
@@ -145,6 +183,8 @@ public sealed class BackupAdmin
             );
         }
     }
+
+    private ServiceKeyring CreateKeyring() => new(ServiceKeyOwner.Backup, _monitors);
 
     private void NotifyIfNoLongerSelected(BackupPolicy policy, VolumeInfo before, VolumeInfo after)
     {

@@ -28,11 +28,12 @@ internal static class EncryptionCommands
     public static Command CreateSecret() =>
         Group(
             "secret",
-            "Manage this client's secrets in the monitors. No other client can read them.",
+            "Manage this client's private secrets in the monitors, and check those of S3 and backups.",
             DefineSecretPut(),
             DefineSecretGet(),
             DefineSecretList(),
-            DefineSecretRemove()
+            DefineSecretRemove(),
+            DefineSecretCheck()
         );
 
     /// <summary>Reads a key from a file, or from standard input if the path is "-".</summary>
@@ -144,6 +145,25 @@ internal static class EncryptionCommands
         Define("rm", "Remove a secret.", SecretName, (cli, name) =>
             cli.ShowAsync(cli.Admin.Secrets.RemoveAsync(name, cli.Token))
         );
+
+    private static Command DefineSecretCheck() =>
+        Define(
+            "check",
+            "List the S3 access keys and backup targets whose secrets are unreadable, and seal those of release 0.1.",
+            CheckSecretsAsync
+        );
+
+    private static async Task CheckSecretsAsync(Invocation cli)
+    {
+        IReadOnlyList<LostSecret> lost = await cli.Admin.Encryption.CheckSecretsAsync(cli.Token);
+        cli.HasFailed = lost.Count > 0;
+
+        IEnumerable<string> problems = lost.Select(static secret => $"{secret.Kind} {secret.Name}: {secret.Remedy}");
+        string summary = cli.HasFailed
+            ? $"the secrets of {lost.Count} record(s) are unreadable; enter them again, and repeat this command"
+            : "all secrets of S3 and backups are sealed and readable";
+        await cli.Show(lost, _ => [.. problems, summary]);
+    }
 
     /// <summary>Creates an argument that accepts one of two words, and whose value is true for the first.</summary>
     private static Parameter<bool> Switch(string name, string description, string on, string off)

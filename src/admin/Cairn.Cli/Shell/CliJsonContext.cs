@@ -53,6 +53,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(JsonElement))]
 [JsonSerializable(typeof(LockView))]
 [JsonSerializable(typeof(LogRecord))]
+[JsonSerializable(typeof(LostSecret))]
 [JsonSerializable(typeof(MarkUnfoundLostView))]
 [JsonSerializable(typeof(MessageView))]
 [JsonSerializable(typeof(NewOsd))]

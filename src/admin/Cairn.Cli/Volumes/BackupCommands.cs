@@ -54,6 +54,7 @@ internal static class BackupCommands
             DefineTargetAdd(),
             DefineTargetAddCluster(),
             DefineTargetList(),
+            DefineTargetExportKey(),
             DefineTargetRemove()
         );
 
@@ -148,6 +149,21 @@ internal static class BackupCommands
             cli.Token
         );
         await cli.Show(target, _ => [$"added target {target.Name}"]);
+    }
+
+    private static Command DefineTargetExportKey() =>
+        Define(
+            "export-key",
+            "Write the encryption key of a target to a file, which --key-file accepts.",
+            TargetName,
+            LocalPath("file", "File to create."),
+            ExportKeyAsync
+        );
+
+    private static async Task ExportKeyAsync(Invocation cli, string name, string file)
+    {
+        await cli.Admin.Backups.ExportKeyAsync(name, file, cli.Token);
+        await Show(cli, $"wrote the key of target {name} to {file}; store it outside the cluster");
     }
 
     private static Command DefineTargetList() => Define("ls", "List the targets.", ListTargetsAsync);

@@ -1,3 +1,7 @@
+using Cairn.Buckets.Catalog;
+using Cairn.Common;
+using Cairn.Control;
+
 namespace Cairn.S3.Api;
 
 /// <summary>
@@ -32,8 +36,10 @@ internal sealed class S3Authenticator(S3Call call)
         UserRecord? user = await call.View.FindUserAsync(key.User, call.Token);
         Require(user is not null, InvalidAccessKeyId, "The access key does not exist.");
 
+        string secret = await ReadSecretAsync(signature.AccessKey, key);
+
         // Verify throws if the signature is wrong, so only the holder of the key learns that its user is suspended.
-        Signer = signature.Verify(key.Secret);
+        Signer = signature.Verify(secret);
         VerifiedSignature = signature;
         Require(!user.IsSuspended, UserSuspended, "The user is suspended.");
 
@@ -42,5 +48,20 @@ internal sealed class S3Authenticator(S3Call call)
 
         // A POST form is authenticated after its bucket has been opened.
         call.Bucket?.AccessKey = AccessKey;
+    }
+
+    /// <summary>Unseals a key's secret. If that fails, the gateway reports the error to the cluster's health.</summary>
+    private async ValueTask<string> ReadSecretAsync(string id, AccessKeyRecord key)
+    {
+        string? secret = await AccessKeySecrets.TryReadAsync(id, key, call.Gateway.Keyring.TryUnsealAsync, call.Token);
+        if (secret is null)
+        {
+            throw new AdminException(
+                ErrorCode.SecretLost,
+                $"the secret of the access key {id} is unreadable; {AccessKeySecrets.FormatRemedy(id, key.User)}"
+            );
+        }
+
+        return secret;
     }
 }

@@ -147,16 +147,20 @@ internal static class S3CommandLine
         BucketStore store = await BucketStore.OpenAsync(client, options, stopping);
         await SetClockAsync(clock, Connect, time, logger, stopping);
 
+        // The key is fetched before the first request, so that authentication never depends on a quorum.
+        ServiceKeyring keyring = new(ServiceKeyOwner.S3, Connect, time);
+        await keyring.GetCurrentAsync(stopping);
+
         string[] domains = parsed.GetValue(Domains) ?? [];
         bool logsAccess = !parsed.GetValue(Quiet);
         using MasterKeys keys = new(Connect, store.Catalog);
-        using S3Gateway gateway = new(store, keys, metrics, problems, domains, logsAccess, time, logger);
+        using S3Gateway gateway = new(store, keys, keyring, metrics, problems, domains, logsAccess, time, logger);
 
         ServerCertificate? certificate = LoadCertificate(parsed, logger);
         await using WebApplication server = CreateServer(parsed, certificate, time);
         await StartServerAsync(server, gateway, logger, stopping);
 
-        S3MaintenanceLoop maintenance = new(store, options, (long)day.TotalMilliseconds, time, logger);
+        S3MaintenanceLoop maintenance = new(store, keyring, options, (long)day.TotalMilliseconds, time, logger);
         List<Task> tasks =
         [
             server.WaitForShutdownAsync(stopping),

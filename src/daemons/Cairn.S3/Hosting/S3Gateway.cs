@@ -2,6 +2,7 @@ using System.Net;
 using System.Security.Cryptography;
 using Cairn.Buckets.Catalog;
 using Cairn.Client;
+using Cairn.Control;
 using Cairn.Hosting.Listening;
 using Cairn.S3.Api;
 using Google.Protobuf;
@@ -16,6 +17,7 @@ namespace Cairn.S3.Hosting;
 internal sealed class S3Gateway(
     BucketStore store,
     MasterKeys masterKeys,
+    ServiceKeyring keyring,
     S3Metrics metrics,
     ProblemReporter problems,
     string[] domains,
@@ -34,6 +36,8 @@ internal sealed class S3Gateway(
     public BucketStore Store => store;
 
     public MasterKeys MasterKeys => masterKeys;
+
+    public ServiceKeyring Keyring => keyring;
 
     public TimeProvider Time => time;
 

@@ -1,5 +1,7 @@
 using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Conversion;
 using Cairn.Common;
+using Cairn.Control;
 using Cairn.S3.Config;
 using Microsoft.Extensions.Logging;
 
@@ -13,6 +15,7 @@ namespace Cairn.S3.Hosting;
 /// </remarks>
 internal sealed class S3MaintenanceLoop(
     BucketStore store,
+    ServiceKeyring keyring,
     BucketOptions options,
     long dayMs,
     TimeProvider time,
@@ -42,8 +45,14 @@ internal sealed class S3MaintenanceLoop(
     {
         TimeSpan interval = GetInterval(options.GarbageDelay, TimeSpan.FromMilliseconds(dayMs));
         using PeriodicTimer timer = new(interval, time);
+        bool areKeysConverted = false;
         do
         {
+            if (!areKeysConverted)
+            {
+                areKeysConverted = await TryConvertAccessKeysAsync(stopping);
+            }
+
             try
             {
                 await _maintenance.RunExclusivelyAsync(() => RunPassAsync(stopping), stopping);
@@ -53,6 +62,27 @@ internal sealed class S3MaintenanceLoop(
                 options.OnDeferred("maintain the buckets", e);
             }
         } while (await timer.WaitForNextTickAsync(stopping));
+    }
+
+    /// <summary>Seals the secret keys of release 0.1. A failure must not delay garbage collection.</summary>
+    private async Task<bool> TryConvertAccessKeysAsync(CancellationToken stopping)
+    {
+        try
+        {
+            await PlainAccessKeys.ConvertAsync(store.Catalog, GetSealerAsync, stopping);
+            return true;
+        }
+        catch (Exception e) when (!stopping.IsCancellationRequested)
+        {
+            options.OnDeferred("seal the secret keys of release 0.1", e);
+            return false;
+        }
+
+        async Task<SecretSealer> GetSealerAsync()
+        {
+            ServiceKey key = await keyring.GetCurrentAsync(stopping);
+            return key.Seal;
+        }
     }
 
     private async Task RunPassAsync(CancellationToken token)

@@ -96,6 +96,18 @@ public sealed class S3Catalog
     public IAsyncEnumerable<UserRecord> ListUsersAsync(CancellationToken token) =>
         ListAsync<UserRecord>(Users, after: "", token);
 
+    /// <summary>Lists the access keys of all users, by their IDs.</summary>
+    public async IAsyncEnumerable<KeyValuePair<string, AccessKeyRecord>> ListKeysAsync(
+        [EnumeratorCancellation] CancellationToken token
+    )
+    {
+        OmapQuery query = new() { Prefix = Keys, After = Keys };
+        await foreach ((string name, byte[] raw) in _pool.EnumerateOmapAsync(ObjectName, query, token))
+        {
+            yield return new(name[Keys.Length..], AccessKeyRecord.Parser.ParseFrom(raw));
+        }
+    }
+
     public IAsyncEnumerable<BucketRecord> ListBucketsAsync(CancellationToken token) =>
         ListAsync<BucketRecord>(Buckets, after: "", token);
 

@@ -54,7 +54,7 @@ public sealed class S3CatalogView
 
         (string id, AccessKeyRecord usedKey) = key.Value;
         AccessKeyRecord? currentKey = await FindKeyAsync(id, token);
-        if (!usedKey.Equals(currentKey))
+        if (currentKey is null || !AccessKeySecrets.IsSameKey(usedKey, currentKey))
         {
             throw CreateAccessRevoked();
         }

@@ -17,11 +17,15 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         UserRecord user,
         string keyId,
         string secret,
+        SecretSealer seal,
         bool reuseName,
         CancellationToken token
     )
     {
-        return catalog.UpdateAsync(transaction => AddUserAsync(transaction, user, keyId, secret, reuseName), token);
+        return catalog.UpdateAsync(
+            transaction => AddUserAsync(transaction, user, keyId, secret, seal, reuseName),
+            token
+        );
     }
 
     /// <summary>Changes the attributes of a user.</summary>
@@ -37,8 +41,13 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         }
     }
 
-    public Task<UserRecord> AddKeyAsync(ResourceReference name, string keyId, string secret, CancellationToken token) =>
-        UpdateAsync(name, (transaction, user) => AddKeyAsync(transaction, user, keyId, secret), token);
+    public Task<UserRecord> AddKeyAsync(
+        ResourceReference name,
+        string keyId,
+        string secret,
+        SecretSealer seal,
+        CancellationToken token
+    ) => UpdateAsync(name, (transaction, user) => AddKeyAsync(transaction, user, keyId, secret, seal), token);
 
     public Task<UserRecord> RemoveKeyAsync(string name, ResourceReference key, CancellationToken token)
     {
@@ -129,7 +138,13 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
     }
 
     /// <summary>Adds an access key to the catalog and to the user's record, which the caller must then save.</summary>
-    private async Task AddKeyAsync(CatalogTransaction transaction, UserRecord user, string id, string secret)
+    private async Task AddKeyAsync(
+        CatalogTransaction transaction,
+        UserRecord user,
+        string id,
+        string secret,
+        SecretSealer seal
+    )
     {
         Require(
             IsToken(id, minLength: 3, maxLength: 128, "._-"),
@@ -145,12 +160,8 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         RequireNew(existing, $"The access key '{id}' already exists.");
 
         user.AccessKeys.Add(id);
-        AccessKeyRecord key = new()
-        {
-            Id = options.NewId(),
-            User = user.Name,
-            Secret = secret,
-        };
+        AccessKeyRecord key = AccessKeySecrets.CreateRecord(id, user.Name, secret, seal);
+        key.Id = options.NewId();
         transaction.Set(S3Catalog.Keys + id, key);
     }
 
@@ -209,6 +220,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         UserRecord user,
         string keyId,
         string secret,
+        SecretSealer seal,
         bool reuseName
     )
     {
@@ -232,7 +244,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         UserRecord created = user.Clone();
         created.Id = options.NewId();
         transaction.Remove(S3Catalog.RemovedUsers + name);
-        await AddKeyAsync(transaction, created, keyId, secret);
+        await AddKeyAsync(transaction, created, keyId, secret, seal);
         return await SaveAsync(transaction, oldEmail: "", created);
     }
 

@@ -1,0 +1,146 @@
+using System.Security.Cryptography;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Wire;
+using Google.Protobuf;
+
+namespace Cairn.Control;
+
+/// <summary>Gets a service's key from the monitors, and unseals its secrets. It is thread-safe.</summary>
+/// <remarks>
+/// A secret is sealed only with a key that the monitors have just returned, so a crash can leave an unused key, but
+/// never a secret without its key. Keys are cached for unsealing, which therefore works without a quorum. The monitors
+/// are asked for a key that they lack at most once in ten seconds, however many requests need it.
+/// </remarks>
+public sealed class ServiceKeyring
+{
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(10);
+
+    /// <summary>The latest attempt to get each key, by its ID. The dictionary is also its own lock.</summary>
+    private readonly Dictionary<ulong, Lookup> _lookups = [];
+
+    private readonly ServiceKeyOwner _owner;
+    private readonly TimeProvider _time;
+
+    /// <summary>Runs a request on a connection to the monitors.</summary>
+    private readonly Func<KeyRequest, Task<ServiceKey?>> _run;
+
+    /// <summary>Creates the keyring of a service's own process.</summary>
+    /// <param name="connect">Creates a connection for one request. The keyring disposes it.</param>
+    public ServiceKeyring(ServiceKeyOwner owner, Func<ServiceClient> connect, TimeProvider time)
+    {
+        _owner = owner;
+        _time = time;
+        _run = async request =>
+        {
+            await using ServiceClient client = connect();
+            return await request(client.Monitors);
+        };
+    }
+
+    internal ServiceKeyring(ServiceKeyOwner owner, MonitorConnection monitors)
+    {
+        _owner = owner;
+        _time = monitors.Time;
+        _run = request => request(monitors);
+    }
+
+    private delegate Task<ServiceKey?> KeyRequest(MonitorConnection monitors);
+
+    /// <summary>Gets the key for new secrets from the monitors, and creates it if the service has none.</summary>
+    /// <exception cref="AdminException">The monitors are unreachable, or this client may not use the key.</exception>
+    public async Task<ServiceKey> GetCurrentAsync(CancellationToken cancellationToken = default)
+    {
+        ServiceKey key = await _run(monitors => FetchOrCreateAsync(monitors, cancellationToken))
+            ?? throw new AdminException(ErrorCode.Unavailable, $"the monitors have lost the new key of {_owner.Name}");
+
+        lock (_lookups)
+        {
+            _lookups[key.Id] = new Lookup(Task.FromResult<ServiceKey?>(key), _time.GetTimestamp());
+        }
+
+        return key;
+    }
+
+    /// <summary>Decrypts a secret.</summary>
+    /// <param name="context">The text that was passed to <see cref="ServiceKey.Seal"/>.</param>
+    /// <returns>Null if the monitors have lost the key, or the secret has been altered.</returns>
+    /// <inheritdoc cref="GetCurrentAsync" path="/exception"/>
+    public async ValueTask<byte[]?> TryUnsealAsync(
+        ReadOnlyMemory<byte> sealedSecret,
+        string context,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ulong? keyId = ServiceKey.ReadId(sealedSecret.Span);
+        if (keyId is null)
+        {
+            return null;
+        }
+
+        ServiceKey? key = await FindAsync(keyId.Value).WaitAsync(cancellationToken);
+        return key?.TryUnseal(sealedSecret.Span, context);
+    }
+
+    /// <summary>Returns the outcome of the latest attempt to get a key, or starts a new attempt.</summary>
+    private Task<ServiceKey?> FindAsync(ulong id)
+    {
+        lock (_lookups)
+        {
+            if (_lookups.TryGetValue(id, out Lookup? known) && !IsExpiredFailure(known))
+            {
+                return known.Key;
+            }
+
+            ulong[] expired = [.. _lookups.Keys.Where(other => IsExpiredFailure(_lookups[other]))];
+            foreach (ulong other in expired)
+            {
+                _lookups.Remove(other);
+            }
+
+            // The attempt runs outside of the lock. It cannot be canceled, because callers share it.
+            Task<ServiceKey?> attempt = Task.Run(() => _run(monitors => FetchByIdAsync(monitors, id)));
+            _lookups[id] = new Lookup(attempt, _time.GetTimestamp());
+            return attempt;
+        }
+    }
+
+    private bool IsExpiredFailure(Lookup lookup)
+    {
+        bool hasKey = lookup.Key.IsCompletedSuccessfully && lookup.Key.Result is not null;
+        return lookup.Key.IsCompleted && !hasKey && _time.GetElapsedTime(lookup.Started) >= RetryInterval;
+    }
+
+    private async Task<ServiceKey?> FetchByIdAsync(MonitorConnection monitors, ulong id)
+    {
+        ServiceKey? key = await FetchAsync(monitors, CancellationToken.None);
+        return key?.Id == id ? key : null;
+    }
+
+    private async Task<ServiceKey?> FetchOrCreateAsync(MonitorConnection monitors, CancellationToken token)
+    {
+        ServiceKey? existing = await FetchAsync(monitors, token);
+        if (existing is not null)
+        {
+            return existing;
+        }
+
+        byte[] proposed = RandomNumberGenerator.GetBytes(ServiceKeyOwner.KeyBytes);
+        ServiceKeyCreate create = new() { Owner = _owner.Name, Key = ByteString.CopyFrom(proposed) };
+        await monitors.ApplyAsync(new() { ServiceKeyCreate = create }, token);
+
+        // The key is read back, because the monitors keep the first one that any client has proposed.
+        return await FetchAsync(monitors, token);
+    }
+
+    private async Task<ServiceKey?> FetchAsync(MonitorConnection monitors, CancellationToken token)
+    {
+        GetServiceKeyRequest request = new() { Owner = _owner.Name };
+        GetServiceKeyReply reply = await monitors.CallAsync((m, call) => m.GetServiceKeyAsync(request, call), token);
+        return reply.Key.IsEmpty ? null : new ServiceKey(reply.Key.ToByteArray());
+    }
+
+    /// <param name="Key">The key, or null if the monitors do not have it.</param>
+    /// <param name="Started">The timestamp at which the attempt began.</param>
+    private sealed record Lookup(Task<ServiceKey?> Key, long Started);
+}
