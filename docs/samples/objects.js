@@ -9,6 +9,7 @@ const protoLoader = require("@grpc/proto-loader");
 const STATUS_OK = 0;
 const STATUS_LOCKED = 22;
 const STATUS_LEASE_LOST = 23;
+const STATUS_EXPIRED = 24;
 const TEN_MINUTES_MS = 600_000;
 
 const [tlsDirectory, entity, firstOsd, firstAddress, poolName] = process.argv.slice(2);
@@ -32,6 +33,7 @@ const credentials = grpc.credentials.createSsl(
 const clientId = createRandomId();
 let lastSequence = 0;
 let poolId = 0;
+let epoch = 0;
 const channelsByAddress = new Map();
 
 // Returns a 64-bit ID that is not zero.
@@ -55,6 +57,9 @@ async function call(method, request, osd = firstOsd, address = firstAddress) {
   const send = promisify(channel[method]).bind(channel);
   const reply = await send(request);
   if (reply.redirect) {
+    if (request.op) {
+      request.op.resent = reply.redirect.resent;
+    }
     return call(method, request, reply.redirect.osd, reply.redirect.address);
   }
   return reply;
@@ -63,16 +68,24 @@ async function call(method, request, osd = firstOsd, address = firstAddress) {
 // Applies steps to an object atomically. The data of all steps is sent as one payload.
 async function operate(name, steps, expectedStatus = STATUS_OK) {
   const buffers = steps.map((step) => Buffer.from(step.data ?? ""));
-  lastSequence += 1;
   const op = {
     client: clientId,
-    sequence: lastSequence,
+    positionEpoch: epoch,
     pool: poolId,
     object: { name },
     steps: steps.map((step, index) => ({ ...step, dataLength: buffers[index].length })),
   };
 
-  const result = await call("Operate", { op, payload: Buffer.concat(buffers) });
+  // An expired write was not applied, and is sent again as a new request.
+  let result;
+  do {
+    lastSequence += 1;
+    result = await call("Operate", { op: { ...op, sequence: lastSequence }, payload: Buffer.concat(buffers) });
+    op.positionEpoch = result.reply.positionEpoch;
+    op.position = result.reply.position;
+    epoch = Math.max(epoch, result.reply.positionEpoch);
+  } while (result.reply.status === STATUS_EXPIRED);
+
   if (result.reply.status !== expectedStatus) {
     throw new Error(`${name}: status ${result.reply.status}: ${result.reply.message}`);
   }
@@ -167,6 +180,7 @@ async function main() {
   try {
     const description = await call("DescribePool", { name: poolName });
     poolId = description.pool;
+    epoch = description.epoch;
 
     await writeAndRead();
     await addToCounter();

@@ -25,6 +25,7 @@ from cairn.osd_pb2 import ObjectName, OpStep, OsdOpReply, OsdOpRequest
 STATUS_OK = 0
 STATUS_LOCK_HELD = 22
 STATUS_LEASE_ENDED = 23
+STATUS_EXPIRED = 24
 
 LEASE_DURATION_MS = 600_000
 NOTIFY_TIMEOUT_MS = 600_000
@@ -66,6 +67,8 @@ class Connection:
             redirect = getattr(reply, "redirect", None)
             if redirect is None or not redirect.address:
                 return reply
+            if redirect.resent and method == "Operate":
+                request.op.resent = True
             channel = self._get_channel(redirect.osd, redirect.address)
 
     def _get_channel(self, osd, address):
@@ -81,7 +84,9 @@ class Pool:
 
     def __init__(self, connection, name):
         self.connection = connection
-        self.id = connection.call("DescribePool", DescribePoolRequest(name=name), DescribePoolReply).pool
+        description = connection.call("DescribePool", DescribePoolRequest(name=name), DescribePoolReply)
+        self.id = description.pool
+        self.epoch = description.epoch
         # The client's ID and a sequence number identify each request.
         self.client_id = random.getrandbits(64)
         self.sequence = itertools.count(1)
@@ -90,13 +95,21 @@ class Pool:
         """Applies the steps to an object atomically. Exits unless the reply has the expected status."""
         operation = OsdOpRequest(
             client=self.client_id,
-            sequence=next(self.sequence),
+            position_epoch=self.epoch,
             pool=self.id,
             object=ObjectName(name=name),
             steps=[each.message for each in steps],
         )
         payload = b"".join(each.data for each in steps)
-        result = self.connection.call("Operate", OperateRequest(op=operation, payload=payload), OperateReply)
+        while True:
+            operation.sequence = next(self.sequence)
+            result = self.connection.call("Operate", OperateRequest(op=operation, payload=payload), OperateReply)
+            self.epoch = max(self.epoch, result.reply.position_epoch)
+            if result.reply.status != STATUS_EXPIRED:
+                break
+            # An expired write was not applied, and is sent again as a new request.
+            operation.position_epoch = result.reply.position_epoch
+            operation.position = result.reply.position
         if result.reply.status != expect:
             sys.exit(f"{name}: status {result.reply.status}: {result.reply.message}")
         return result

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Configuration;
@@ -91,7 +90,6 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, "client.admin");
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         using var osds = new ObjectServiceClients(identity, cairn.Map.GetOsd(mapping.Acting[1])!.AdminAddress);
-        long begun = Stopwatch.GetTimestamp();
         OperateRequest append = CreateRequest(pool.PoolId, "a", 1, OpStep.Types.Code.Append, "x"u8.ToArray());
         Assert.Equal(0u, (await osds.OperateAsync(append.Clone())).Reply.Status);
         for (int i = 0; i < 60; i++)
@@ -103,7 +101,7 @@ public sealed class ObjectServiceTests(SharedCluster shared)
         await cluster.WaitForAsync("the next primary serving", static s =>
             s.OsdsUp == 2 && s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal))
         );
-        append.Op.AgeMs = (uint)Stopwatch.GetElapsedTime(begun).TotalMilliseconds + 1;
+        append.Op.Resent = true;
         Assert.Equal((uint)OpStatus.OutcomeUnknown, (await osds.OperateAsync(append)).Reply.Status);
         Assert.Equal("x"u8.ToArray(), await pool.ReadAsync("a"));
     }

@@ -214,6 +214,7 @@ internal static class ScenarioGenerator
             MinLogEntries = entries,
             MaxLogEntries = entries * 2,
             DupsTracked = entries * 2 + 30,
+            ClientsTracked = random.NextBool(0.5) ? (int)random.NextInRange(0, 2) : 100,
         };
         ClusterOptions cluster = scenario.Cluster with { PgCount = 1, Pg = pg };
 
@@ -221,7 +222,11 @@ internal static class ScenarioGenerator
             meanGapUs: random.NextInRange(2_000_000, 8_000_000),
             lengthMaxUs: random.NextInRange(2_000_000, 15_000_000)
         );
-        return scenario with { Cluster = cluster, Faults = [.. scenario.Faults, droppedReplies] };
+        var delayedRequests = new DelayedRequestFault(
+            meanGapUs: random.NextInRange(1_000_000, 4_000_000),
+            lengthMaxUs: random.NextInRange(5_000_000, 25_000_000)
+        );
+        return scenario with { Cluster = cluster, Faults = [.. scenario.Faults, droppedReplies, delayedRequests] };
     }
 
     /// <summary>

@@ -214,6 +214,7 @@ public sealed class Simulation
         if (!_scenario.IsDisaster)
         {
             checkers.Add(_simCluster.Activations);
+            checkers.Add(_simCluster.Executions);
         }
 
         return [.. checkers.SelectMany(checker => checker.Check(_simCluster))];

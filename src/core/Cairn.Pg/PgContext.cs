@@ -26,16 +26,6 @@ internal abstract class PgContext
     /// </summary>
     private const uint SaveIntervalEpochs = 64;
 
-    /// <summary>
-    /// A PG gets an input at least once a second, so a longer gap means that the process was stalled.
-    /// </summary>
-    private const long MinStallMs = 1_500;
-
-    private static readonly PgTime NoTime = new(0, 0);
-
-    private long _stallMs;
-    private long _stallUntilMs = long.MinValue;
-
     private ImmutableSortedSet<PeerId> _backfillTargets = [];
 
     protected PgContext(PgId id, PgEnvironment environment, IntervalTracker tracker, StoredPg stored)
@@ -132,7 +122,7 @@ internal abstract class PgContext
     /// <summary>How full this OSD's store is.</summary>
     public StoreFullness Fullness { get; protected set; }
 
-    public PgTime Now { get; private set; } = NoTime;
+    public PgTime Now { get; private set; }
 
     public long NowMs => Now.MonotonicMs;
 
@@ -167,9 +157,10 @@ internal abstract class PgContext
     }
 
     /// <summary>
-    /// How long a request may have been delayed because the process stalled recently, or 0 if it did not.
+    /// The map epoch and the counter of the log's head. Every later write of this PG is executed at a higher position,
+    /// because the counter goes back only in a new interval.
     /// </summary>
-    public long RecentStallMs => NowMs <= _stallUntilMs ? _stallMs : 0;
+    public Eversion Position => new(Map.Epoch, Log.Head.Version);
 
     /// <summary>The members of the acting set other than this one.</summary>
     protected IEnumerable<PeerId> OtherActingMembers => Interval.Acting.Where(o => o.IsValid && o != Whoami);
@@ -177,15 +168,7 @@ internal abstract class PgContext
     /// <summary>Sets the time and the effect list for the input that is about to be handled.</summary>
     public void BeginInput(PgTime now, EffectList effects)
     {
-        long sinceLastInputMs = now.MonotonicMs - NowMs;
-        if (Now != NoTime && sinceLastInputMs > MinStallMs)
-        {
-            _stallMs = sinceLastInputMs;
-            _stallUntilMs = now.MonotonicMs + sinceLastInputMs;
-        }
-
         Now = now;
-        Log.Now = now;
         Effects = effects;
         InputSerial++;
     }
@@ -448,7 +431,7 @@ internal abstract class PgContext
     /// <summary>Replaces the log with the primary's, and restarts backfill from the first object.</summary>
     public void ResetForBackfill(LogSegment log)
     {
-        Log = PgLog.From(log, Now);
+        Log = PgLog.From(log);
         Missing = new MissingSet();
         LastBackfill = BackfillCursor.Start;
         ObjectCount = 0;

@@ -39,6 +39,11 @@ public sealed record PgOptions
     public int DupsTracked { get; init; } = 3000;
 
     /// <summary>
+    /// The number of clients for which the log remembers the highest sequence number that it no longer tracks.
+    /// </summary>
+    public int ClientsTracked { get; init; } = 1000;
+
+    /// <summary>
     /// The duration of a read lease. It is short because clients wait for a failed primary's lease to expire, and
     /// failover should take at most a second in total. The lease is renewed only while reads arrive.
     /// </summary>

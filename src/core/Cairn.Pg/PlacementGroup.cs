@@ -214,7 +214,7 @@ public sealed class PlacementGroup
     /// </param>
     public static PlacementGroup Load(PgId pg, OsdMap map, PgEnvironment environment, PgTime now, EffectList effects)
     {
-        StoredPg stored = PgStorage.Read(environment.Catalog, pg, now);
+        StoredPg stored = PgStorage.Read(environment.Catalog, pg);
         Invariant.Require(
             stored.Epoch <= map.Epoch,
             $"pg {pg} must not be loaded at an epoch earlier than its stored epoch"

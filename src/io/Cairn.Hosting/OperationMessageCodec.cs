@@ -17,7 +17,7 @@ public static class OperationMessageCodec
     /// <param name="payload">The data of the steps. The operation references this memory.</param>
     /// <exception cref="FrameFormatException">The message is malformed.</exception>
     public static Objects.Operations.OsdOp DecodeRequest(OsdOpRequest message, ReadOnlyMemory<byte> payload) =>
-        OsdOpCodec.Read(message.ToByteArray(), payload, out _);
+        OsdOpCodec.Read(message.ToByteArray(), payload);
 
     /// <summary>Converts a reply, and copies all its data.</summary>
     public static OperateReply EncodeReply(Objects.Operations.OsdOpReply reply)

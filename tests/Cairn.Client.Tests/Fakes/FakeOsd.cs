@@ -42,6 +42,9 @@ internal enum FakeOsdAction
     /// </summary>
     FailWithUnknownOutcome,
 
+    /// <summary>Refuses the request as too old for duplicate detection.</summary>
+    Expire,
+
     /// <summary>Applies the request, and replies that one of its comparisons failed.</summary>
     ApplyAndReject,
 
@@ -191,6 +194,13 @@ internal sealed class FakeOsd : IFrameHandler, IAsyncDisposable
                 break;
             case FakeOsdAction.FailWithUnknownOutcome:
                 SendFailure(connection, op, OpStatus.OutcomeUnknown);
+                break;
+            case FakeOsdAction.Expire:
+                OsdOpReply refusal = new(op.Id, OpStatus.Expired, default, [])
+                {
+                    Position = new Eversion(map.Epoch, 1),
+                };
+                connection.Send(new OsdOpReplyFrame(refusal));
                 break;
             case FakeOsdAction.ApplyAndReject:
                 _objects.Apply(op, map);

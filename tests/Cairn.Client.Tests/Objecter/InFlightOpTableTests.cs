@@ -16,7 +16,7 @@ public sealed class InFlightOpTableTests
         PendingOp first = Write(80);
         PendingOp second = Write(80);
         Assert.True(ledger.TryAdmit(first));
-        IDisposable frame = first.BorrowBuffers(TimeProvider.System);
+        IDisposable frame = first.BorrowBuffers();
         ledger.Abandon(first);
         Assert.False(ledger.TryAdmit(second));
         Assert.Null(ledger.TryAdmitNext());

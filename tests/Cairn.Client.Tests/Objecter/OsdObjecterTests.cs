@@ -42,12 +42,11 @@ public class OsdObjecterTests
     public async Task A_request_whose_reply_was_lost_is_resent_and_applied_once()
     {
         await using FakeCluster cluster = new();
-        cluster.Clock.Stop(); // Even a first attempt has an age if it is slow to arrive.
         int left = 3;
         List<bool> sentBefore = [];
         cluster.Osds[cluster.GetPrimary("log")].ChooseAction = op =>
         {
-            sentBefore.Add(op.AgeMs > 0);
+            sentBefore.Add(op.IsResend);
             return Interlocked.Decrement(ref left) >= 0 ? FakeOsdAction.ApplyAndDisconnect : FakeOsdAction.Reply;
         };
 
@@ -60,43 +59,42 @@ public class OsdObjecterTests
         Assert.Equal([0, 1, 2, 3, 4], await cluster.Pool.ReadAsync("log").WaitAsync(WaitTimeout));
     }
 
-    /// <summary>
-    /// Time spent queued behind the client's other requests is not included, because the request cannot have been
-    /// applied then.
-    /// </summary>
-    [Fact]
-    public async Task A_resent_request_carries_the_time_since_it_was_first_sent()
+    /// <summary>A backoff shows that a copy was not executed.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_expired_write_becomes_a_new_request_if_no_copy_was_executed(bool isAfterBackoff)
     {
-        await using FakeCluster cluster = new(options: new ObjecterOptions { MaxInFlightOps = 1 });
-        TimeSpan queued = 5 * Hang.Limit;
-        using ManualResetEventSlim submitted = new();
-        uint ageMs = 0;
-        int seen = 0;
+        await using FakeCluster cluster = new();
+        Queue<FakeOsdAction> actions = new(isAfterBackoff ? [FakeOsdAction.BackOffFromObject] : []);
+        actions.Enqueue(FakeOsdAction.Expire);
+        List<OsdOp> received = [];
         cluster.Osds[cluster.GetPrimary("log")].ChooseAction = op =>
         {
-            switch (++seen)
-            {
-                case 1:
-                    submitted.Wait(WaitTimeout);
-
-                    // Simulate a slow OSD, so that the second request is queued in the client.
-                    cluster.Clock.Later = queued;
-                    return FakeOsdAction.Reply;
-                case 2:
-                    return FakeOsdAction.Disconnect;
-                default:
-                    ageMs = op.AgeMs;
-                    return FakeOsdAction.Reply;
-            }
+            received.Add(op);
+            return actions.TryDequeue(out FakeOsdAction action) ? action : FakeOsdAction.Reply;
         };
 
-        Task both = Task.WhenAll(
-            cluster.Pool.AppendAsync("log", new byte[1]),
-            cluster.Pool.AppendAsync("log", new byte[1])
+        await cluster.Pool.AppendAsync("log", new byte[] { 1 }).WaitAsync(WaitTimeout);
+        Assert.DoesNotContain(received, static op => op.IsResend);
+        Assert.True(received[^1].Id.Sequence > received[^2].Id.Sequence);
+        Assert.True(received[^1].Position > received[^2].Position);
+        Assert.Equal([1], await cluster.Pool.ReadAsync("log").WaitAsync(WaitTimeout));
+    }
+
+    [Fact]
+    public async Task An_expired_write_has_an_unknown_outcome_if_another_copy_may_have_been_executed()
+    {
+        await using FakeCluster cluster = new();
+        Queue<FakeOsdAction> actions = new([FakeOsdAction.ApplyAndDisconnect, FakeOsdAction.Expire]);
+        cluster.Osds[cluster.GetPrimary("log")].ChooseAction = _ =>
+            actions.TryDequeue(out FakeOsdAction action) ? action : FakeOsdAction.Reply;
+
+        CairnException e = await Assert.ThrowsAsync<CairnException>(() =>
+            cluster.Pool.AppendAsync("log", new byte[] { 1 }).WaitAsync(WaitTimeout)
         );
-        submitted.Set();
-        await both.WaitAsync(WaitTimeout);
-        Assert.InRange(ageMs, 1, queued.TotalMilliseconds / 2);
+        Assert.Equal(CairnStatus.OutcomeUnknown, e.Status);
+        Assert.Equal([1], await cluster.Pool.ReadAsync("log").WaitAsync(WaitTimeout));
     }
 
     [Fact]

@@ -65,6 +65,6 @@ public sealed class ResendPolicyTests
             PgpNum = 1,
             CrushRule = 0,
         };
-        return new(new PgId(1, 0), new PgMapping([osd], osd, [osd], osd), pool);
+        return new(new PgId(1, 0), new PgMapping([osd], osd, [osd], osd), pool, Epoch.None);
     }
 }

@@ -56,7 +56,7 @@ public sealed class StallDetectorTests
         new(1, new ObjectId(1, "", "o"), null, [new StatOp()], static _ => "")
         {
             SubmittedMs = sinceMs,
-            Target = new PgTarget(new PgId(1, pg), null!, null!),
+            Target = new PgTarget(new PgId(1, pg), null!, null!, Epoch.None),
         };
 
     private sealed class ListLogger(List<string> lines) : ILogger

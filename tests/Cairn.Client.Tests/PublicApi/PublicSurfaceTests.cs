@@ -30,7 +30,8 @@ public sealed class PublicSurfaceTests
     [Fact]
     public void Public_statuses_and_comparisons_have_the_same_values_as_the_internal_ones()
     {
-        AssertSame<OpStatus, CairnStatus>(static s => s != OpStatus.Ok);
+        // The objecter sends an expired write again, or reports that its outcome is unknown.
+        AssertSame<OpStatus, CairnStatus>(static s => s is not (OpStatus.Ok or OpStatus.Expired));
         AssertSame<Comparison, ValueComparison>(static _ => true);
     }
 

@@ -49,6 +49,7 @@ internal sealed class ObjectServiceClients(EntityIdentity identity, string first
         while (reply.Redirect is { } redirect)
         {
             Redirects++;
+            request.Op.Resent = redirect.Resent;
             reply = await GetClient(redirect.Address).OperateAsync(request);
         }
 

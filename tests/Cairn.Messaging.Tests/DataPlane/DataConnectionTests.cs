@@ -100,50 +100,6 @@ public class DataConnectionTests : IDisposable
         connection.Close();
     }
 
-    /// <summary>
-    /// Otherwise a PG that no longer remembers the request could treat it as new and execute it again.
-    /// </summary>
-    [Theory]
-    [InlineData(DataPlaneMode.Crc)]
-    [InlineData(DataPlaneMode.Secure)]
-    public async Task The_age_of_a_request_includes_its_time_in_transit(DataPlaneMode mode)
-    {
-        const uint TransitMs = 10_000;
-        LaterClock clock = new();
-        RecordingHandler server = new();
-        await using DataListener listener = new(
-            _cluster.CreateOptions(Osd, mode) with
-            {
-                Time = clock,
-            },
-            new IPEndPoint(IPAddress.Loopback, 0),
-            _ => server,
-            _ => null,
-            NullLogger.Instance
-        );
-        DataConnection connection = await ConnectAsync(mode, listener.Address, Osd, new RecordingHandler());
-        OsdOp append = new(
-            new RequestId(1, 1),
-            new PgId(1, 0),
-            new ObjectId(1, "", "o"),
-            new Epoch(1),
-            [new AppendOp(Bytes(1))]
-        );
-
-        // For the OSD, everything arrives this much later than it was sent.
-        clock.Later = TimeSpan.FromMilliseconds(TransitMs);
-        foreach (FirstSendTime? firstSent in new FirstSendTime?[] { null, FirstSendTime.Now(TimeProvider.System) })
-        {
-            connection.Send(new OsdOpFrame(append) { FirstSent = firstSent });
-            uint ageMs = Assert.IsType<OsdOpFrame>((await server.NextAsync()).Frame).Op.AgeMs;
-            // The estimate omits 0.1% for clock drift, plus rounding: both ends count integer milliseconds, starting at
-            // 1.
-            Assert.InRange(ageMs, TransitMs - (TransitMs / 500), uint.MaxValue);
-        }
-
-        connection.Close();
-    }
-
     /// <summary>It is sent from its file if the connection supports sendfile, and is otherwise read first.</summary>
     [Theory]
     [InlineData(DataPlaneMode.Crc)]

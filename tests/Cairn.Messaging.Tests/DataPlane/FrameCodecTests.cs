@@ -96,21 +96,19 @@ public class FrameCodecTests
         )
         {
             Backoff = 300,
-            AgeMs = uint.MaxValue,
+            IsResend = true,
+            Position = new Eversion(new Epoch(76), ulong.MaxValue),
+            Predecessor = 11,
             SnapshotEpoch = new Epoch(78),
         };
         OsdOp decoded = Assert.IsType<OsdOpFrame>(RoundTrip(new OsdOpFrame(op))).Op;
         Assert.Equal(
-            (op.Id, op.Pg, op.Object, op.MapEpoch, op.RequiredEpoch, op.Backoff, op.AgeMs),
-            (
-                decoded.Id,
-                decoded.Pg,
-                decoded.Object,
-                decoded.MapEpoch,
-                decoded.RequiredEpoch,
-                decoded.Backoff,
-                decoded.AgeMs
-            )
+            (op.Id, op.Pg, op.Object, op.MapEpoch, op.RequiredEpoch, op.Backoff),
+            (decoded.Id, decoded.Pg, decoded.Object, decoded.MapEpoch, decoded.RequiredEpoch, decoded.Backoff)
+        );
+        Assert.Equal(
+            (op.IsResend, op.Position, op.Predecessor),
+            (decoded.IsResend, decoded.Position, decoded.Predecessor)
         );
         Assert.Equal(3, decoded.Steps.Count);
         Assert.Equal(Describe(step), Describe(decoded.Steps[1]));
@@ -176,12 +174,15 @@ public class FrameCodecTests
             new Eversion(new Epoch(3), 4),
             results,
             "step 3: no"
-        );
+        )
+        {
+            Position = new Eversion(new Epoch(5), 6),
+        };
         Frame frame = new OsdOpReplyFrame(reply);
         OsdOpReply decoded = Assert.IsType<OsdOpReplyFrame>(RoundTrip(frame)).Reply;
         Assert.Equal(
-            (reply.Id, reply.Status, reply.Version, reply.Message),
-            (decoded.Id, decoded.Status, decoded.Version, decoded.Message)
+            (reply.Id, reply.Status, reply.Version, reply.Message, reply.Position),
+            (decoded.Id, decoded.Status, decoded.Version, decoded.Message, decoded.Position)
         );
         Assert.Equal(results.Select(Describe), decoded.Results.Select(Describe));
         (byte[] header, byte[] payload) = Encode(frame);

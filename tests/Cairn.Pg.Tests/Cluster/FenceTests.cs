@@ -72,7 +72,7 @@ public sealed class FenceTests
     public void A_waiting_resent_write_is_not_applied_after_its_client_is_blocklisted()
     {
         _cluster.Down([1, 2], [0]);
-        ulong waiting = _cluster.Resend(99, ageMs: 1000, "a", new WriteFullOp("old"u8.ToArray()));
+        ulong waiting = _cluster.ResendMarked(99, "a", new WriteFullOp("old"u8.ToArray()));
         Blocklist();
         Assert.Equal("", GetContentAfterRecovery());
         Assert.Equal(OpStatus.Blocklisted, _cluster.FindReply(waiting)?.Status);
@@ -97,7 +97,7 @@ public sealed class FenceTests
         _cluster.Run();
         _cluster.Down(0, 1, 2);
         _cluster.RunFor(3000);
-        _cluster.Resend(sequence, ageMs: 3000, "a", new AppendOp("x"u8.ToArray()));
+        _cluster.ResendMarked(sequence, "a", new AppendOp("x"u8.ToArray()));
         _cluster.Run();
         Assert.Equal("x", _cluster.Read("a"));
     }

@@ -110,7 +110,8 @@ public sealed class MainPathTests
             [0, 1, 2]
         );
         cluster.Run();
-        ulong lost = cluster.Submit("child's", new AppendOp("x"u8.ToArray())); // Its hash maps it to a split child.
+        OsdOp original = cluster.CreateOp("child's", new AppendOp("x"u8.ToArray())); // A split moves it to a child.
+        ulong lost = cluster.Send(original);
         cluster.RunFor(1000);
         if (after == "a primary that was down")
         {
@@ -148,15 +149,15 @@ public sealed class MainPathTests
         }
 
         cluster.RunFor(5000);
-        cluster.Resend(lost, 60_000, "child's", new AppendOp("x"u8.ToArray()));
+        cluster.Send(original with { IsResend = true });
         cluster.RunFor(1000);
         Assert.Equal(OpStatus.OutcomeUnknown, cluster.FindReply(lost)!.Status);
-        cluster.Resend(lost, "child's", new AppendOp("x"u8.ToArray())); // A duplicate that was in transit all along.
+        cluster.Send(original); // A duplicate that was in transit all along.
         cluster.RunFor(1000);
         Assert.Equal("x", cluster.Read("child's"));
 
         // Nothing has been trimmed since it was first sent.
-        ulong late = cluster.Resend(1000, 500, "child's", new AppendOp("y"u8.ToArray()));
+        ulong late = cluster.Send(cluster.CreateOp("child's", new AppendOp("y"u8.ToArray())) with { IsResend = true });
         cluster.RunFor(1000);
         Assert.Equal(OpStatus.Ok, cluster.FindReply(late)!.Status);
         Assert.Equal("xy", cluster.Read("child's"));
@@ -192,7 +193,8 @@ public sealed class MainPathTests
         cluster.Osds[0].ClockSkewMs = deadAheadMs;
         cluster.Osds[1].ClockSkewMs = nextAheadMs;
         cluster.Run();
-        ulong lost = cluster.Submit("a", new AppendOp("x"u8.ToArray()));
+        OsdOp original = cluster.CreateOp("a", new AppendOp("x"u8.ToArray()));
+        ulong lost = cluster.Send(original);
         for (int i = 0; i < 40; i++)
         {
             cluster.Write("b", $"{i}");
@@ -201,18 +203,17 @@ public sealed class MainPathTests
 
         cluster.Down(0, 1, 2);
         cluster.RunFor(1000);
-        cluster.Resend(lost, 5_000, "a", new AppendOp("x"u8.ToArray()));
+        cluster.Send(original with { IsResend = true });
 
         // In flight when the primary failed.
-        ulong late = cluster.Resend(1000, 1_500, "b", new AppendOp("y"u8.ToArray()));
+        ulong late = cluster.Send(cluster.CreateOp("b", new AppendOp("y"u8.ToArray())) with { IsResend = true });
         cluster.RunFor(1000);
         Assert.Equal((OpStatus.OutcomeUnknown, "x"), (cluster.FindReply(lost)!.Status, cluster.Read("a")));
         Assert.Equal((OpStatus.Ok, "39y"), (cluster.FindReply(late)!.Status, cluster.Read("b")));
     }
 
-    /// <summary>It was resent while the primary was stalled, and carries its age at that time.</summary>
     [Fact]
-    public void The_age_of_a_request_includes_the_time_that_the_primary_was_stalled()
+    public void A_write_that_was_resent_while_the_primary_was_stalled_is_not_applied_again()
     {
         var cluster = new TestCluster(
             3,
@@ -227,7 +228,8 @@ public sealed class MainPathTests
             [0, 1, 2]
         );
         cluster.Run();
-        ulong lost = cluster.Submit("a", new AppendOp("x"u8.ToArray()));
+        OsdOp original = cluster.CreateOp("a", new AppendOp("x"u8.ToArray()));
+        ulong lost = cluster.Send(original);
         for (int i = 0; i < 40; i++)
         {
             cluster.Write("b", $"{i}");
@@ -235,7 +237,7 @@ public sealed class MainPathTests
         }
 
         cluster.RunFor(10_000, 10_000);
-        cluster.Resend(lost, 2_100, "a", new AppendOp("x"u8.ToArray()));
+        cluster.Send(original with { IsResend = true });
         cluster.Run();
         Assert.Equal((OpStatus.OutcomeUnknown, "x"), (cluster.FindReply(lost)!.Status, cluster.Read("a")));
     }

@@ -87,7 +87,7 @@ public sealed class MissingLocatorTests
         );
         const ulong Done = 1;
         cluster.Replies.Clear();
-        cluster.Resend(Done, 3000, "a", new AppendOp("!"u8.ToArray()));
+        cluster.ResendMarked(Done, "a", new AppendOp("!"u8.ToArray()));
         Assert.Null(cluster.FindReply(Done));
         for (int i = 0; i < 50; i++)
         {

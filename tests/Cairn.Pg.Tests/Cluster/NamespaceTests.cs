@@ -32,7 +32,7 @@ public sealed class NamespaceTests
         Assert.Equal(OpStatus.Ok, _cluster.Write("a", "mine").Status);
         _cluster.Down([1, 2], [0]);
         ulong waiting = _cluster.Submit("a", new WriteFullOp("late"u8.ToArray()));
-        ulong resent = _cluster.Resend(99, ageMs: 1000, "a", new AppendOp("later"u8.ToArray()));
+        ulong resent = _cluster.ResendMarked(99, "a", new AppendOp("later"u8.ToArray()));
         _cluster.Run();
         Assert.Null(_cluster.FindReply(waiting));
         Acquire(8);

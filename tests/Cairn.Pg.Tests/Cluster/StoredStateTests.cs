@@ -95,7 +95,12 @@ public sealed class StoredStateTests
         string.Join(
             '\n',
             [
-                $"{info.LastUpdate} {info.LogTail} {info.ObjectCount} {info.Bytes} {log.Head} {log.Tail} {log.HasUntrackedRequests}",
+                $"{info.LastUpdate} {info.LogTail} {info.ObjectCount} {info.Bytes} {log.Head} {log.Tail}",
+                log.Floors.ToSnapshot().Horizon.ToString(),
+                .. log
+                    .Floors.ToSnapshot()
+                    .Floors.Select(static floor => floor.ToString())
+                    .Order(StringComparer.Ordinal),
                 .. Enumerable.Range(0, log.Count).Select(i => log[i].ToString()),
                 .. missing.Items.Select(static m => m.ToString()),
             ]

@@ -380,20 +380,33 @@ internal sealed class TestCluster
     /// </summary>
     public ulong Submit(string name, params ObjectOp[] steps) => Resend(++_sequence, name, steps);
 
-    public ulong Resend(ulong sequence, string name, params ObjectOp[] steps) => Resend(sequence, 0, name, steps);
+    public ulong Resend(ulong sequence, string name, params ObjectOp[] steps) => Send(CreateOp(sequence, name, steps));
 
-    public ulong Resend(ulong sequence, uint ageMs, string name, params ObjectOp[] steps)
+    /// <summary>Sends a request that is marked as a resend.</summary>
+    public ulong ResendMarked(ulong sequence, string name, params ObjectOp[] steps) =>
+        Send(CreateOp(sequence, name, steps) with { IsResend = true });
+
+    /// <summary>Creates a request with a new sequence number, without sending it.</summary>
+    public OsdOp CreateOp(string name, params ObjectOp[] steps) => CreateOp(++_sequence, name, steps);
+
+    /// <summary>Delivers a copy of a request to its current primary, as a client with the current map would.</summary>
+    public ulong Send(OsdOp op)
+    {
+        uint pgNum = Map.Pools[PoolId].PgNum;
+        PgId pg = new(PoolId, ObjectHash.StableMod(op.Object!.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum)));
+        OsdOp copy = op with { Pg = pg, MapEpoch = Map.Epoch };
+        Primary.Handle(GetCopy(pg, Primary.Id.Value), new ClientOp(copy, (long)op.Id.Sequence, Client));
+        return op.Id.Sequence;
+    }
+
+    private OsdOp CreateOp(ulong sequence, string name, ObjectOp[] steps)
     {
         ObjectId id = GetObjectId(name).AtSnapshot(Snapshot);
-        uint pgNum = Map.Pools[PoolId].PgNum;
-        PgId pg = new(PoolId, ObjectHash.StableMod(id.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum)));
-        var op = new OsdOp(new RequestId(ClientId, sequence), pg, id, Map.Epoch, steps)
+        return new OsdOp(new RequestId(ClientId, sequence), Pg, id, Map.Epoch, steps)
         {
-            AgeMs = ageMs,
+            Position = new Eversion(Map.Epoch, 0),
             PoolIdentity = PoolIdentity,
         };
-        Primary.Handle(GetCopy(pg, Primary.Id.Value), new ClientOp(op, (long)sequence, Client));
-        return sequence;
     }
 
     /// <summary>Submits an operation on the PG rather than on an object.</summary>

@@ -132,15 +132,23 @@ public sealed class LogMergerTests
         Assert.Equal(OpStatus.Exists, done.Status);
     }
 
+    [Fact]
+    public void Dups_without_a_request_id_are_not_merged()
+    {
+        PgLog log = PgLog.From(new LogSegment(V(1, 2), V(1, 3), [Modify("a", 1, 3)], []));
+        Assert.Empty(log.MergeDups([new DupEntry(V(1, 1), default, OpStatus.Ok)]));
+        Assert.Single(log.MergeDups([new DupEntry(V(1, 2), new RequestId(9, 9), OpStatus.Ok)]));
+    }
+
     /// <summary>
     /// The store keys dups by version, so such a dup would overwrite an entry that is not trimmed locally.
     /// </summary>
     [Fact]
-    public void Dups_without_a_request_id_are_not_merged()
+    public void Dups_after_the_tail_are_not_merged()
     {
         PgLog log = CreateLog(Modify("a", 1, 1));
         Assert.Empty(log.MergeDups([new DupEntry(V(1, 1), default, OpStatus.Ok)]));
-        Assert.Single(log.MergeDups([new DupEntry(V(1, 0), new RequestId(9, 9), OpStatus.Ok)]));
+        Assert.Empty(log.MergeDups([new DupEntry(V(1, 1), new RequestId(9, 9), OpStatus.Ok)]));
     }
 
     [Fact]
@@ -172,9 +180,9 @@ public sealed class LogMergerTests
     public void A_trimmed_request_is_tracked_until_the_dup_limit_is_reached()
     {
         PgLog log = CreateLog([.. Enumerable.Range(1, 10).Select(i => Modify($"o{i}", 1, (ulong)i))]);
-        Assert.Null(log.TrimTo(V(1, 5), dupsTracked: 10));
+        Assert.Null(log.TrimTo(V(1, 5), new PgOptions { DupsTracked = 10 }, new Epoch(1)));
         Assert.True(log.TryFindRequest(new RequestId(1, 1), out _));
-        Assert.Equal(V(1, 2), log.TrimTo(V(1, 6), dupsTracked: 8));
+        Assert.Equal(V(1, 2), log.TrimTo(V(1, 6), new PgOptions { DupsTracked = 8 }, new Epoch(1)));
         Assert.False(log.TryFindRequest(new RequestId(1, 2), out _));
         Assert.True(log.TryFindRequest(new RequestId(1, 3), out _));
     }

@@ -7,6 +7,8 @@ namespace Cairn.Pg.Tests.Log;
 
 public sealed class LogSlotQueueTests
 {
+    private static readonly PgOptions DefaultOptions = new();
+
     // Compares the log with a plain list under random appends, trims and rewinds.
     [Theory]
     [InlineData(1)]
@@ -40,7 +42,11 @@ public sealed class LogSlotQueueTests
             if (random.Next(3) == 0 && all.Count > dups)
             {
                 dups = random.Next(dups, all.Count) + 1;
-                Eversion? forgotten = log.TrimTo(all[dups - 1].Version, 700);
+                Eversion? forgotten = log.TrimTo(
+                    all[dups - 1].Version,
+                    new PgOptions { DupsTracked = 700 },
+                    new Epoch(1)
+                );
                 int gone = Math.Min(dups, Math.Max(0, all.Count - 700));
                 Assert.Equal(gone == 0 ? null : all[gone - 1].Version, forgotten);
                 all.RemoveRange(0, gone);
@@ -117,7 +123,7 @@ public sealed class LogSlotQueueTests
         {
             if (version % 100 == 0 && version > 500)
             {
-                log.TrimTo(V(version - 500), 3000);
+                log.TrimTo(V(version - 500), DefaultOptions, new Epoch(1));
             }
         }
     }

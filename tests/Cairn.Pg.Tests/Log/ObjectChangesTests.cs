@@ -82,7 +82,7 @@ public sealed class ObjectChangesTests
         Assert.True(log.GetChangesBetween(Id("a"), V(1, 1), V(1, 5)).IsAll);
         Assert.True(log.GetChangesBetween(Id("b"), V(1, 1), V(1, 3)).IsAll);
         Assert.True(log.GetChangesBetween(Id("a"), V(1, 9), V(1, 3)).IsAll);
-        log.TrimTo(V(1, 2), dupsTracked: 10);
+        log.TrimTo(V(1, 2), new PgOptions { DupsTracked = 10 }, new Maps.Epoch(1));
         Assert.True(log.GetChangesBetween(Id("a"), V(1, 1), V(1, 3)).IsAll);
         Assert.Equal([new DataRange(6, 8)], log.GetChangesBetween(Id("a"), V(1, 2), V(1, 3)).Data);
     }

@@ -31,26 +31,42 @@ public sealed class PgLogTests
         Assert.True(latest.IsDelete);
     }
 
-    /// <summary>
-    /// A request that is not in the log was never executed if it is younger than all requests that were dropped.
-    /// </summary>
-    [Fact]
-    public void The_log_knows_the_age_of_the_requests_that_it_dropped()
+    [Theory]
+    [InlineData(1)]
+    [InlineData(7)]
+    [InlineData(200)]
+    public void Every_request_stays_in_the_log_or_covered_by_a_bounded_number_of_floors(int clients)
     {
+        PgOptions options = new() { DupsTracked = 30, ClientsTracked = 10 };
+        Epoch epoch = new(5);
         PgLog log = new();
         for (ulong version = 1; version <= 200; version++)
         {
-            log.Now = new PgTime((long)version * 1000, 0);
-            log.Append(CreateEntry(LogEntryKind.Modify, version));
-            if (log.Count >= 15 && log.TrimTo(log.GetVersionAt(4), dupsTracked: 30) is { Version: var forgotten })
+            log.Append(CreateEntry(LogEntryKind.Modify, version) with { Request = GetRequest(version) });
+            if (log.Count >= 15)
             {
-                long ageMs = (long)(version - forgotten) * 1000;
-                Assert.False(log.CanDetectDupsWithin(ageMs));
-                Assert.True(log.CanDetectDupsWithin(ageMs * 3 / 4));
+                log.TrimTo(log.GetVersionAt(4), options, epoch);
             }
 
-            Assert.Equal(version < 35, log.CanDetectDupsWithin(long.MaxValue / 2));
+            for (ulong earlier = 1; earlier <= version; earlier++)
+            {
+                bool isCovered = log.Floors.Covers(GetRequest(earlier), new Eversion(epoch, earlier - 1));
+                Assert.NotEqual(log.TryFindRequest(GetRequest(earlier), out _), isCovered);
+            }
+
+            Assert.InRange(log.Floors.Count, 0, options.ClientsTracked);
         }
+
+        RequestId GetRequest(ulong version) => new(version % (ulong)clients, version);
+    }
+
+    [Fact]
+    public void A_client_cannot_raise_the_floor_of_another_entity()
+    {
+        RequestFloors floors = new();
+        floors.Add(new DupEntry(new Eversion(new Epoch(1), 1), new RequestId(7, 1000, Sender: 1)), new Epoch(1));
+        Assert.True(floors.Covers(new RequestId(7, 5, Sender: 1), Eversion.Zero));
+        Assert.False(floors.Covers(new RequestId(7, 5, Sender: 2), Eversion.Zero));
     }
 
     private static LogEntry CreateEntry(LogEntryKind kind, ulong version) =>

@@ -146,7 +146,7 @@ public sealed class PgMessageCodecTests
         ];
         LogSegment sent = new(V(16, 2), V(16, 3), [entry], dups)
         {
-            Ages = [new RequestAge(0, 90_001), new RequestAge(3, 17)],
+            Dropped = new DroppedRequests(V(14, 9), [new ClientFloor(new RequestId(2, 90_001, Sender: 5), V(15, 17))]),
         };
 
         var decoded = (PgLogReply)RoundTrip(
@@ -154,7 +154,8 @@ public sealed class PgMessageCodecTests
         );
         Assert.Equal(sent.Entries, decoded.Log.Entries);
         Assert.Equal(sent.Dups, decoded.Log.Dups);
-        Assert.Equal(sent.Ages, decoded.Log.Ages);
+        Assert.Equal(sent.Dropped.Horizon, decoded.Log.Dropped.Horizon);
+        Assert.Equal(sent.Dropped.Floors, decoded.Log.Dropped.Floors);
     }
 
     [Fact]

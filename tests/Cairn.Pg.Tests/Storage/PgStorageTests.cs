@@ -143,12 +143,15 @@ public sealed class PgStorageTests
         byte[] wallClockThenAges = [0x80, 0x80, 0x01, 0, 100];
         StoreTransaction transaction = new StoreTransaction()
             .Add(new SetLog(V(3, 1), dupWithoutSender))
-            .Add(new SetMeta(MetaKeys.TrimmedAges, wallClockThenAges));
+            .Add(new SetMeta(MetaKeys.LegacyRequestAges, wallClockThenAges));
         SaveInfo(head: V(3, 1), tail: V(3, 1), objects: 0, bytes: 0, transaction);
 
         PgLog log = PgStorage.Read(_store, Pg).Log;
         Assert.Equal(new DupEntry(V(3, 1), new RequestId(9, 4)), Assert.Single(log.ListDups()));
-        Assert.Equal(new RequestAge(UpTo: 0, AgeMs: 50), log.Ages[0]);
+
+        // The requests that release 0.1 has dropped had no position.
+        Assert.True(log.Floors.Covers(new RequestId(9, 3), Eversion.Zero));
+        Assert.False(log.Floors.Covers(new RequestId(8, 1), V(3, 0)));
     }
 
     private static StoreTransaction CreateDupTransaction(Eversion version)

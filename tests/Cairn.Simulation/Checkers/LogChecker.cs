@@ -12,8 +12,8 @@ namespace Cairn.Simulation.Checkers;
 
 /// <summary>
 /// Checks that the stored PG logs match the history: they are identical on all replicas, contain no request twice,
-/// contain every acknowledged write as far back as they reach, agree with the stored objects, and have all the dups of
-/// the running PGs.
+/// contain every acknowledged write as far back as they reach and cover the older ones, agree with the stored objects,
+/// and have all the dups of the running PGs.
 /// </summary>
 /// <param name="checksAcknowledged">
 /// Whether acknowledged writes must be in the logs. This is false if disks that held the only replica were lost.
@@ -75,6 +75,7 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
             StoredPg stored = PgStorage.Read(store, copy);
             List<string> ofReplica = [];
             ofReplica.AddRange(FindRepeatedRequests(stored.Log));
+            ofReplica.AddRange(FindUncoveredWrites(stored.Log, acknowledged));
             ofReplica.AddRange(CheckObjects(store, copy, stored));
             ofReplica.AddRange(CheckStatistics(store, copy, stored));
             if (firstLog is not null)
@@ -86,7 +87,6 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
             if (running is not null)
             {
                 ofReplica.AddRange(FindUnstoredDups(running.Group.Core.Log, stored.Log));
-                ofReplica.AddRange(FindImpossibleAges(running.Group.Core.Log, simCluster.Events.NowMs));
             }
 
             problems.AddRange(ofReplica.Select(problem => $"{osd}: {problem}"));
@@ -169,13 +169,9 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
     /// </summary>
     private static IEnumerable<string> FindUnstoredDups(PgLog running, PgLog stored)
     {
-        List<DupEntry> storedDups = stored.ListDups();
         foreach (DupEntry dup in running.ListDups())
         {
-            // The store trims dups by version and the PG by count, so they can disagree about the oldest. A log that
-            // knows that it has dropped requests rejects a resend that may be one of them.
-            bool isTrimmed = stored.HasUntrackedRequests && storedDups.Count > 0 && dup.Version < storedDups[0].Version;
-            if (dup.Request != default && !isTrimmed && !stored.TryFindRequest(dup.Request, out _))
+            if (dup.Request != default && !stored.TryFindRequest(dup.Request, out _))
             {
                 yield return $"a restart would forget that request {dup.Request} was executed as {dup.Version}";
             }
@@ -183,18 +179,21 @@ public sealed class LogChecker(bool checksAcknowledged) : IChecker
     }
 
     /// <summary>
-    /// Finds request ages that exceed the length of the run, as ages taken from wall clocks would. A request that seems
-    /// older than it is may be executed twice.
+    /// Finds the acknowledged writes that a replica neither has a record of nor covers with a floor or its horizon. As
+    /// the primary, it would execute a late copy of such a write again.
     /// </summary>
-    private static IEnumerable<string> FindImpossibleAges(PgLog running, long runMs)
+    private static IEnumerable<string> FindUncoveredWrites(PgLog log, IEnumerable<Operation> acknowledged)
     {
-        long maxDriftMs = runMs / PgTime.DriftDivisor;
-        foreach (RequestAge age in running.Ages)
+        IEnumerable<DupEntry> records = log.ListDups().Concat(GetEntries(log).Select(static entry => entry.ToDup()));
+        HashSet<RequestId> recorded = [.. records.Select(static record => record.Request with { Sender = 0 })];
+        DroppedRequests dropped = log.Floors.ToSnapshot();
+        foreach (Operation operation in acknowledged.Where(o => !recorded.Contains(o.Id)))
         {
-            if (age.AgeMs > runMs + maxDriftMs)
+            RequestId id = operation.Id;
+            bool hasFloor = dropped.Floors.Any(f => f.Highest.Client == id.Client && f.Highest.Sequence >= id.Sequence);
+            if (!hasFloor && operation.Reply!.Version > dropped.Horizon)
             {
-                yield return $"the requests up to version {age.UpTo} seem {age.AgeMs} ms old, "
-                    + $"but the run began {runMs} ms ago";
+                yield return $"it would apply a late copy of {OperationFormatter.Format(operation)}";
             }
         }
     }

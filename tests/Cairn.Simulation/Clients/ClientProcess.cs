@@ -122,6 +122,15 @@ public sealed class ClientProcess : INetworkNode, IMapSubscriber, IClientEnviron
 
     public void Thaw() => _context.Thaw();
 
+    /// <inheritdoc cref="SimConnection.StallRequests"/>
+    public void StallRequests(long untilUs)
+    {
+        foreach (SimConnection connection in _connections)
+        {
+            connection.StallRequests(untilUs);
+        }
+    }
+
     public void OnMaps(IReadOnlyList<OsdMap> maps, MapVersion? past, Epoch oldest) =>
         Run(() => _monitors.OnMaps(maps, past));
 

@@ -2,6 +2,7 @@ using Cairn.Client.Objecter;
 using Cairn.Maps.Auth;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
+using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Network;
@@ -27,6 +28,14 @@ public sealed class SimConnection : IDataConnection, IClientLink
     private readonly int _osdProcessNumber;
     private readonly TaskCompletionSource<IDataConnection> _established = new();
     private readonly TaskCompletionSource _closed = new();
+
+    /// <summary>The requests that the OSD has rejected, which it thereby promises not to execute.</summary>
+    private readonly HashSet<RequestId> _rejected = [];
+
+    /// <summary>The requests that the OSD has received twice although they were sent once.</summary>
+    private readonly HashSet<RequestId> _duplicated = [];
+
+    private long _stalledUntilUs;
     private bool _losesRequests;
     private bool _losesReplies;
     private int _unanswered;
@@ -62,9 +71,8 @@ public sealed class SimConnection : IDataConnection, IClientLink
         }
 
         OsdOp op = WireCopy.Create((OsdOpFrame)frame);
-        long sentUs = _simCluster.Events.NowUs;
         _unanswered++;
-        SendToOsd(() => OnRequestArrived(op, sentUs));
+        SendToOsd(() => OnRequestArrived(op));
         return true;
     }
 
@@ -91,6 +99,15 @@ public sealed class SimConnection : IDataConnection, IClientLink
     /// <summary>Sends a frame from the OSD to the client.</summary>
     internal void Reply(Frame frame)
     {
+        if (frame is OpRejectedFrame rejection)
+        {
+            _rejected.Add(rejection.Id);
+            if (_duplicated.Contains(rejection.Id))
+            {
+                LoseReplies();
+            }
+        }
+
         EncodedFrame encoded = WireCopy.Encode(frame);
         SendToClient(() => Receive(encoded));
     }
@@ -103,6 +120,12 @@ public sealed class SimConnection : IDataConnection, IClientLink
     }
 
     internal void Reset() => Close(new IOException("connection reset"));
+
+    /// <summary>
+    /// Holds back requests on their way to the OSD until the given time. The client gives up on the connection long
+    /// before that, and resends them on another one.
+    /// </summary>
+    internal void StallRequests(long untilUs) => _stalledUntilUs = Math.Max(_stalledUntilUs, untilUs);
 
     private void NotifyClosed(Exception? closeReason)
     {
@@ -118,25 +141,44 @@ public sealed class SimConnection : IDataConnection, IClientLink
         _closed.SetResult();
     }
 
-    private void OnRequestArrived(OsdOp op, long sentUs)
+    private void OnRequestArrived(OsdOp op)
     {
-        PassToOsd(op, sentUs);
+        long stallUs = _stalledUntilUs - _simCluster.Events.NowUs;
+        if (stallUs > 0)
+        {
+            _simCluster.Events.Schedule(stallUs, () => DeliverStalledRequest(op));
+            ScheduleReset();
+            return;
+        }
+
+        _osd.Process!.OnClientOp(op, this);
         if (_random.NextBool(_simCluster.Options.LateCopyShare))
         {
-            ScheduleLateCopy(op, sentUs);
+            long delayUs = _random.NextInRange(LateCopyMinUs, LateCopyMaxUs);
+            _simCluster.Events.Schedule(delayUs, () => _osd.Run(() => DeliverLateCopy(op)));
         }
     }
 
-    private void ScheduleLateCopy(OsdOp op, long sentUs)
+    private void DeliverStalledRequest(OsdOp op)
     {
-        long delayUs = _random.NextInRange(LateCopyMinUs, LateCopyMaxUs);
-        _simCluster.Events.Schedule(delayUs, () => _osd.Run(() => PassToOsd(op, sentUs)));
+        if (_osd.ProcessNumber == _osdProcessNumber)
+        {
+            _osd.Run(() => _osd.Process!.OnClientOp(op, this));
+        }
     }
 
-    private void PassToOsd(OsdOp op, long sentUs)
+    /// <summary>
+    /// Delivers a request a second time. A real connection never does that, and clients rely on it in one respect: a
+    /// rejection is about the only copy that was sent. A rejected request is therefore not duplicated, and the
+    /// connection fails if a duplicated one is rejected.
+    /// </summary>
+    private void DeliverLateCopy(OsdOp op)
     {
-        long transitMs = (_simCluster.Events.NowUs - sentUs) / 1000;
-        _osd.Process!.OnClientOp(op.WithDelay(transitMs), this);
+        if (!_rejected.Contains(op.Id))
+        {
+            _duplicated.Add(op.Id);
+            _osd.Process!.OnClientOp(op, this);
+        }
     }
 
     /// <summary>Passes a frame to the client in a pooled buffer, which the client must release.</summary>

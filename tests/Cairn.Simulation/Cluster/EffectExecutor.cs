@@ -76,6 +76,11 @@ public sealed class EffectExecutor(
             simCluster.Authorization.OnReply(simOsd.Id, map, request, reply);
         }
 
+        if (simCluster.IsSelfContained)
+        {
+            simCluster.Executions.OnReply(simCluster, request.Op, reply);
+        }
+
         Volumes.VolumeWorkload.CountReply(simCluster, request.Op, reply);
         request.Connection.Reply(new OsdOpReplyFrame(reply));
     }

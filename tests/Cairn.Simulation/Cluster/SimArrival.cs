@@ -18,4 +18,4 @@ public abstract record SimArrival : IPendingItem
 
 public sealed record MessageArrival(OsdId From, PgMessage Message) : SimArrival;
 
-public sealed record OpArrival(OsdOp Op, IClientLink Connection, long ArrivedMs) : SimArrival;
+public sealed record OpArrival(OsdOp Op, IClientLink Connection) : SimArrival;

@@ -86,6 +86,8 @@ public sealed class SimCluster
 
     public DurabilityChecker Durability { get; } = new();
 
+    public AtMostOnceChecker Executions { get; } = new();
+
     public ScrubChecker Scrubs { get; } = new();
 
     public FencingChecker Fences { get; } = new();

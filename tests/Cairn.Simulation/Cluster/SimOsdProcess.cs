@@ -199,8 +199,7 @@ public sealed class SimOsdProcess
         }
     }
 
-    public void OnClientOp(OsdOp op, IClientLink from) =>
-        GetShard(op.Pg).Receive(new OpArrival(op, from, Now.MonotonicMs));
+    public void OnClientOp(OsdOp op, IClientLink from) => GetShard(op.Pg).Receive(new OpArrival(op, from));
 
     /// <summary>
     /// Fetches past maps for a PG of which this OSD is the primary but has no replica. The request is retried until it

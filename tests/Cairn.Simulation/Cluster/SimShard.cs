@@ -291,10 +291,7 @@ public sealed class SimShard
         {
             int token = _simCluster.Requests.Count;
             _simCluster.Requests.Add(arrival);
-
-            long waitedMs = _process.Now.MonotonicMs - arrival.ArrivedMs;
-            OsdOp op = arrival.Op.WithDelay(waitedMs);
-            Feed(host!, new ClientOp(op, token, rights));
+            Feed(host!, new ClientOp(arrival.Op, token, rights));
         }
         else if (refusal is not null)
         {
@@ -325,6 +322,7 @@ public sealed class SimShard
         if (host.LastHead != Eversion.Zero && map is not null)
         {
             _simCluster.Fences.OnHandled(_simCluster, map, pg, host.LastHead);
+            _simCluster.Executions.OnHandled(pg, host.LastHead);
             _simCluster.Authorization.OnHandled(_simCluster, map, pg, host.LastHead);
         }
 

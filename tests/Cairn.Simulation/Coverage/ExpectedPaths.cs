@@ -100,6 +100,8 @@ public static class ExpectedPaths
         Common("path", "clone outlives its parent's snapshot"),
         Common("path", "write to a volume fenced"),
         Common("path", "read of a volume fenced"),
+        Rare("path", "write refused: Expired"),
+        Rare("path", "write refused: OutcomeUnknown"),
         Common("volume", "open handle invalidated"),
         Common("volume", "handle of a dead process expired"),
         Common("volume", "handle of a live process expired"),

@@ -17,6 +17,7 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
 
     private readonly Dictionary<ulong, PendingOp> _inFlight = [];
     private readonly LinkedList<PendingOp> _waiting = [];
+    private readonly ObjectOpOrder _objectOrder = new();
 
     /// <summary>
     /// Abandoned operations whose data has not been sent yet. They still count against the budget, or a caller that
@@ -45,15 +46,29 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
     public IEnumerable<PendingOp> All => _inFlight.Values.Concat(_waiting);
 
     /// <summary>The operations in flight, in submission order.</summary>
-    public IOrderedEnumerable<PendingOp> InOrder => _inFlight.Values.OrderBy(static op => op.Sequence);
+    public IOrderedEnumerable<PendingOp> InOrder => _inFlight.Values.OrderBy(static op => op.Order);
 
     public PendingOp? Find(ulong sequence) => _inFlight.GetValueOrDefault(sequence);
+
+    /// <inheritdoc cref="ObjectOpOrder.FindPredecessor"/>
+    public ulong FindPredecessor(PendingOp op) => _objectOrder.FindPredecessor(op);
+
+    /// <summary>Makes an operation in flight a new request. It keeps its place in the order of submission.</summary>
+    public void Renumber(PendingOp op)
+    {
+        Invariant.Require(!op.IsResend, $"operation {op.Sequence} gets a new ID although it may have been executed");
+
+        _inFlight.Remove(op.Sequence);
+        op.Sequence = _nextSequence++;
+        _inFlight.Add(op.Sequence, op);
+    }
 
     /// <summary>Assigns the operation a sequence number and charges it to the budget.</summary>
     /// <returns>False if the operation was queued until <see cref="TryAdmitNext"/> finds capacity for it.</returns>
     public bool TryAdmit(PendingOp op)
     {
         op.Sequence = _nextSequence++;
+        op.Order = op.Sequence;
 
         // An operation queues behind earlier ones even if there is capacity for it.
         bool isBudgetBusy = _waiting.Count > 0 || !HasCapacity(op);
@@ -95,6 +110,7 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         bool wasInFlight = _inFlight.Remove(op.Sequence);
         if (wasInFlight)
         {
+            _objectOrder.Remove(op);
             ReleaseBudget(op);
         }
         else
@@ -176,6 +192,7 @@ internal sealed class InFlightOpTable(ObjecterOptions options)
         }
 
         _inFlight.Add(op.Sequence, op);
+        _objectOrder.Add(op);
     }
 
     private bool HasCapacity(PendingOp op)

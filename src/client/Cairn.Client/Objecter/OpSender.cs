@@ -11,13 +11,7 @@ namespace Cairn.Client.Objecter;
 /// <see cref="SessionBackoffs"/>).
 /// </summary>
 /// <remarks><see cref="OsdObjecter"/> decides when an operation is sent, and makes every call under its lock.</remarks>
-internal sealed class OpSender(
-    ulong clientId,
-    InFlightOpTable ops,
-    SessionTable sessions,
-    SendBatcher batcher,
-    TimeProvider time
-)
+internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable sessions, SendBatcher batcher)
 {
     private Epoch _snapshotEpoch;
 
@@ -59,6 +53,24 @@ internal sealed class OpSender(
     }
 
     /// <summary>
+    /// Sends an operation that an OSD has returned, and the reads that follow it on its object. The OSD drops those
+    /// too, and a new write could overtake them before the client has learned that.
+    /// </summary>
+    public void SendWithFollowingReads(OsdMap map, PendingOp op)
+    {
+        Send(map, op);
+        if (!op.IsWrite)
+        {
+            return;
+        }
+
+        for (PendingOp? next = op.Next; next is { IsWrite: false }; next = next.Next)
+        {
+            Send(map, next);
+        }
+    }
+
+    /// <summary>
     /// Sends an operation on its session, regardless of backoffs. If the session is not connected, the objecter calls
     /// this again once it is.
     /// </summary>
@@ -88,10 +100,14 @@ internal sealed class OpSender(
         // A deferred operation is only queued on the connection, which the batcher flushes later.
         bool isDeferred = batcher.TryDefer(op);
 
-        // The frame depends on whether the operation was sent before, so it is created before BorrowBuffers marks the
-        // operation as sent.
+        op.Predecessor = ops.FindPredecessor(op);
+        if (op.IsWrite)
+        {
+            op.BeginCopy(op.Target!.Position);
+        }
+
         OsdOpFrame frame = CreateFrame(op);
-        IDisposable borrowedBuffers = op.BorrowBuffers(time);
+        IDisposable borrowedBuffers = op.BorrowBuffers();
         if (isDeferred)
         {
             connection.Enqueue(frame, borrowedBuffers);
@@ -112,11 +128,12 @@ internal sealed class OpSender(
             SnapshotEpoch = _snapshotEpoch > op.SentEpoch ? _snapshotEpoch : Epoch.None,
             StartEpoch = op.StartEpoch,
             PoolIdentity = op.PoolIdentity,
+            IsResend = op.IsResend,
+            Position = op.Position,
+            Predecessor = op.Predecessor,
             Trace = op.Trace,
         };
-
-        bool isResentWrite = op.IsSent && op.IsWrite;
-        return new OsdOpFrame(request) { FirstSent = isResentWrite ? op.FirstSent : null, PayloadOwner = op };
+        return new OsdOpFrame(request) { PayloadOwner = op };
     }
 
     /// <summary>Holds back an operation that the OSD has rejected with a backoff for its object or its PG.</summary>

@@ -15,7 +15,10 @@ internal enum OpState
     /// <summary>The OSD requested a backoff for its PG or object. See <see cref="SessionBackoffs"/>.</summary>
     Held,
 
-    /// <summary>Dropped by the OSD, which has a different map. It is resent once the client has that map.</summary>
+    /// <summary>
+    /// Dropped by the OSD, which has a different map or has not accepted the preceding write. It is resent once the
+    /// client has the OSD's map.
+    /// </summary>
     Dropped,
 
     /// <summary>

@@ -17,7 +17,8 @@ namespace Cairn.Client.Objecter;
 /// <remarks>
 /// A single lock guards all state. Work under the lock is short and never blocks. <see cref="OpState"/> gives an
 /// operation's state, and <see cref="ResendPolicy"/> decides whether it is resent after a new map. It is also resent
-/// when its connection is lost, or when an OSD reports that it dropped it.
+/// when its connection is lost, or when an OSD reports that it dropped it. A write gets a new request ID only if its PG
+/// has refused the old one for good, and no copy of it can have been executed.
 /// </remarks>
 internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
 {
@@ -52,7 +53,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         _revocation = new RevocationWatchdog(() => environment.Credential);
         _logger = logger;
         ClientId = environment.NextRandom();
-        _sender = new OpSender(ClientId, _ops, _sessions, _batcher, environment.Time);
+        _sender = new OpSender(ClientId, _ops, _sessions, _batcher);
         Time = environment.Time;
 
         TimeSpan tick = TimeSpan.FromMilliseconds(TickMs);
@@ -209,30 +210,60 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         PendingOp? op;
         lock (_lock)
         {
-            _sender.RecordSnapshotEpoch(reply.SnapshotEpoch);
-
-            // A reply to an earlier attempt is equally valid, because the request is the same.
-            op = FindInFlightOp(reply.Id);
-            if (op is not null)
-            {
-                _ops.Remove(op);
-                _ops.RecordReplySize(op, payload.Length);
-                _batcher.OnReply(op);
-                _sender.ReleaseBackoff(RequiredMap, op);
-                AdmitWaitingOps();
-            }
+            op = AcceptReply(reply, payload.Length);
         }
 
-        // The operation is unknown if it has already finished. Otherwise it is completed outside the lock, because its
-        // continuation may run inline.
+        // The operation is completed outside the lock, because its continuation may run inline.
         if (op is null)
         {
             payload.Dispose();
+        }
+        else if (reply.Status == OpStatus.Expired)
+        {
+            // One copy has expired, but another may have been executed before that.
+            op.Complete(reply with { Status = OpStatus.OutcomeUnknown, Message = "" }, payload);
         }
         else
         {
             op.Complete(reply, payload);
         }
+    }
+
+    /// <summary>Removes the operation that a reply completes from the table. The caller holds the lock.</summary>
+    /// <returns>Null if the operation has already finished, or has been sent again as a new request.</returns>
+    private PendingOp? AcceptReply(OsdOpReply reply, int payloadBytes)
+    {
+        _sender.RecordSnapshotEpoch(reply.SnapshotEpoch);
+
+        // A reply to an earlier attempt is equally valid, because the request is the same.
+        PendingOp? op = FindInFlightOp(reply.Id);
+        if (op is null)
+        {
+            return null;
+        }
+
+        op.Target!.RecordPosition(reply.Position);
+        if (reply.Status == OpStatus.Expired && !op.IsResend)
+        {
+            SendAsNewRequest(op);
+            return null;
+        }
+
+        _ops.Remove(op);
+        _ops.RecordReplySize(op, payloadBytes);
+        _batcher.OnReply(op);
+        _sender.ReleaseBackoff(RequiredMap, op);
+        AdmitWaitingOps();
+        return op;
+    }
+
+    /// <summary>Sends a write of which no copy has been or will be executed under a new request ID.</summary>
+    private void SendAsNewRequest(PendingOp op)
+    {
+        op.OnLastCopyNotExecuted();
+        _ops.Renumber(op);
+        _sender.SendWithFollowingReads(RequiredMap, op);
+        _sender.ReleaseBackoff(RequiredMap, op);
     }
 
     /// <summary>
@@ -253,6 +284,12 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
             if (!isAboutLatestAttempt)
             {
                 return;
+            }
+
+            // A PG drops a write that it has executed only after its interval has ended, which takes a newer map.
+            if (rejected.Epoch <= rejected.OpEpoch)
+            {
+                op.OnLastCopyNotExecuted();
             }
 
             bool requestsBackoff = rejected.Backoff > 0;
@@ -277,7 +314,7 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
         // Otherwise a later map or the timer resends the operation.
         if (_map is not null && _map.Epoch > op.SentEpoch && _map.Epoch >= osdEpoch)
         {
-            _sender.Send(_map, op);
+            _sender.SendWithFollowingReads(_map, op);
         }
     }
 
@@ -697,9 +734,13 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     private void ResendDroppedOps()
     {
         IEnumerable<PendingOp> dropped = _ops.InFlight.Where(o => ResendPolicy.CanResendDroppedOp(o, _map!.Epoch));
-        foreach (PendingOp op in dropped.OrderBy(static o => o.Sequence))
+        foreach (PendingOp op in dropped.OrderBy(static o => o.Order))
         {
-            _sender.Send(RequiredMap, op);
+            // A read may just have been sent together with the write before it.
+            if (op.State == OpState.Dropped)
+            {
+                _sender.SendWithFollowingReads(RequiredMap, op);
+            }
         }
     }
 

@@ -26,7 +26,8 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     private ManualResetValueTaskSourceCore<OpResponse> _source;
     private OpResponse _response;
     private int _pendingCount = 1; // Counts the reply and each frame that is being sent from the caller's buffers.
-    private bool _isResent;
+    private bool _wasSentRepeatedly;
+    private bool _mayLastCopyBeExecuted;
     private volatile bool _hasFailed;
 
     /// <summary>
@@ -94,7 +95,20 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     /// <summary>The bytes reserved in the in-flight budget for the data that it sends and reads.</summary>
     public long ReservedBytes { get; set; }
 
+    /// <summary>Its place in the order of submission.</summary>
+    public ulong Order { get; set; }
+
+    /// <summary>The sequence number in its request ID. A write that has expired gets a new one.</summary>
     public ulong Sequence { get; set; }
+
+    /// <summary>The unfinished operation on the same object that was submitted before it, if any.</summary>
+    public PendingOp? Previous { get; set; }
+
+    /// <summary>The unfinished operation on the same object that was submitted after it, if any.</summary>
+    public PendingOp? Next { get; set; }
+
+    /// <summary>The <see cref="OsdOp.Predecessor"/> of the last attempt.</summary>
+    public ulong Predecessor { get; set; }
 
     /// <summary>When a write was submitted, in ticks of <see cref="TimeProvider.GetTimestamp"/>.</summary>
     public long SubmittedAt { get; set; }
@@ -142,8 +156,11 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     /// <summary>Whether it is a write that has been sent, so that an OSD may apply it at any time.</summary>
     public bool MayBeApplied => IsWrite && IsSent;
 
-    /// <summary>When a write was first sent.</summary>
-    public FirstSendTime FirstSent { get; private set; }
+    /// <summary>Whether a copy of the write other than the last one that was sent may have been executed.</summary>
+    public bool IsResend { get; private set; }
+
+    /// <inheritdoc cref="OsdOp.Position"/>
+    public Eversion Position { get; private set; }
 
     /// <summary>Whether a frame that has not been sent yet still refers to its data.</summary>
     public bool HasUnsentFrames => Volatile.Read(ref _pendingCount) > 1;
@@ -154,15 +171,28 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     /// </summary>
     public bool HasWithdrawnPayload => _hasFailed && PayloadBytes > 0;
 
-    /// <summary>Lets one more frame reference the caller's buffers until the returned object is disposed.</summary>
-    public IDisposable BorrowBuffers(TimeProvider time)
+    /// <summary>Records that another copy of a write is about to be sent, and chooses its position.</summary>
+    /// <param name="current">The position of its PG, as far as it is known.</param>
+    public void BeginCopy(Eversion current)
     {
-        _isResent = IsSent;
-        if (IsWrite && !IsSent)
-        {
-            FirstSent = FirstSendTime.Now(time);
-        }
+        IsResend |= _mayLastCopyBeExecuted;
+        _mayLastCopyBeExecuted = true;
 
+        // A resend must not claim a later position than the copies before it. An earlier one is always safe, and is
+        // needed if the monitors have replaced the history of maps.
+        if (!IsResend || current < Position)
+        {
+            Position = current;
+        }
+    }
+
+    /// <summary>Records that an OSD has reported that it did not execute the last copy, and never will.</summary>
+    public void OnLastCopyNotExecuted() => _mayLastCopyBeExecuted = false;
+
+    /// <summary>Lets one more frame reference the caller's buffers until the returned object is disposed.</summary>
+    public IDisposable BorrowBuffers()
+    {
+        _wasSentRepeatedly = IsSent;
         IsSent = true;
         Interlocked.Increment(ref _pendingCount);
         return this;
@@ -177,7 +207,7 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
         Invariant.Require(State == OpState.Finished, $"operation {Sequence} is completed while it can still be resent");
 
         _response = new OpResponse(reply, payload);
-        if (_isResent)
+        if (_wasSentRepeatedly)
         {
             ReleaseReference();
         }

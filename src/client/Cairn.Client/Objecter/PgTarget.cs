@@ -1,15 +1,31 @@
 using Cairn.Maps;
+using Cairn.Objects;
 
 namespace Cairn.Client.Objecter;
 
 /// <summary>The destination of one PG's operations according to one map.</summary>
-internal sealed class PgTarget(PgId pg, PgMapping mapping, Pool pool)
+internal sealed class PgTarget(PgId pg, PgMapping mapping, Pool pool, Epoch epoch)
 {
     public PgId Pg { get; } = pg;
 
     public PgMapping Mapping { get; } = mapping;
 
     public Pool Pool { get; } = pool;
+
+    /// <summary>
+    /// The newest position that the PG is known to reach before it executes a write that is sent now. See
+    /// <see cref="Objects.Operations.OsdOp.Position"/>.
+    /// </summary>
+    public Eversion Position { get; private set; } = new(epoch, 0);
+
+    /// <summary>Records the position in a reply of the PG.</summary>
+    public void RecordPosition(Eversion position)
+    {
+        if (position > Position)
+        {
+            Position = position;
+        }
+    }
 
     /// <summary>
     /// Whether the PG is in the same interval in both maps. If so, its primary keeps the operations that it has

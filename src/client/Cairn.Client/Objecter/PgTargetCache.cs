@@ -22,7 +22,7 @@ internal sealed class PgTargetCache(OsdMap map)
         PgId pg = op.FixedPg ?? map.ObjectToPg(op.Pool, op.Object!.Hash);
         if (!_targets.TryGetValue(pg, out PgTarget? target))
         {
-            target = new PgTarget(pg, map.MapPg(pg), pool);
+            target = new PgTarget(pg, map.MapPg(pg), pool, map.Epoch);
             _targets.Add(pg, target);
         }
 

@@ -29,8 +29,8 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
     {
         if (error.Status == CairnStatus.OutcomeUnknown)
         {
-            // When a PG reports an unknown outcome, it guarantees that the first attempt will not be applied later. If
-            // only the client library gave up, that attempt may still be applied and overwrite newer data.
+            // When a PG reports an unknown outcome, it guarantees that no copy of the write will be applied later. If
+            // only the client library gave up, a copy may still be applied and overwrite newer data.
             bool isReportedByPg = error.InnerException is null;
             return isReportedByPg;
         }

@@ -81,4 +81,10 @@ public enum OpStatus
 
     /// <summary>The lock or watch has expired, or was released or broken, or its object was removed.</summary>
     LeaseLost = 23,
+
+    /// <summary>
+    /// A write that is not a resend is too old for its PG to rule out a duplicate. This copy was not applied, and no
+    /// copy will be applied later. A client that has sent no other copy sends the write again as a new request.
+    /// </summary>
+    Expired = 24,
 }

@@ -15,21 +15,24 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
 
     public const uint NoBackoff = 1;
 
-    /// <summary>
-    /// No PG forgets a request this quickly. A request that was delayed for longer may have been resent, executed
-    /// elsewhere and forgotten in the meantime, even if it was the first attempt when it was sent.
-    /// </summary>
-    private const long NegligibleDelayMs = 100;
+    /// <summary>Whether an earlier copy of this write may have been executed.</summary>
+    /// <remarks>
+    /// This only selects the status of a refusal. A copy that was sent first can arrive last, so a PG checks all alike.
+    /// </remarks>
+    public bool IsResend { get; init; }
 
     /// <summary>
-    /// The time since the request was first sent. 0 means that it was just sent and cannot have been executed before.
+    /// For a write, a position that its PG had reached before the write was first sent: an
+    /// <see cref="OsdOpReply.Position"/> of that PG, or the epoch of a map with the counter 0. No copy of the write is
+    /// executed before this position, so the PG needs no record of older requests to rule out a duplicate.
     /// </summary>
-    /// <remarks>
-    /// If the age were too low, a PG could mistake a request that it has forgotten for a new one and execute it twice.
-    /// Every delay is therefore added to the age (see <see cref="WithDelay"/>). The only exception is the transit time
-    /// of a gRPC request.
-    /// </remarks>
-    public uint AgeMs { get; init; }
+    public Eversion Position { get; init; }
+
+    /// <summary>
+    /// The sequence number of the client's write to the same object that this operation must not overtake, or 0. If the
+    /// PG has not accepted that write, it drops this operation.
+    /// </summary>
+    public ulong Predecessor { get; init; }
 
     /// <summary>
     /// The newest <see cref="OsdOpReply.SnapshotEpoch"/> that the client has received, if it does not have that map
@@ -60,22 +63,6 @@ public sealed record OsdOp(RequestId Id, PgId Pg, ObjectId? Object, Epoch MapEpo
     public TraceParent? Trace { get; init; }
 
     public bool IsWrite => Steps.Any(static s => s.IsWrite);
-
-    /// <summary>
-    /// Returns the request with its age increased by a delay in transit, or in a queue outside its PG.
-    /// </summary>
-    public OsdOp WithDelay(long delayMs)
-    {
-        bool isStillFresh = AgeMs == 0 && delayMs < NegligibleDelayMs;
-        if (delayMs <= 0 || isStillFresh)
-        {
-            return this;
-        }
-
-        // The age saturates instead of wrapping around.
-        uint addedMs = (uint)Math.Min(delayMs, uint.MaxValue - AgeMs);
-        return this with { AgeMs = AgeMs + addedMs };
-    }
 }
 
 /// <summary>The result of one step.</summary>
@@ -117,4 +104,9 @@ public sealed record OsdOpReply(
     /// The epoch in which the newest snapshot was created, if that is newer than the request's map; otherwise none.
     /// </summary>
     public Epoch SnapshotEpoch { get; init; }
+
+    /// <summary>
+    /// For a write, the PG's map epoch and the counter of its log's head. See <see cref="OsdOp.Position"/>.
+    /// </summary>
+    public Eversion Position { get; init; }
 }

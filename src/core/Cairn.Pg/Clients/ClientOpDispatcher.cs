@@ -32,6 +32,7 @@ internal sealed class ClientOpDispatcher
     private readonly RecoveryScheduler _recovery;
     private readonly RecoveryCoordinator _coordinator;
     private readonly OpReplySender _replies;
+    private readonly DuplicateDetector _duplicates;
     private readonly ClientReadHandler _reads;
     private readonly ClientWriteHandler _writes;
     private readonly WriteSpaceChecker _space;
@@ -67,6 +68,7 @@ internal sealed class ClientOpDispatcher
         _coordinator = coordinator;
 
         _replies = new OpReplySender(pg, writeReplicator);
+        _duplicates = new DuplicateDetector(pg, locks);
 
         // The clock of locks and watches is the interval's first epoch together with the primary's monotonic time.
         _objectLeases = new LeaseTable(
@@ -125,13 +127,6 @@ internal sealed class ClientOpDispatcher
         {
             NeedsQuiesce = !_pg.Backend.HasWholeCopies,
         };
-
-        // Only a request that was just sent cannot have been executed before.
-        if (input.Op.AgeMs != 0)
-        {
-            op.InDoubtSinceMs = _pg.NowMs - input.Op.AgeMs - _pg.RecentStallMs;
-        }
-
         Admit(op);
     }
 
@@ -161,14 +156,7 @@ internal sealed class ClientOpDispatcher
     /// Requeues a write whose interval ended before it was committed. The next interval's log may or may not contain
     /// it.
     /// </summary>
-    public void Requeue(InFlightWrite write)
-    {
-        foreach (WaitingOp op in write.Ops)
-        {
-            op.InDoubtSinceMs ??= write.SubmittedAtMs;
-            _requeued.Add(op);
-        }
-    }
+    public void Requeue(InFlightWrite write) => _requeued.AddRange(write.Ops);
 
     public void OnIntervalStarted()
     {
@@ -338,7 +326,7 @@ internal sealed class ClientOpDispatcher
 
     private bool TryRejectUnlessInDoubt(WaitingOp op)
     {
-        if (op.InDoubtSinceMs is not null)
+        if (!op.IsUnapplied)
         {
             return false;
         }
@@ -410,7 +398,12 @@ internal sealed class ClientOpDispatcher
             return;
         }
 
-        CheckForDuplicate(op);
+        if (!_duplicates.TryAdmit(op, id.HeadId))
+        {
+            _replies.Drop(op);
+            return;
+        }
+
         op.NewestPause = _pauseTracker.Newest;
         _locks.RunOrEnqueue(op, id.HeadId);
     }
@@ -450,27 +443,6 @@ internal sealed class ClientOpDispatcher
             default:
                 _reads.ListObjects(op);
                 break;
-        }
-    }
-
-    /// <summary>
-    /// Records whether the request has already been applied. This cannot be left until the operation runs, because the
-    /// request may be trimmed from the log while the operation waits for its object.
-    /// </summary>
-    private void CheckForDuplicate(WaitingOp op)
-    {
-        if (op.IsWrite && _pg.Log.TryFindRequest(op.Id, out DupEntry original))
-        {
-            op.MarkAsDuplicate(original, _pg.NowMs);
-            return;
-        }
-
-        op.Duplicate = null;
-
-        // If the log reaches back far enough, the request was not applied, and from now on the log records its outcome.
-        if (op.InDoubtSinceMs is long sinceMs && _pg.Log.CanDetectDupsWithin(_pg.NowMs - sinceMs))
-        {
-            op.InDoubtSinceMs = null;
         }
     }
 

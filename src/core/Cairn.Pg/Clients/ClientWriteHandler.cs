@@ -35,6 +35,12 @@ internal sealed class ClientWriteHandler(
         "outcome unknown: the request was resent too late for duplicate detection, so it was not executed again"
     );
 
+    private static readonly OpError ExpiredError = new(
+        OpStatus.Expired,
+        "the request was not executed, because its sequence number or position is too old for duplicate detection; "
+            + "send it again with a new sequence number and the position in this reply"
+    );
+
     private static readonly OpError NoSpaceForParityError = new(
         OpStatus.NoSpace,
         "an OSD is full, and removing part of a stripe needs space for its new parity"
@@ -132,9 +138,9 @@ internal sealed class ClientWriteHandler(
     private OpError? FindRejectionReason(WaitingOp op, ObjectId id)
     {
         // The request may have been applied and then trimmed from the log, so executing it could apply it twice.
-        if (op.InDoubtSinceMs is not null)
+        if (op.Admission != Admission.Accepted)
         {
-            return OutcomeUnknownError;
+            return op.MayBeExecuted ? OutcomeUnknownError : ExpiredError;
         }
 
         OsdOpReply? refusal = ClientAuthorizer.Authorize(pg.Map, op.Client, op.Op);
@@ -197,7 +203,7 @@ internal sealed class ClientWriteHandler(
         write.ReplyOnCommit(op, CreateReply(op, outcome, version));
 
         counters.RecordWrite(changes.DataBytes);
-        MarkWaitingResends(op, lockState);
+        MarkAsLogged(op, lockState, entry);
     }
 
     /// <summary>Makes reads of the range that a write changes wait until the write is committed.</summary>
@@ -251,17 +257,22 @@ internal sealed class ClientWriteHandler(
     }
 
     /// <summary>
-    /// Marks the waiting resends of a request that has just been logged as duplicates. By the time that they run, the
-    /// request may have been trimmed from the log.
+    /// Marks a request that has just been logged, and marks its waiting copies as duplicates. By the time that they
+    /// run, the request may have been trimmed from the log.
     /// </summary>
-    private void MarkWaitingResends(WaitingOp op, ObjectLockState lockState)
+    private static void MarkAsLogged(WaitingOp op, ObjectLockState lockState, LogEntry entry)
     {
+        op.Admission = Admission.Logged;
+        if (entry.Status != OpStatus.Expired)
+        {
+            op.MayBeExecuted = true;
+        }
+
         foreach (WaitingOp waiting in lockState.Waiting)
         {
-            bool isResend = waiting != op && waiting.Id == op.Id;
-            if (isResend && pg.Log.TryFindRequest(op.Id, out DupEntry original))
+            if (waiting != op && waiting.Id == op.Id)
             {
-                waiting.MarkAsDuplicate(original, pg.NowMs);
+                waiting.MarkAsDuplicate(entry.ToDup());
             }
         }
     }

@@ -36,6 +36,7 @@ internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicato
         return new OsdOpReply(op.Op.Id, status, version, results, message)
         {
             SnapshotEpoch = lastSnapshotEpoch > op.Op.MapEpoch ? lastSnapshotEpoch : Epoch.None,
+            Position = op.IsWrite ? pg.Position : Eversion.Zero,
         };
     }
 
@@ -54,7 +55,8 @@ internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicato
     }
 
     /// <summary>
-    /// Drops an operation that this OSD does not serve. The client must get a newer map and choose the primary again.
+    /// Drops an operation that this OSD does not serve, or not yet. The client must catch up with this OSD's map,
+    /// choose the primary again, and resend the operation.
     /// </summary>
     public void Drop(WaitingOp op) => pg.Effects.Add(new DropClientOp(op.ConnectionToken, op.Op.Id, pg.Map.Epoch));
 
@@ -86,7 +88,11 @@ internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicato
         if (original.Status != OpStatus.Ok)
         {
             const string Message = "duplicate request; returning the original result";
-            return CreateReply(op, original.Status, Eversion.Zero, results: [], Message);
+
+            // The copy that has expired was not executed, but another copy may have been executed before it.
+            bool isUnknown = original.Status == OpStatus.Expired && op.MayBeExecuted;
+            OpStatus status = isUnknown ? OpStatus.OutcomeUnknown : original.Status;
+            return CreateReply(op, status, Eversion.Zero, results: [], Message);
         }
 
         if (original.Results is not null)

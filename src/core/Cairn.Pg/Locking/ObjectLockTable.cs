@@ -40,6 +40,27 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     public bool IsIdle(ObjectId id) => !_states.ContainsKey(id);
 
+    /// <summary>Whether an accepted copy of a write is waiting for the object, or is reading its data.</summary>
+    public bool HasAcceptedRequest(ObjectId id, RequestId request)
+    {
+        if (!_states.TryGetValue(id, out ObjectLockState? lockState))
+        {
+            return false;
+        }
+
+        // The request is usually the last one in the queue.
+        for (int i = lockState.Waiting.Count - 1; i >= 0; i--)
+        {
+            WaitingOp waiting = lockState.Waiting[i];
+            if (waiting.Id == request && waiting.Admission == Admission.Accepted)
+            {
+                return true;
+            }
+        }
+
+        return lockState.Exclusive?.Id == request;
+    }
+
     /// <summary>
     /// Whether the object may be modified now, which requires that no write is reading data that it depends on. If the
     /// object is stored in shards, no other operation may be running either.

@@ -35,11 +35,14 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// </summary>
     public bool NeedsQuiesce { get; set; }
 
-    /// <summary>
-    /// The time when the request was first sent, on the local monotonic clock, if it may already have been applied
-    /// although it is not in the log; otherwise null.
-    /// </summary>
-    public long? InDoubtSinceMs { get; set; }
+    /// <summary>What the PG has decided about executing the request.</summary>
+    public Admission Admission { get; set; }
+
+    /// <summary>Whether this copy of the write, or one that the client sent earlier, may have been executed.</summary>
+    public bool MayBeExecuted { get; set; } = op.IsResend;
+
+    /// <summary>Whether no copy of the request has been applied, as far as the PG has been able to check.</summary>
+    public bool IsUnapplied => Admission == Admission.Unchecked ? !MayBeExecuted : Admission == Admission.Accepted;
 
     /// <summary>The number of the newest pause when the operation was started. Later pauses do not delay it.</summary>
     public ulong NewestPause { get; set; }
@@ -56,12 +59,12 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     public DupEntry? Duplicate { get; set; }
 
     /// <summary>
-    /// Records that the log contains the request. The operation is also in doubt from then on, in case a later interval
-    /// no longer finds it there.
+    /// Records that the log contains the request. A later interval checks it again, because the entry may have been
+    /// rolled back or dropped by then.
     /// </summary>
-    public void MarkAsDuplicate(in DupEntry original, long nowMs)
+    public void MarkAsDuplicate(in DupEntry original)
     {
         Duplicate = original;
-        InDoubtSinceMs ??= nowMs;
+        Admission = Admission.Logged;
     }
 }

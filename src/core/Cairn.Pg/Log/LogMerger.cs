@@ -67,7 +67,7 @@ internal static class LogMerger
         }
 
         log.SetHead(authoritative.Head);
-        log.MergeRequestAges(authoritative);
+        log.Floors.Merge(authoritative.Dropped);
         RollBackDivergentObjects(appliedDivergent, lastBackfill, missing, result);
         return result;
     }

@@ -16,9 +16,21 @@ public sealed record LogSegment(
     IReadOnlyList<DupEntry> Dups
 )
 {
-    /// <summary>The ages of the requests. It is empty if the log has no requests.</summary>
-    public IReadOnlyList<RequestAge> Ages { get; init; } = [];
+    /// <summary>The summary of the requests that are older than the dups.</summary>
+    public DroppedRequests Dropped { get; init; } = DroppedRequests.None;
 }
+
+/// <summary>The form in which <see cref="RequestFloors"/> are stored and sent to peers.</summary>
+/// <param name="Horizon">The position by which the dropped requests that no floor covers had been executed.</param>
+public sealed record DroppedRequests(Eversion Horizon, IReadOnlyList<ClientFloor> Floors)
+{
+    public static DroppedRequests None { get; } = new(Eversion.Zero, []);
+}
+
+/// <summary>Summarizes the requests of one client whose records were dropped.</summary>
+/// <param name="Highest">The one with the highest sequence number.</param>
+/// <param name="Position">The position by which all of them had been executed.</param>
+public readonly record struct ClientFloor(RequestId Highest, Eversion Position);
 
 /// <summary>A request that was applied and whose log entry was trimmed.</summary>
 /// <param name="Results">See <see cref="LogEntry.Results"/>.</param>

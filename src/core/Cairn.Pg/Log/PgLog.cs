@@ -11,7 +11,7 @@ namespace Cairn.Pg.Log;
 /// <summary>
 /// The most recent changes of a PG, in order, and the requests that made them. A replica whose log overlaps the
 /// authoritative log catches up by log-based recovery. The log also detects resent requests, for some time even after
-/// their entries are trimmed.
+/// their entries are trimmed. After that, <see cref="Floors"/> cover them.
 /// </summary>
 /// <remarks>
 /// Versions may have gaps, because after a split each child keeps only its own objects' entries. Entry objects are
@@ -19,10 +19,14 @@ namespace Cairn.Pg.Log;
 /// </remarks>
 internal sealed class PgLog
 {
+    /// <summary>
+    /// All floors are stored whenever dups are dropped. A batch of dups is therefore large enough that each dup pays
+    /// for at most this many floors.
+    /// </summary>
+    private const int FloorsPerDroppedDup = 4;
+
     /// <summary>First the dups, then the entries.</summary>
     private readonly LogSlotQueue _slots = new();
-
-    private RequestAgeTracker _ageTracker = new();
 
     /// <summary>The version after which the log contains every entry.</summary>
     public Eversion Tail { get; private set; }
@@ -37,55 +41,24 @@ internal sealed class PgLog
     /// <summary>The number of requests that are still tracked although their entries were trimmed.</summary>
     public int DupCount { get; private set; }
 
-    /// <summary>
-    /// The current time, set with each input of the PG. Anything added to the log was executed no later than this.
-    /// </summary>
-    public PgTime Now
-    {
-        get => _ageTracker.Now;
-        set => _ageTracker.Now = value;
-    }
-
-    /// <inheritdoc cref="RequestAgeTracker.HasUntrackedRequests"/>
-    public bool HasUntrackedRequests => _ageTracker.HasUntrackedRequests;
-
-    /// <summary>How long ago the log's requests were executed, including those that are no longer tracked.</summary>
-    public IReadOnlyList<RequestAge> Ages => _ageTracker.ListAges();
+    /// <summary>The summary of the requests that are no longer tracked.</summary>
+    public RequestFloors Floors { get; } = new();
 
     public LogEntry this[int index] => _slots.ReadEntry(DupCount + index);
 
-    public static PgLog From(LogSegment segment, PgTime now = default)
+    public static PgLog From(LogSegment segment)
     {
-        var log = new PgLog { Now = now };
-        log.Reset(segment);
+        var log = new PgLog { Tail = segment.Tail, Head = segment.Head };
+        log.ReplaceContents([.. segment.Dups.Where(log.IsAtOrBeforeTail)], segment.Entries);
+        log.Floors.Merge(segment.Dropped);
         return log;
     }
-
-    private void Reset(LogSegment segment)
-    {
-        ReplaceContents(segment.Dups, segment.Entries);
-        Tail = segment.Tail;
-        Head = segment.Head;
-        _ageTracker.Record(Head.Version);
-        MergeRequestAges(segment);
-    }
-
-    /// <summary>
-    /// Whether a request that was first sent this long ago must still be in the log if it was ever executed.
-    /// </summary>
-    public bool CanDetectDupsWithin(long ageMs) => _ageTracker.CanDetectDupsWithin(ageMs);
-
-    /// <summary>
-    /// Adopts the request ages of another replica's log, after that log has been merged into this one.
-    /// </summary>
-    public void MergeRequestAges(LogSegment authoritative) => _ageTracker.Merge(authoritative);
 
     public void Append(LogEntry entry)
     {
         Invariant.Require(entry.Version > Head, "a new log entry must be newer than the head");
         Invariant.Require(entry.Object.Snapshot == ObjectId.Head, "a log entry must refer to an object's head");
         _slots.Add(entry);
-        _ageTracker.Record(entry.Version.Version);
         Head = entry.Version;
     }
 
@@ -99,7 +72,6 @@ internal sealed class PgLog
             Count == 0 || head >= GetVersionAt(Count - 1),
             "the log head must not be older than the last log entry"
         );
-        _ageTracker.Record(head.Version);
         Head = head;
     }
 
@@ -232,7 +204,7 @@ internal sealed class PgLog
         int index = IndexAtOrBefore(since);
         Eversion tail = index >= 0 ? GetVersionAt(index) : Tail;
         List<LogEntry> entries = GetEntriesFrom(index + 1);
-        return new LogSegment(tail, Head, entries, ListDups()) { Ages = Ages };
+        return new LogSegment(tail, Head, entries, ListDups()) { Dropped = Floors.ToSnapshot() };
     }
 
     /// <summary>Removes the entries after a version.</summary>
@@ -250,7 +222,6 @@ internal sealed class PgLog
             Head = version;
         }
 
-        _ageTracker.RewindTo(Head.Version);
         return rewound;
     }
 
@@ -267,7 +238,7 @@ internal sealed class PgLog
         Tail = segment.Tail;
 
         // The dups after the new tail are replaced by their entries.
-        List<DupEntry> dups = ListDups().Where(d => d.Version <= Tail).ToList();
+        List<DupEntry> dups = ListDups().Where(IsAtOrBeforeTail).ToList();
         List<LogEntry> entries = [.. older, .. GetEntriesFrom(0)];
         ReplaceContents(dups, entries);
         return older;
@@ -278,7 +249,9 @@ internal sealed class PgLog
     public List<DupEntry> MergeDups(IReadOnlyList<DupEntry> dups)
     {
         // Skip dups without a request id: no client can resend those.
-        List<DupEntry> added = dups.Where(d => d.Request != default && !_slots.TryFind(d.Request, out _)).ToList();
+        List<DupEntry> added = dups.Where(IsAtOrBeforeTail)
+            .Where(d => d.Request != default && !_slots.TryFind(d.Request, out _))
+            .ToList();
         _slots.DropIndex();
         if (added.Count > 0)
         {
@@ -289,10 +262,17 @@ internal sealed class PgLog
         return added;
     }
 
-    /// <summary>Turns the entries up to and including a version into dups.</summary>
-    /// <param name="dupsTracked">The number of requests to track, counting both entries and dups.</param>
+    /// <summary>
+    /// Whether a dup belongs in this log. After the tail, the log has an entry for every request of its PG, so a dup
+    /// there is redundant or belongs to the other side of a split. It would also break the order by version, in which
+    /// the store removes records, and the store would then remove records that no floor covers yet.
+    /// </summary>
+    private bool IsAtOrBeforeTail(DupEntry dup) => dup.Version <= Tail;
+
+    /// <summary>Turns the entries up to and including a version into dups, and the oldest dups into floors.</summary>
+    /// <param name="epoch">The PG's map epoch.</param>
     /// <returns>The newest version whose dup was dropped, or null.</returns>
-    public Eversion? TrimTo(Eversion version, int dupsTracked)
+    public Eversion? TrimTo(Eversion version, PgOptions options, Epoch epoch)
     {
         if (version <= Tail)
         {
@@ -309,41 +289,43 @@ internal sealed class PgLog
         }
 
         Tail = version;
-        return DropExcessDups(dupsTracked);
+        return DropExcessDups(options, epoch);
     }
 
-    /// <summary>Drops the oldest dups while the log tracks more than this number of requests.</summary>
+    /// <summary>Replaces the oldest dups by floors if the log tracks too many requests.</summary>
     /// <returns>The newest version whose dup was dropped, or null.</returns>
-    private Eversion? DropExcessDups(int dupsTracked)
+    private Eversion? DropExcessDups(PgOptions options, Epoch epoch)
     {
-        Eversion? newestDropped = null;
-        while (DupCount > 0 && _slots.Count > dupsTracked)
+        int excess = _slots.Count - options.DupsTracked;
+        if (excess <= 0)
         {
-            newestDropped = _slots[0].Version;
+            return null;
+        }
+
+        int batchSize = Math.Max(excess, Floors.Count / FloorsPerDroppedDup);
+        int dropCount = Math.Min(batchSize, DupCount);
+        Eversion? newestDropped = null;
+        for (int i = 0; i < dropCount; i++)
+        {
+            DupEntry oldest = _slots[0].ToDup();
+            Floors.Add(oldest, epoch);
+            newestDropped = oldest.Version;
             _slots.RemoveFirst();
             DupCount--;
         }
 
-        if (newestDropped is not null)
-        {
-            _ageTracker.Trim(newestDropped.Value.Version);
-        }
-
+        Floors.EvictTo(options.ClientsTracked);
         return newestDropped;
     }
 
     /// <summary>
     /// When the PG splits, moves a child PG's entries into a new log. Both logs keep all dups (the records that detect
-    /// resent requests), because a dup does not identify its object.
+    /// resent requests) and all floors, because neither identifies an object.
     /// </summary>
     public PgLog SplitOut(Func<ObjectId, bool> belongsToChild)
     {
-        var child = new PgLog
-        {
-            Tail = Tail,
-            Head = Head,
-            _ageTracker = _ageTracker.Copy(),
-        };
+        var child = new PgLog { Tail = Tail, Head = Head };
+        child.Floors.Merge(Floors.ToSnapshot());
 
         List<LogEntry> childEntries = [];
         List<LogEntry> parentEntries = [];

@@ -473,8 +473,8 @@ internal static class PgMessageDecoder
         Eversion head = PgCodec.ReadEversion(ref reader);
         List<LogEntry> entries = ReadList(ref reader, PgCodec.ReadLogEntry);
         List<DupEntry> dups = ReadList(ref reader, ReadDup);
-        List<RequestAge> ages = ReadList(ref reader, ReadRequestAge);
-        return new LogSegment(tail, head, entries, dups) { Ages = ages };
+        DroppedRequests dropped = PgCodec.ReadDroppedRequests(ref reader);
+        return new LogSegment(tail, head, entries, dups) { Dropped = dropped };
     }
 
     private static DupEntry ReadDup(ref ByteReader reader)
@@ -483,13 +483,6 @@ internal static class PgMessageDecoder
         DupEntry dup = PgCodec.ReadDup(ref dupReader);
         dupReader.EnsureFullyConsumed();
         return dup;
-    }
-
-    private static RequestAge ReadRequestAge(ref ByteReader reader)
-    {
-        ulong upTo = reader.ReadVarUInt();
-        long ageMs = reader.ReadVarInt();
-        return new RequestAge(UpTo: upTo, AgeMs: ageMs);
     }
 
     private static List<T> ReadList<T>(ref ByteReader reader, ElementReader<T> read)

@@ -471,11 +471,6 @@ internal static class PgMessageEncoder
             writer.WriteBytes(encodedDup.WrittenSpan);
         }
 
-        writer.WriteVarUInt((ulong)log.Ages.Count);
-        foreach (RequestAge age in log.Ages)
-        {
-            writer.WriteVarUInt(age.UpTo);
-            writer.WriteVarInt(age.AgeMs);
-        }
+        PgCodec.Write(writer, log.Dropped);
     }
 }

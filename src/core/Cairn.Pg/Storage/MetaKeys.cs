@@ -27,9 +27,12 @@ internal static class MetaKeys
     public const string ScrubFindings = "scrub";
 
     /// <summary>
-    /// The age of the requests that the log no longer tracks. The key is absent if it still tracks all of them.
+    /// The summary of the requests that the log no longer tracks. The key is absent if it still tracks all of them.
     /// </summary>
-    public const string TrimmedAges = "forgotten";
+    public const string RequestFloors = "floors";
+
+    /// <summary>The key under which release 0.1 stored the ages of the requests that its log had dropped.</summary>
+    public const string LegacyRequestAges = "forgotten";
 
     /// <summary>The length of the longest key that the store accepts (TransactionValidator.MaxNameLength).</summary>
     private const int MaxKeyLength = 5440;

@@ -272,6 +272,36 @@ internal static class PgCodec
         return new DupEntry(version, new RequestId(client, sequence, sender), status, results);
     }
 
+    public static void Write(ByteWriter writer, DroppedRequests dropped)
+    {
+        Write(writer, dropped.Horizon);
+        writer.WriteVarUInt((ulong)dropped.Floors.Count);
+        foreach (ClientFloor floor in dropped.Floors)
+        {
+            writer.WriteUInt64(floor.Highest.Client);
+            writer.WriteVarUInt(floor.Highest.Sequence);
+            writer.WriteUInt32(floor.Highest.Sender);
+            Write(writer, floor.Position);
+        }
+    }
+
+    public static DroppedRequests ReadDroppedRequests(ref ByteReader reader)
+    {
+        Eversion horizon = ReadEversion(ref reader);
+        int count = reader.ReadCount(reader.Remaining);
+        List<ClientFloor> floors = [];
+        for (int i = 0; i < count; i++)
+        {
+            ulong client = reader.ReadUInt64();
+            ulong sequence = reader.ReadVarUInt();
+            uint sender = reader.ReadUInt32();
+            Eversion position = ReadEversion(ref reader);
+            floors.Add(new ClientFloor(new RequestId(client, sequence, sender), position));
+        }
+
+        return new DroppedRequests(horizon, floors);
+    }
+
     public static void Write(ByteWriter writer, ScrubFindings findings)
     {
         writer.WriteVarInt(findings.ScrubUnixMs);

@@ -107,27 +107,19 @@ internal static class PgStorage
         transaction.Add(new SetLog(dup.Version, buffer.WrittenSpan.ToArray()));
     }
 
-    /// <summary>
-    /// Stores the ages of the requests that the log no longer tracks, and of those that it will drop later.
-    /// </summary>
-    public static void AddRequestAges(StoreTransaction transaction, PgLog log)
+    /// <summary>Stores the summary of the requests that the log no longer tracks.</summary>
+    public static void AddRequestFloors(StoreTransaction transaction, PgLog log)
     {
-        if (!log.HasUntrackedRequests)
+        transaction.Add(new RemoveMeta(MetaKeys.LegacyRequestAges));
+        if (log.Floors.IsEmpty)
         {
-            transaction.Add(new RemoveMeta(MetaKeys.TrimmedAges));
+            transaction.Add(new RemoveMeta(MetaKeys.RequestFloors));
             return;
         }
 
         ArrayBufferWriter<byte> buffer = GetScratchBuffer();
-        var writer = new ByteWriter(buffer);
-        writer.WriteVarInt(0); // This field is unused. Cairn 0.1 stored a wall clock time in it.
-        foreach (RequestAge age in log.Ages)
-        {
-            writer.WriteVarUInt(age.UpTo);
-            writer.WriteVarInt(age.AgeMs);
-        }
-
-        transaction.Add(new SetMeta(MetaKeys.TrimmedAges, buffer.WrittenSpan.ToArray()));
+        PgCodec.Write(new ByteWriter(buffer), log.Floors.ToSnapshot());
+        transaction.Add(new SetMeta(MetaKeys.RequestFloors, buffer.WrittenSpan.ToArray()));
     }
 
     /// <summary>Stores the current state of an object in the missing set.</summary>
@@ -151,7 +143,7 @@ internal static class PgStorage
         transaction.Add(new ClearLog());
         transaction.Add(new RemoveMetaRange(MetaKeys.AllMissing.From, MetaKeys.AllMissing.To));
 
-        AddRequestAges(transaction, log);
+        AddRequestFloors(transaction, log);
         foreach (DupEntry dup in log.ListDups())
         {
             AddDup(transaction, dup);
@@ -182,7 +174,7 @@ internal static class PgStorage
             transaction.Add(new RemoveLog(entry.Version));
         }
 
-        AddRequestAges(transaction, log);
+        AddRequestFloors(transaction, log);
         foreach (DupEntry dup in outcome.Dups)
         {
             AddDup(transaction, dup);
@@ -275,8 +267,7 @@ internal static class PgStorage
     }
 
     /// <summary>Reads all of a PG's metadata, including its log and missing set.</summary>
-    /// <param name="now">The current time. It can be omitted when the PG is only inspected.</param>
-    public static StoredPg Read(IObjectCatalog catalog, PgId pg, PgTime now = default)
+    public static StoredPg Read(IObjectCatalog catalog, PgId pg)
     {
         byte[]? infoBytes = catalog.GetMeta(pg, MetaKeys.Info);
         byte[]? fastInfoBytes = catalog.GetMeta(pg, MetaKeys.FastInfo);
@@ -302,8 +293,8 @@ internal static class PgStorage
         };
 
         MissingSet missing = ReadMissingSet(catalog, pg);
-        LogSegment segment = ReadRequestAges(catalog, pg, storedLog.ToSegment());
-        PgLog log = PgLog.From(segment, now);
+        LogSegment segment = storedLog.ToSegment() with { Dropped = ReadRequestFloors(catalog, pg) };
+        PgLog log = PgLog.From(segment);
         ScrubFindings findings = ReadScrubFindings(catalog, pg);
         return new StoredPg(info, epoch, pgNum, past, log, missing, findings);
     }
@@ -330,30 +321,19 @@ internal static class PgStorage
         return missing;
     }
 
-    /// <summary>Returns the log with the request ages that <see cref="AddRequestAges"/> has stored, if any.</summary>
-    private static LogSegment ReadRequestAges(IObjectCatalog catalog, PgId pg, LogSegment log)
+    private static DroppedRequests ReadRequestFloors(IObjectCatalog catalog, PgId pg)
     {
-        byte[]? bytes = catalog.GetMeta(pg, MetaKeys.TrimmedAges);
-        if (bytes is null)
+        byte[]? bytes = catalog.GetMeta(pg, MetaKeys.RequestFloors);
+        if (bytes is not null)
         {
-            return log;
+            var reader = new ByteReader(bytes);
+            return PgCodec.ReadDroppedRequests(ref reader);
         }
 
-        var reader = new ByteReader(bytes);
-        reader.ReadVarInt(); // The first field is unused.
-
-        List<RequestAge> ages = [];
-        while (reader.Remaining > 0)
-        {
-            ulong upTo = reader.ReadVarUInt();
-            long ageMs = reader.ReadVarInt();
-            ages.Add(new RequestAge(upTo, ageMs));
-        }
-
-        return log with
-        {
-            Ages = ages,
-        };
+        // Release 0.1 did not record whose requests it dropped. None of them had a position, so the lowest possible
+        // horizon covers them all.
+        bool hasDroppedRequests = catalog.GetMeta(pg, MetaKeys.LegacyRequestAges) is not null;
+        return hasDroppedRequests ? new DroppedRequests(new Eversion(Epoch.None, 1), []) : DroppedRequests.None;
     }
 
     private static ScrubFindings ReadScrubFindings(IObjectCatalog catalog, PgId pg)

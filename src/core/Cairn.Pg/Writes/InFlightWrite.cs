@@ -11,7 +11,7 @@ namespace Cairn.Pg.Writes;
 /// <param name="message">The message that most replicas were sent.</param>
 /// <param name="others">The replicas that were sent a different message, and that message.</param>
 [Borrows(Until.RequestEnds)]
-internal sealed class InFlightWrite(RepOp message, List<InFlightWrite.PeerRepOp>? others, long submittedAtMs)
+internal sealed class InFlightWrite(RepOp message, List<InFlightWrite.PeerRepOp>? others)
 {
     public LogEntry Entry { get; } = message.Entry;
 
@@ -19,9 +19,6 @@ internal sealed class InFlightWrite(RepOp message, List<InFlightWrite.PeerRepOp>
     public long ObjectDelta { get; set; }
 
     public long ByteDelta { get; set; }
-
-    /// <summary>When the write was submitted, on our monotonic clock.</summary>
-    public long SubmittedAtMs { get; } = submittedAtMs;
 
     /// <summary>
     /// The replies to send once the write is committed: to the original request, to its resends, and to operations that

@@ -122,7 +122,7 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
             pg.Bytes = message.Bytes;
         }
 
-        Eversion? newestDroppedDup = pg.Log.TrimTo(message.TrimTo, pg.Options.DupsTracked);
+        Eversion? newestDroppedDup = pg.Log.TrimTo(message.TrimTo, pg.Options, pg.Map.Epoch);
         pg.Log.Append(entry);
         UpdateMissing(entry, message, transaction);
         WriteReplicator.AddLogUpdate(pg, transaction, entry, newestDroppedDup);

@@ -200,7 +200,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         if (trimmedDup is not null)
         {
             transaction.Add(new TrimLog(trimmedDup.Value));
-            PgStorage.AddRequestAges(transaction, pg.Log);
+            PgStorage.AddRequestFloors(transaction, pg.Log);
         }
     }
 
@@ -416,7 +416,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
             }
         }
 
-        return new InFlightWrite(write, others, pg.NowMs);
+        return new InFlightWrite(write, others);
     }
 
     /// <summary>
@@ -460,7 +460,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
             trimTo = Committed > pg.Log.Tail ? Committed : pg.Log.Tail;
         }
 
-        return pg.Log.TrimTo(trimTo, pg.Options.DupsTracked);
+        return pg.Log.TrimTo(trimTo, pg.Options, pg.Map.Epoch);
     }
 
     /// <summary>Returns how many entries the log has beyond its target length. The result may be negative.</summary>

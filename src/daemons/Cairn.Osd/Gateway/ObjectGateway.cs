@@ -55,9 +55,6 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
     {
         ValidateRequest(request, context);
 
-        long arrivedMs = daemon.Clock.MonotonicMs;
-        uint reportedAgeMs = request.Op.AgeMs;
-
         // The start epoch stays the same if the loop below retries with a later map.
         request.Op.StartEpoch = daemon.Maps.Newest.Epoch.Value;
         while (true)
@@ -73,15 +70,16 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
                 {
                     return reply;
                 }
+
+                // The PG may have executed the operation before it dropped it.
+                request.Op.Resent = true;
             }
             else if (map.GetOsd(primary) is { Up: true } state)
             {
-                return CreateRedirect(primary, state, map);
+                return CreateRedirect(primary, state, map, request.Op);
             }
 
             await Task.Delay(MapPollInterval, daemon.Time, context.CancellationToken);
-
-            request.Op.AgeMs = AddWaitToAge(reportedAgeMs, waitedMs: daemon.Clock.MonotonicMs - arrivedMs);
         }
     }
 
@@ -227,22 +225,17 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         return step;
     }
 
-    private static OperateReply CreateRedirect(OsdId primary, OsdState state, OsdMap map)
+    private static OperateReply CreateRedirect(OsdId primary, OsdState state, OsdMap map, OsdOpRequest op)
     {
         var redirect = new Redirect
         {
             Osd = primary.Value,
             Address = state.AdminAddress,
             Epoch = map.Epoch.Value,
+            Resent = op.Resent,
         };
         return new OperateReply { Redirect = redirect };
     }
-
-    /// <summary>
-    /// Adds a wait to an operation's age, rounded up. The client may have resent the operation to another OSD in the
-    /// meantime, and an age that is too low could get it executed twice.
-    /// </summary>
-    private static uint AddWaitToAge(uint ageMs, long waitedMs) => (uint)Math.Min(ageMs + waitedMs + 1, uint.MaxValue);
 
     private static Pool GetPool(OsdMap map, long id)
     {
@@ -296,6 +289,9 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
     {
         op.PgSeed = pg.Seed;
         op.MapEpoch = map.Epoch.Value;
+
+        // Calls have no order, and this gateway would retry forever if a predecessor never arrived.
+        op.Predecessor = 0;
 
         // This allows the shard to reject the operation when memory is low, in which case this gateway retries it.
         op.Backoff = OsdOp.NoBackoff;

@@ -298,10 +298,7 @@ internal sealed class RequestDispatcher(
     {
         request.StartedUs = services.Clock.MonotonicUs;
         shard.Tracer.OnStarted(request);
-
-        // The time that the request was queued on this OSD is added to its age.
-        long queuedMs = (request.StartedUs / TimeSpan.MicrosecondsPerMillisecond) - request.ArrivedMs;
-        shard.HandleInput(host, new ClientOp(request.Op.WithDelay(queuedMs), requestToken, caps));
+        shard.HandleInput(host, new ClientOp(request.Op, requestToken, caps));
     }
 
     private static void RejectWithBackoff(ClientRequest request, PgHost host, BackoffNotice backoff)

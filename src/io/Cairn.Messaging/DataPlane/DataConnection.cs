@@ -47,7 +47,6 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     private readonly bool _pausesForSlowReader;
     private readonly long _maxQueuedBytes;
     private readonly long _startTimestamp;
-    private readonly TransitTimeEstimator _transitEstimator = new();
     private readonly CancellationTokenSource _closing = new();
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -128,7 +127,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     internal Exception? CloseReason => _closeReason;
 
     /// <summary>The age of the connection.</summary>
-    internal long ConnectedMs => (long)_options.Time.GetElapsedTime(_startTimestamp).TotalMilliseconds;
+    private long ConnectedMs => (long)_options.Time.GetElapsedTime(_startTimestamp).TotalMilliseconds;
 
     /// <summary>Arbitrary state that the owner associates with the connection.</summary>
     public object? Tag { get; set; }
@@ -168,12 +167,6 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     /// <returns>False if the connection is closed, in which case the frame has been released.</returns>
     private bool Send(Frame frame, IDisposable? release, bool isDeferred)
     {
-        // A request includes the age of its connection, which it reads when it is encoded.
-        if (frame is OsdOpFrame op)
-        {
-            op.Connection = this;
-        }
-
         int bytes = frame.PayloadLength + FrameOverheadBytes;
         QueuedFrame queued = new(frame, release, bytes);
         bool isQueued = TryAddToQueue(queued, isDeferred, out bool becameSender, out long queuedBytes);
@@ -425,14 +418,6 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
         {
             payload.Dispose(); // The payload is empty but holds a share of the budget.
             throw new FrameFormatException("unexpected handshake frame after the handshake");
-        }
-
-        // A request's age must include its time in transit. That is estimated from ConnectedMs, the time since the
-        // connection was established, which both ends measure on their own clocks.
-        if (frame is OsdOpFrame request && request.ConnectedMs > 0)
-        {
-            long transitMs = _transitEstimator.EstimateMs(sentMs: request.ConnectedMs, receivedMs: ConnectedMs);
-            frame = request.WithTransitDelay(transitMs);
         }
 
         _handler.OnFrame(this, frame, payload);

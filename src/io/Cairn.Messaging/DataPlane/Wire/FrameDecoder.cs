@@ -87,11 +87,8 @@ internal static class FrameDecoder
         return new HandshakeFrame(message);
     }
 
-    private static OsdOpFrame ReadOsdOp(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
-    {
-        OsdOp op = OsdOpCodec.Read(bytes, payload, out long connectedMs);
-        return new OsdOpFrame(op) { ConnectedMs = connectedMs };
-    }
+    private static OsdOpFrame ReadOsdOp(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload) =>
+        new(OsdOpCodec.Read(bytes, payload));
 
     private static MapNoticeFrame ReadMapNotice(ReadOnlySpan<byte> bytes)
     {

@@ -12,13 +12,7 @@ internal static class OsdOpCodec
     /// <summary>
     /// Writes a request to the frame's header, and adds the data of its steps to the payload's parts.
     /// </summary>
-    public static void Write(
-        ProtoWriter writer,
-        OsdOp op,
-        uint ageMs,
-        long connectedMs,
-        List<ReadOnlyMemory<byte>> payload
-    )
+    public static void Write(ProtoWriter writer, OsdOp op, List<ReadOnlyMemory<byte>> payload)
     {
         int mark = writer.BeginMessage(HeaderField.OsdOp);
         writer.WriteFixed64(OsdOpRequest.ClientFieldNumber, op.Id.Client);
@@ -38,8 +32,10 @@ internal static class OsdOpCodec
         }
 
         writer.WriteVarint(OsdOpRequest.BackoffFieldNumber, op.Backoff);
-        writer.WriteVarint(OsdOpRequest.AgeMsFieldNumber, ageMs);
-        writer.WriteVarint(OsdOpRequest.ConnectedMsFieldNumber, (ulong)connectedMs);
+        writer.WriteBool(OsdOpRequest.ResentFieldNumber, op.IsResend);
+        writer.WriteVarint(OsdOpRequest.PositionEpochFieldNumber, op.Position.Epoch.Value);
+        writer.WriteVarint(OsdOpRequest.PositionFieldNumber, op.Position.Version);
+        writer.WriteVarint(OsdOpRequest.PredecessorFieldNumber, op.Predecessor);
         writer.WriteVarint(OsdOpRequest.SnapshotEpochFieldNumber, op.SnapshotEpoch.Value);
 
         // An absent start epoch stands for the map epoch.
@@ -56,21 +52,22 @@ internal static class OsdOpCodec
     }
 
     /// <summary>Decodes a request. Its steps reference the payload instead of copying their data.</summary>
-    /// <param name="connectedMs">See <see cref="Frames.OsdOpFrame.ConnectedMs"/>.</param>
-    public static OsdOp Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload, out long connectedMs)
+    public static OsdOp Read(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
     {
-        connectedMs = 0;
         long pool = 0;
         int stepCount = 0;
         ulong client = 0;
         ulong sequence = 0;
         ulong poolIdentity = 0;
+        ulong position = 0;
+        ulong predecessor = 0;
         uint pgSeed = 0;
         uint mapEpoch = 0;
         uint backoff = 0;
-        uint ageMs = 0;
+        uint positionEpoch = 0;
         uint snapshotEpoch = 0;
         uint startEpoch = 0;
+        bool isResend = false;
         bool hasName = false;
         ReadOnlySpan<byte> encodedName = default;
         TraceParent? trace = null;
@@ -106,11 +103,17 @@ internal static class OsdOpCodec
                 case OsdOpRequest.BackoffFieldNumber:
                     backoff = reader.ReadUInt32();
                     break;
-                case OsdOpRequest.AgeMsFieldNumber:
-                    ageMs = reader.ReadUInt32();
+                case OsdOpRequest.ResentFieldNumber:
+                    isResend = reader.ReadVarint() != 0;
                     break;
-                case OsdOpRequest.ConnectedMsFieldNumber:
-                    connectedMs = (long)Math.Min(reader.ReadVarint(), long.MaxValue);
+                case OsdOpRequest.PositionEpochFieldNumber:
+                    positionEpoch = reader.ReadUInt32();
+                    break;
+                case OsdOpRequest.PositionFieldNumber:
+                    position = reader.ReadVarint();
+                    break;
+                case OsdOpRequest.PredecessorFieldNumber:
+                    predecessor = reader.ReadVarint();
                     break;
                 case OsdOpRequest.SnapshotEpochFieldNumber:
                     snapshotEpoch = reader.ReadUInt32();
@@ -138,7 +141,9 @@ internal static class OsdOpCodec
         return new OsdOp(requestId, pg, objectId, new Epoch(mapEpoch), steps)
         {
             Backoff = backoff,
-            AgeMs = ageMs,
+            IsResend = isResend,
+            Position = new Eversion(new Epoch(positionEpoch), position),
+            Predecessor = predecessor,
             SnapshotEpoch = new Epoch(snapshotEpoch),
             StartEpoch = new Epoch(startEpoch),
             Trace = trace,

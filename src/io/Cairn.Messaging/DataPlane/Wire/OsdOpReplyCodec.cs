@@ -51,6 +51,8 @@ internal static class OsdOpReplyCodec
         }
 
         writer.WriteVarint(ReplyMessage.SnapshotEpochFieldNumber, reply.SnapshotEpoch.Value);
+        writer.WriteVarint(ReplyMessage.PositionEpochFieldNumber, reply.Position.Epoch.Value);
+        writer.WriteVarint(ReplyMessage.PositionFieldNumber, reply.Position.Version);
         writer.EndMessage(mark);
     }
 
@@ -64,6 +66,8 @@ internal static class OsdOpReplyCodec
         ulong version = 0;
         uint versionEpoch = 0;
         uint snapshotEpoch = 0;
+        ulong position = 0;
+        uint positionEpoch = 0;
         OpStatus status = OpStatus.Ok;
         string message = "";
         List<StepResult> results = new(capacity: 1);
@@ -98,6 +102,12 @@ internal static class OsdOpReplyCodec
                 case ReplyMessage.SnapshotEpochFieldNumber:
                     snapshotEpoch = reader.ReadUInt32();
                     break;
+                case ReplyMessage.PositionEpochFieldNumber:
+                    positionEpoch = reader.ReadUInt32();
+                    break;
+                case ReplyMessage.PositionFieldNumber:
+                    position = reader.ReadVarint();
+                    break;
                 default:
                     reader.Skip();
                     break;
@@ -108,7 +118,11 @@ internal static class OsdOpReplyCodec
 
         RequestId id = new(client, sequence);
         Eversion objectVersion = new(new Epoch(versionEpoch), version);
-        return new OsdOpReply(id, status, objectVersion, results, message) { SnapshotEpoch = new Epoch(snapshotEpoch) };
+        return new OsdOpReply(id, status, objectVersion, results, message)
+        {
+            SnapshotEpoch = new Epoch(snapshotEpoch),
+            Position = new Eversion(new Epoch(positionEpoch), position),
+        };
     }
 
     /// <summary>Writes the result of one step, and adds its values or its data to the payload's parts.</summary>

@@ -1,0 +1,77 @@
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Pg.Locking;
+using Cairn.Pg.Log;
+
+namespace Cairn.Pg.Clients;
+
+/// <summary>
+/// Decides whether a write is new, a duplicate, or in doubt. Only a new write is executed, so each is applied at most
+/// once, whichever of its copies arrives first and however long the others are delayed.
+/// </summary>
+/// <remarks>
+/// Every executed request is in the log or covered by its <see cref="RequestFloors"/>, also after a crash. The decision
+/// is made before an operation waits for its object, because the log may drop records while it waits.
+/// <para>
+/// A write in doubt is refused, and its client may send it again as a new request. The client's later operations on the
+/// object must not overtake it, so an operation is admitted only if its <see cref="OsdOp.Predecessor"/> was accepted.
+/// </para>
+/// </remarks>
+internal sealed class DuplicateDetector(PgContext pg, ObjectLockTable locks)
+{
+    /// <summary>Sets the operation's <see cref="WaitingOp.Admission"/>. It is called again in each interval.</summary>
+    /// <returns>False if the client must resend the operation, because it would overtake an earlier write.</returns>
+    public bool TryAdmit(WaitingOp op, ObjectId id)
+    {
+        if (op.IsWrite && pg.Log.TryFindRequest(op.Id, out DupEntry original))
+        {
+            op.MarkAsDuplicate(original);
+            return true;
+        }
+
+        op.Duplicate = null;
+        if (op.Admission == Admission.Accepted)
+        {
+            return true;
+        }
+
+        if (op.IsWrite && IsInDoubt(op))
+        {
+            op.Admission = Admission.InDoubt;
+            return true;
+        }
+
+        if (op.Admission == Admission.Unchecked && !IsPredecessorAccepted(op, id))
+        {
+            return false;
+        }
+
+        op.Admission = Admission.Accepted;
+        return true;
+    }
+
+    private bool IsInDoubt(WaitingOp op)
+    {
+        // The horizon covers a request only if it was executed after its position.
+        Eversion position = op.Op.Position;
+        bool isFromFuture = position > pg.Position;
+        return isFromFuture || pg.Log.Floors.Covers(op.Id, position);
+    }
+
+    private bool IsPredecessorAccepted(WaitingOp op, ObjectId id)
+    {
+        if (op.Op.Predecessor == 0)
+        {
+            return true;
+        }
+
+        RequestId predecessor = op.Id with { Sequence = op.Op.Predecessor };
+        if (pg.Log.TryFindRequest(predecessor, out DupEntry logged))
+        {
+            bool wasRefused = logged.Status is OpStatus.Expired or OpStatus.OutcomeUnknown;
+            return !wasRefused;
+        }
+
+        return locks.HasAcceptedRequest(id, predecessor);
+    }
+}
