@@ -25,14 +25,10 @@ public sealed class ConcurrentOperationTests
             await world.CreateCloneAsync(objects: 1);
             await using Volume clone = await world.Pool.OpenAsync("c", readOnly: true);
             await ReadAllAsync(clone);
-            world.InterceptReplies(
-                (_, reply) =>
-                {
-                    // The clone has no such object, so the next request is for the parent's.
-                    world.BlockOsds(world.Process);
-                    return reply;
-                }
-            );
+            await world.DelayAsync(1);
+
+            // The reader now knows that the clone has no object, so its next request is for the parent's.
+            world.BlockOsds(world.Process);
             Task<byte[]> reading = ReadAllAsync(clone);
             await world.DelayAsync(1);
 
@@ -40,7 +36,6 @@ public sealed class ConcurrentOperationTests
             await other.Clones.FlattenAsync("c");
             await other.Snapshots.RemoveAsync("v", ["s"]);
             Assert.False(reading.IsCompleted);
-            world.Process.InterceptReply = null;
             world.UnblockAll();
             Assert.Equal(Bytes(7, ObjectSize), await reading);
         });
@@ -217,7 +212,6 @@ public sealed class ConcurrentOperationTests
 
             world.UnblockAll();
             await Assert.ThrowsAnyAsync<CairnException>(() => flattening);
-            await FailsAsync(ErrorCode.VolumeInUse, host.Pool.Clones.FlattenAsync("c"), "console");
             await world.UntilAsync(() => clone.Info is { IsClone: false, Operation: VolumeOperation.None });
             AssertBytes([.. new byte[ObjectSize], .. Bytes(7, 3 * ObjectSize)], await world.ReadAsync("c"));
         });

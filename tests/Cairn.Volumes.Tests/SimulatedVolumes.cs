@@ -134,6 +134,9 @@ internal sealed class SimulatedVolumes(SimCluster cluster, ClientProcess driver)
         await Pool.Clones.CreateAsync("v", "s", "c");
     }
 
+    /// <summary>Records a flatten job for the writer of "c", without waiting for it.</summary>
+    public Task RequestFlattenAsync() => Pool.SendAsync("c", new() { RequestFlatten = new() }, CancellationToken.None);
+
     public Task<byte[]> ReadAsync(string name = "v", string? snapshot = null) => ReadAsync(Pool, name, snapshot);
 
     public static async Task<byte[]> ReadAsync(VolumePool pool, string name = "v", string? snapshot = null)

@@ -122,7 +122,7 @@ public sealed class SnapshotTests
         });
 
     [Fact]
-    public void A_clone_is_flattened_in_the_background_while_it_is_written() =>
+    public void A_clone_is_flattened_on_request_while_it_is_written() =>
         Simulate(async world =>
         {
             await world.CreateFilledAsync(7, Objects);
@@ -130,6 +130,7 @@ public sealed class SnapshotTests
             await world.Pool.Clones.CreateAsync("v", "s", "c");
             await using Volume clone = await world.Pool.OpenAsync("c");
             await clone.WriteAsync(5, Bytes(8, 1));
+            await world.Pool.Clones.FlattenAsync("c");
             await world.UntilAsync(() => !clone.Info.IsClone);
             await world.Pool.RemoveAsync("v", TimeSpan.Zero);
             byte[] expected = Bytes(7, ObjectSize * Objects);
@@ -153,6 +154,7 @@ public sealed class SnapshotTests
             }
 
             await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v", "s")).Label, "c");
+            await world.RequestFlattenAsync();
             await using Volume clone = await world.Pool.OpenAsync("c");
             await clone.AcquireLockAsync();
             if (hasOutage)
@@ -182,6 +184,7 @@ public sealed class SnapshotTests
             await world.CreateFilledAsync(7, 1);
             await world.Pool.ResizeAsync("v", 20_000L * ObjectSize);
             await world.Pool.Clones.CreateAsync("v", (await world.Pool.Snapshots.CreateAsync("v", "s")).Label, "c");
+            await world.RequestFlattenAsync();
             await using Volume clone = await world.Pool.OpenAsync("c");
             await clone.AcquireLockAsync();
             world.BlockOsds(world.Process);
@@ -239,6 +242,7 @@ public sealed class SnapshotTests
         Simulate(async world =>
         {
             await world.CreateCloneAsync(objects: 1);
+            await world.RequestFlattenAsync();
             await using Volume clone = await world.Pool.OpenAsync("c");
             world.InterceptReplies(
                 (step, reply) =>

@@ -61,6 +61,12 @@ public sealed record VolumeInfo
     public bool IsClone { get; init; }
 
     /// <summary>
+    /// The number of ancestors that the current content reads from, which is 0 once a clone has been flattened. Not set
+    /// in <see cref="Volume.Info"/>.
+    /// </summary>
+    public int CloneDepth { get; init; }
+
+    /// <summary>
     /// The parent snapshot, such as "vms/base@golden", or an empty string. Not set in <see cref="Volume.Info"/>.
     /// </summary>
     public string Origin { get; init; } = "";
@@ -124,6 +130,7 @@ public sealed record VolumeInfo
             Snapshot,
             SnapshotId,
             IsClone,
+            CloneDepth,
             Origin,
             Damage,
             WaitReason,
@@ -192,6 +199,7 @@ public sealed record VolumeInfo
         return From(pool, volume.Record) with
         {
             Origin = volume.Origin,
+            CloneDepth = FlattenPolicy.GetDepth(volume.Record, snapshot: 0, volume.Ancestors),
             Damage = volume.Damage,
             WaitReason = volume.WaitReason,
             Publications =

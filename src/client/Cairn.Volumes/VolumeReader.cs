@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using Cairn.Client;
+using Cairn.Volumes.Clones;
 
 namespace Cairn.Volumes;
 
@@ -9,6 +10,9 @@ namespace Cairn.Volumes;
 /// </summary>
 internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
 {
+    /// <summary>Null unless the volume has been opened as a clone, with a handle.</summary>
+    private readonly CloneObjectMap? _cloneMap = CreateCloneMap(volume);
+
     /// <summary>Fills a buffer with the data of a range that is within the volume.</summary>
     /// <returns>The length of the buffer.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -71,6 +75,11 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
                     return new ObjectChunk(Stored: null, length);
                 }
 
+                if (!isKnownAbsent)
+                {
+                    _cloneMap?.OnObjectNotFound(number);
+                }
+
                 return await view.Parent.ReadAsync(offset, length, cancellationToken).NoContext();
             }
             catch (CairnException error) when (volume.Views.IsRecoverable(view, error))
@@ -82,6 +91,16 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
         }
     }
 
+    private static CloneObjectMap? CreateCloneMap(Volume volume)
+    {
+        if (volume.Handle is null || volume.View.Parent is null)
+        {
+            return null;
+        }
+
+        return new CloneObjectMap(volume, volume.Handle);
+    }
+
     /// <summary>
     /// Returns the view through which to read an object, and whether the object is known not to exist.
     /// </summary>
@@ -91,6 +110,12 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
         PoolContext location = volume.Objects;
         bool isAbsent = volume.ExclusiveLock.IsObjectAbsent(number);
         ReadView view = volume.View;
+
+        // A read lease ends before the view loses its parent, so a map under a lease is consulted after the view.
+        if (!isAbsent && _cloneMap is not null)
+        {
+            isAbsent = _cloneMap.IsObjectAbsent(number);
+        }
 
         // If the volume has been moved in the meantime, the object map's answer may be about the old location.
         bool hasMoved = !ReferenceEquals(location, volume.Objects);

@@ -115,6 +115,7 @@ public static class ExpectedPaths
         Common("volume", "Restore resumed"),
         Common("volume", "Shrink resumed"),
         Rare("volume", "Flatten resumed"),
+        Rare("volume", "clone flattened by its writer"),
         Rare("volume", "Import resumed"),
         Rare("volume", "ImportDiff resumed"),
         Common("hosting", "RedeliverItem"),

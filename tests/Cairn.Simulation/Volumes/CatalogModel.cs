@@ -322,6 +322,7 @@ internal sealed class CatalogModel
                 break;
             case VolumeAction.FinishJob:
                 FinishJob(volume, command.FinishJob.Kind, newSnapshot);
+                CountFlattenByWriter(FindHandles(process, command));
                 Close(FindHandles(process, command).Where(static h => h.RunsJob));
                 break;
             case VolumeAction.SnapshotCreate:
@@ -543,6 +544,15 @@ internal sealed class CatalogModel
         }
 
         volume.Import = null;
+    }
+
+    /// <summary>Counts the completion of a job through an ordinary handle, which can only be a flatten.</summary>
+    private void CountFlattenByWriter(List<HandleModel> finishing)
+    {
+        if (finishing.Exists(static h => !h.RunsJob))
+        {
+            _simCluster.Coverage.Count("volume", "clone flattened by its writer");
+        }
     }
 
     private void AddJobHandle(ClientProcess process, VolumeCommand command, VolumeHistory volume)

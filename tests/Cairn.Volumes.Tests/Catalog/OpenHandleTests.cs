@@ -135,10 +135,14 @@ public sealed class OpenHandleTests
             VolumeProcess host = await world.AddHostAsync("host1");
             await (await host.Pool.OpenAsync("c")).AcquireLockAsync();
             host.Process.Kill();
-            await FailsAsync(ErrorCode.VolumeInUse, world.Pool.Clones.FlattenAsync("c"), "host1");
+            Task flattening = world.Pool.Clones.FlattenAsync("c");
+            await FailsAsync(ErrorCode.VolumeInUse, world.Pool.RemoveAsync("c"), "host1");
+            await world.DelayAsync(30);
+            Assert.False(flattening.IsCompleted);
 
-            await world.DelayAsync(45);
-            await world.Pool.Clones.FlattenAsync("c");
+            await world.DelayAsync(15);
+            Assert.True(flattening.IsCompletedSuccessfully);
+            Assert.False((await world.Pool.GetAsync("c")).IsClone);
             await world.Pool.RemoveAsync("c");
         });
 

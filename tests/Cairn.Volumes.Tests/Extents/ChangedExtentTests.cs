@@ -92,6 +92,7 @@ public sealed class ChangedExtentTests
             VolumeExtent[] expected = [new(ObjectSize + Block, Block, true)];
             Assert.Equal(expected, await clone.MapChangesAsync(since.Id, 0, clone.Size).ToArrayAsync());
 
+            await world.RequestFlattenAsync();
             await world.UntilAsync(() => clone.View.Parent is null);
             Assert.Equal(expected, await clone.MapChangesAsync(since.Id, 0, clone.Size).ToArrayAsync());
         });

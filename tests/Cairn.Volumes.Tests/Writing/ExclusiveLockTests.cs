@@ -59,7 +59,7 @@ public sealed class ExclusiveLockTests
             Assert.Equal((false, true), (written, other));
         });
 
-    /// <summary>Other clients are refused a flatten, because the owner of the lock is expected to do it.</summary>
+    /// <summary>Other clients leave a flatten to the owner of the lock.</summary>
     [Fact]
     public void A_clone_is_flattened_by_an_owner_that_does_not_write() =>
         Simulate(async world =>
@@ -67,6 +67,7 @@ public sealed class ExclusiveLockTests
             await world.CreateCloneAsync();
             await using Volume clone = await world.Pool.OpenAsync("c");
             await clone.AcquireLockAsync();
+            await (await world.AddHostAsync("other")).Pool.Clones.FlattenAsync("c");
             await world.UntilAsync(() => !clone.Info.IsClone);
             await world.Pool.RemoveAsync("v", TimeSpan.Zero);
             AssertBytes(Bytes(7, 4 * ObjectSize), await ReadAllAsync(clone));
@@ -82,6 +83,7 @@ public sealed class ExclusiveLockTests
         Simulate(async world =>
         {
             await world.CreateCloneAsync();
+            await world.RequestFlattenAsync();
             Volume clone = await world.Pool.OpenAsync("c");
             await WriteAsync(clone, 0, 7);
             world.InterceptReplies(
@@ -115,6 +117,7 @@ public sealed class ExclusiveLockTests
         Simulate(async world =>
         {
             await world.CreateCloneAsync();
+            await world.RequestFlattenAsync();
             Volume volume = await world.Pool.OpenAsync("c");
             await volume.AcquireLockAsync();
             await (await world.AddHostAsync("other")).Pool.BreakLockAsync("c");

@@ -29,8 +29,7 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
         && Volume.Operation is VolumeOperation.None or VolumeOperation.Shrink or VolumeOperation.Flatten;
 
     /// <summary>Whether the volume has an unfinished operation that no process is running.</summary>
-    public bool IsInterrupted =>
-        Volume.Operation != VolumeOperation.None && !Volume.Users.Any(static user => user.RunsOperation);
+    public bool IsInterrupted => Volume.Operation != VolumeOperation.None && !Volume.Users.Any(RunsOperation);
 
     /// <summary>Whether a snapshot has one of the names that backups and mirroring give to theirs.</summary>
     public static bool IsBackupSnapshot(string name) =>
@@ -42,6 +41,13 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
     {
         string?[] parts = [DescribeContent(), DescribeMirrorRole(now), DescribeBlockage()];
         return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));
+    }
+
+    /// <summary>Whether a process runs the unfinished operation. The writer of a clone runs its flatten.</summary>
+    private bool RunsOperation(VolumeUser user)
+    {
+        bool isRunByWriter = Volume.Operation == VolumeOperation.Flatten && Volume.CloneDepth > 0;
+        return user.RunsOperation || (isRunByWriter && user.OwnsLock);
     }
 
     /// <returns>Null if the volume is intact and has no unfinished operation.</returns>

@@ -45,7 +45,7 @@ internal static class SnapshotCommands
         Define(
             "clone",
             "Clone a snapshot into a new volume. "
-                + "The clone can be used immediately, and is flattened in the background once it is written.",
+                + "The clone can be used immediately, and uses space only for the data that is written to it.",
             PathOf("snapshot", "Source snapshot, as POOL/NAME@SNAPSHOT.", VolumePathKind.Snapshot),
             PathOf("new", "Volume to create, as POOL/NAME."),
             CloneAsync
@@ -54,8 +54,8 @@ internal static class SnapshotCommands
     private static Command Flatten =>
         Define(
             "flatten",
-            "Flatten a cloned volume by copying the remaining data from its parent. This is needed only for clones "
-                + "without a writer; a client that holds the lock flattens the clone automatically.",
+            "Flatten a cloned volume by copying the remaining data from its parent, "
+                + "so that the parent can be removed. The volume can be in use.",
             PathOf("volume", "Cloned volume, as POOL/NAME."),
             FlattenAsync
         );
@@ -263,6 +263,15 @@ internal static class SnapshotCommands
     private static async Task FlattenAsync(Invocation cli, VolumePath path)
     {
         (VolumePool pool, VolumeInfo clone) = await FindAsync(cli, path);
+        VolumeUser? writer = clone.Users.FirstOrDefault(static user => user.OwnsLock && !user.RunsOperation);
+        if (writer is not null && clone.CloneDepth > 0)
+        {
+            cli.Notify(
+                $"waiting for {writer.Process} on {writer.Host}, which has {clone} open, to flatten it; "
+                    + "that continues if this command is interrupted"
+            );
+        }
+
         await TransferProgress.RunAsync(cli, path.Name, count =>
             pool.Clones.FlattenAsync(clone, count.CountData(), cli.Token)
         );

@@ -112,6 +112,16 @@ internal sealed class CatalogClient
         }
     }
 
+    /// <summary>
+    /// Waits for the leases of any handles that a command has evicted. An evicted process may rely on its cached object
+    /// map until its lease has expired.
+    /// </summary>
+    public Task WaitForLeasesAsync(VolumeReply? reply, CancellationToken cancellationToken)
+    {
+        TimeSpan delay = reply?.Evicted > 0 ? OpenHandle.Lease : TimeSpan.Zero;
+        return Task.Delay(delay, Time, cancellationToken);
+    }
+
     public bool IsOpen(ulong number)
     {
         lock (_lock)
@@ -312,16 +322,6 @@ internal sealed class CatalogClient
 
             await Task.Delay(RetryDelay, Time, cancellationToken).NoContext();
         }
-    }
-
-    /// <summary>
-    /// Waits for the leases of any handles that a command has evicted. An evicted process may answer reads of holes
-    /// from memory until its lease has expired.
-    /// </summary>
-    private Task WaitForLeasesAsync(VolumeReply reply, CancellationToken cancellationToken)
-    {
-        TimeSpan delay = reply.Evicted > 0 ? OpenHandle.Lease : TimeSpan.Zero;
-        return Task.Delay(delay, Time, cancellationToken);
     }
 
     /// <summary>Whether a handle is neither open nor within its <see cref="ReconnectGrace"/>.</summary>

@@ -24,6 +24,7 @@ internal sealed class OpenHandle
     private volatile VolumeTarget[] _targets;
     private volatile VolumeException? _error;
     private long _confirmedAt;
+    private int _leaseNumber;
     private Action? _onChanged;
     private Func<string?>? _getWaitReason;
 
@@ -102,6 +103,12 @@ internal sealed class OpenHandle
 
     /// <summary>Whether the monitors have confirmed the handle within the last <see cref="Lease"/>.</summary>
     public bool HasLease => _catalog.Time.GetElapsedTime(Volatile.Read(ref _confirmedAt)) < Lease;
+
+    /// <summary>
+    /// A number that stays the same only while the record does, and the monitors have known and confirmed the handle
+    /// without a gap. Recovered monitors may have lost a version of the record, which a gap could hide.
+    /// </summary>
+    public int LeaseNumber => Volatile.Read(ref _leaseNumber);
 
     /// <summary>Sets the callbacks of the volume that uses this handle.</summary>
     /// <param name="onChanged">
@@ -255,6 +262,12 @@ internal sealed class OpenHandle
     {
         lock (_lock)
         {
+            bool hasNewerRecord = record is not null && record.Version > Record.Version;
+            if (hasNewerRecord || !HasLease)
+            {
+                Interlocked.Increment(ref _leaseNumber);
+            }
+
             // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest
             // epoch.
             if (record is not null && record.Version >= Record.Version)
@@ -289,6 +302,7 @@ internal sealed class OpenHandle
             }
 
             long sentAt = _catalog.Time.GetTimestamp();
+            Interlocked.Increment(ref _leaseNumber);
             VolumeReply reply = await _catalog.SendAsync(open, CancellationToken.None).NoContext();
 
             // The handle of a group snapshot has several volumes, and no single record to confirm.

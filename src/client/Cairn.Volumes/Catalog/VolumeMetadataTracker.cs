@@ -96,8 +96,7 @@ internal sealed class VolumeMetadataTracker
         PoolContext objects = _objects.AsOfEpoch(handle.VerifiedEpoch);
 
         // While a handle is valid, the only possible change to its parent is its removal, by a flatten or a move.
-        bool hasParent = _record.Parent is { Size: > 0 };
-        ParentLayer? parent = hasParent ? Views.Current.Parent : null;
+        ParentLayer? parent = _record.ReadsFromParent ? Views.Current.Parent : null;
         Views.Current = new ReadView(objects, parent);
     }
 

@@ -15,7 +15,11 @@ namespace Cairn.Volumes.Clones;
 /// </param>
 internal sealed class ParentLayer(Volume parent, long overlap)
 {
+    /// <summary>The objects that the parent has or inherits.</summary>
     private readonly ObjectBitmap _objects = new();
+
+    /// <summary>The objects that the parent has itself. It is loaded only if the parent is a clone too.</summary>
+    private readonly ObjectBitmap _ownObjects = new();
     private readonly SemaphoreSlim _queryLock = new(1, 1);
 
     /// <summary>
@@ -59,6 +63,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
 
     /// <summary>Reads a range within a single object.</summary>
     /// <returns>The data, which the caller must dispose.</returns>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<ObjectChunk> ReadAsync(long offset, int length, CancellationToken cancellationToken)
     {
         int inOverlap = (int)Math.Clamp(Size - offset, 0, length);
@@ -73,7 +78,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
             return new ObjectChunk(Stored: null, length);
         }
 
-        ObjectChunk chunk = await parent.ReadChunkAsync(offset, inOverlap, cancellationToken).NoContext();
+        ObjectChunk chunk = await ReadFromHolderAsync(offset, inOverlap, cancellationToken).NoContext();
         return new ObjectChunk(chunk.Stored, length);
     }
 
@@ -201,6 +206,20 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         return grandparent is not null && await grandparent.ConfirmObjectAsync(number).NoContext();
     }
 
+    /// <summary>
+    /// Reads from the nearest ancestor that has the object, without asking the OSDs about the others.
+    /// </summary>
+    private ValueTask<ObjectChunk> ReadFromHolderAsync(long offset, int length, CancellationToken cancellationToken)
+    {
+        ParentLayer? grandparent = parent.View.Parent;
+        if (grandparent is not null && !_ownObjects.MayExist(offset >> _objectSizeLog2))
+        {
+            return grandparent.ReadAsync(offset, length, cancellationToken);
+        }
+
+        return parent.ReadChunkAsync(offset, length, cancellationToken);
+    }
+
     /// <summary>Repeats the queries that timed out for the chunks that overlap a range of objects.</summary>
     private async Task RepeatTimedOutQueriesAsync(long from, long to)
     {
@@ -258,6 +277,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         ParentLayer? grandparent = parent.View.Parent;
         if (grandparent is not null)
         {
+            _ownObjects.ReplaceChunk(chunk, mayExist);
             await foreach (long inherited in grandparent.ListObjectsAsync(firstObject, firstObject + count).NoContext())
             {
                 mayExist[(int)(inherited - firstObject)] = true;

@@ -418,7 +418,8 @@ internal sealed class VolumeMover(
     /// <returns>The moved volume, or null if the copying took too long. The clients have then been resumed.</returns>
     private async Task<VolumeInfo?> TrySwitchAsync()
     {
-        VolumeReply paused = await SetPaceAsync(new VolumeMovePace(_pace) { Paused = true }).NoContext();
+        VolumeMovePace pause = new(_pace) { Paused = true, EndsReadLeases = true };
+        VolumeReply paused = await SetPaceAsync(pause).NoContext();
 
         // All I/O of the volume waits during the pause, so the last round is given only a limited time.
         Task copying = CopyLastChangesAsync(paused);

@@ -3,6 +3,7 @@ using Cairn.Client;
 using Cairn.Common;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Clones;
 
@@ -27,6 +28,11 @@ namespace Cairn.Volumes.Writing;
 internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryPolicy retryPolicy, VolumeMode mode)
 {
     private static readonly TimeSpan DrainInterval = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>
+    /// How often the owner of a clone looks for a flatten job in the record that its heartbeats bring.
+    /// </summary>
+    private static readonly TimeSpan FlattenCheckInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>The key under which this instance registers in <see cref="CatalogClient.LockOwners"/>.</summary>
     private readonly (long Pool, string Id) _key = volume.Info.Identity;
@@ -78,6 +84,9 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// Completes when an interrupted lock has been acquired again or lost. It is canceled if the volume is closed.
     /// </summary>
     public Task Resumed => Volatile.Read(ref _resumed)?.Task ?? Task.CompletedTask;
+
+    /// <inheritdoc cref="_isOwner"/>
+    public bool IsOwner => _isOwner;
 
     /// <summary>Whether the latest attempt to acquire the lock was refused.</summary>
     public bool WasRefused { get; private set; }
@@ -285,7 +294,19 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         await _acquireGate.WaitAsync().NoContext();
         _acquireGate.Release();
 
-        await _flattening.NoContext();
+        try
+        {
+            await _flattening.NoContext();
+        }
+        finally
+        {
+            // A flatten fails only because of a bug. The caller gets that error, but the lock is released first.
+            await SendReleaseAsync(mayReconnect).NoContext();
+        }
+    }
+
+    private async Task SendReleaseAsync(bool mayReconnect)
+    {
         _isOwner = false;
 
         // After a move, the lock to release is the one in the volume's new namespace.
@@ -687,16 +708,45 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         _ = WatchForTakeoverAsync();
     }
 
-    private Task FlattenInBackgroundAsync()
+    /// <summary>Flattens a clone if that becomes due during this period of ownership.</summary>
+    private async Task FlattenInBackgroundAsync()
     {
         CloneLayer? clone = volume.CloneLayer;
         if (clone is null || _isJob)
         {
-            return Task.CompletedTask;
+            return;
+        }
+
+        // The scope keeps the next period of ownership from beginning before the wait has ended.
+        using WriteScope scope = BeginWrite();
+        bool isDue = await WaitUntilFlattenIsDueAsync().NoContext();
+        if (!isDue)
+        {
+            return;
         }
 
         Flattener flattener = new(volume, clone, catalog.Time);
-        return flattener.RunAsync(this, _closing.Token);
+        await flattener.RunAsync(this, _closing.Token).NoContext();
+    }
+
+    /// <returns>False if the volume was closed, or the period of ownership has ended.</returns>
+    private async Task<bool> WaitUntilFlattenIsDueAsync()
+    {
+        using var stopping = CancellationTokenSource.CreateLinkedTokenSource(_closing.Token, WritesToken);
+        int depth = volume.Ancestors.Count();
+        try
+        {
+            while (!FlattenPolicy.IsDueInBackground(volume.RequiredHandle.Record, depth))
+            {
+                await Task.Delay(FlattenCheckInterval, catalog.Time, stopping.Token).NoContext();
+            }
+
+            return true;
+        }
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
+        {
+            return false;
+        }
     }
 
     /// <summary>
@@ -736,6 +786,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             if (result.Status == CommandStatus.Ok)
             {
                 AcquiredEpoch = result.Epoch;
+                await catalog.WaitForLeasesAsync(result.Volume, _closing.Token).NoContext();
                 return;
             }
 
@@ -782,6 +833,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         command.NamespaceAcquire.OpenedVersion = handle.OpenedVersion;
         command.NamespaceAcquire.PreservesContent = mode.HasFlag(VolumeMode.PreservesContent);
         command.NamespaceAcquire.Resumes = _hasEverOwned;
+        command.NamespaceAcquire.EndsReadLeases = true;
         return command;
     }
 

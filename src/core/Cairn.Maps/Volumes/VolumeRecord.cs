@@ -4,8 +4,13 @@ namespace Cairn.Maps.Volumes;
 
 public sealed partial class VolumeRecord
 {
-    /// <summary>The longest chain of clones of clones. A read may have to visit every ancestor.</summary>
+    /// <summary>The longest chain of clones of clones. See <see cref="FlattenPolicy"/>.</summary>
     public const int MaxAncestors = 64;
+
+    /// <summary>
+    /// Whether the current content reads from a parent. Older snapshots may do so even if it does not.
+    /// </summary>
+    public bool ReadsFromParent => Parent is { Size: > 0 };
 
     /// <summary>Whether an unfinished job has left a mixture of old and new data.</summary>
     public bool IsInconsistent =>

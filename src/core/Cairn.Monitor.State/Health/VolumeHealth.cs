@@ -33,15 +33,15 @@ internal static class VolumeHealth
 
     private static void CheckInterrupted(CatalogView view, List<CatalogVolume> unsettled, HealthCheckCollector checks)
     {
-        string[] detail = [.. unsettled.Where(IsInterrupted).Select(view.DescribeJob)];
+        string[] detail = [.. unsettled.Where(volume => IsInterrupted(view, volume)).Select(view.DescribeJob)];
         checks.AddIfAny("VOLUME_OPERATION_INTERRUPTED", HealthSeverity.HealthWarn, detail, static count =>
             $"{count} volume(s) have an interrupted operation"
         );
     }
 
     /// <summary>Whether a volume has an unfinished job that no client is running.</summary>
-    private static bool IsInterrupted(CatalogVolume volume) =>
-        volume.Record.Job is not null && !volume.LiveHandles.Any(static handle => handle.RunsJob);
+    private static bool IsInterrupted(CatalogView view, CatalogVolume volume) =>
+        volume.Record.Job is not null && view.GetJobRunners(volume).Length == 0;
 
     private static void CheckDamaged(CatalogView view, List<CatalogVolume> unsettled, HealthCheckCollector checks)
     {

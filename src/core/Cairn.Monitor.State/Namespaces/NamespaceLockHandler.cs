@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Volumes;
 
@@ -68,7 +69,9 @@ internal static class NamespaceLockHandler
         }
 
         draft.SetNamespace(next);
-        return ChangeResult.Ok($"{writer} acquired the lock on {NamespaceValidator.FormatName(draft.Map, id)}");
+        string message = $"{writer} acquired the lock on {NamespaceValidator.FormatName(draft.Map, id)}";
+        VolumeReply? reply = CloneReadLeases.EndForNewOwner(draft, state, command);
+        return ChangeResult.Ok(message) with { Volume = reply };
     }
 
     /// <summary>

@@ -255,7 +255,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     public VolumeAncestry GetAncestors(CatalogVolume volume, ulong snapshot = 0)
     {
         List<CatalogVolume> ancestors = ListUsableAncestors(volume);
-        int neededCount = CountNeededAncestors(volume, snapshot, ancestors);
+        int neededCount = FlattenPolicy.GetDepth(volume.Record, snapshot, ancestors.Select(static a => a.Record));
         if (neededCount <= ancestors.Count)
         {
             return new VolumeAncestry(ancestors, neededCount, volume.Record.Damage, PendingPool: null);
@@ -351,12 +351,22 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         }
     }
 
+    /// <summary>
+    /// Returns the handles that run a volume's unfinished job. The owner of a clone's lock runs its flatten.
+    /// </summary>
+    public VolumeHandle[] GetJobRunners(CatalogVolume volume)
+    {
+        NamespaceState state = GetLock(volume);
+        bool isRunByOwner = volume.Record.Job?.Kind == VolumeJobKind.Flatten && volume.Record.ReadsFromParent;
+        return [.. volume.LiveHandles.Where(h => h.RunsJob || (isRunByOwner && VolumeLockHandler.IsOwner(state, h)))];
+    }
+
     /// <summary>Describes a volume's unfinished job, including the command that completes the job.</summary>
     public string DescribeJob(CatalogVolume volume)
     {
         string path = GetPath(volume);
         JobText job = GetJobText(volume);
-        VolumeHandle[] runners = [.. volume.LiveHandles.Where(static h => h.RunsJob)];
+        VolumeHandle[] runners = GetJobRunners(volume);
         return runners.Length > 0
             ? $"the {job.Name} of volume '{path}' is in progress on {FormatUsers(runners)}"
             : $"the {job.Name} of volume '{path}' was interrupted; {job.Advice}";
@@ -574,29 +584,6 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         }
 
         return ancestors;
-    }
-
-    /// <summary>
-    /// Counts the ancestors that the content reads from, which ends at the first flattened volume in the chain. The
-    /// count exceeds the listed ancestors by one if the last of them still reads from its parent.
-    /// </summary>
-    private static int CountNeededAncestors(CatalogVolume volume, ulong snapshot, List<CatalogVolume> ancestors)
-    {
-        int count = 0;
-        ulong childSnapshot = snapshot;
-        foreach (CatalogVolume child in ancestors.Prepend(volume))
-        {
-            VolumeParent? link = child.Record.Parent;
-            if (link is null || SizeHistory.GetAtSnapshot(child.Record, childSnapshot).ParentSize == 0)
-            {
-                break;
-            }
-
-            count++;
-            childSnapshot = link.Snapshot;
-        }
-
-        return count;
     }
 
     private bool IsIntactClone(CatalogVolume clone)

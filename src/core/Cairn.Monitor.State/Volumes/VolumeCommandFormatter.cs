@@ -103,6 +103,7 @@ public static class VolumeCommandFormatter
             Action.SetMirror => FormatSetMirror(view, path, command),
             Action.BreakLock => FormatBreakLock(path, command.BreakLock),
             Action.BeginJob => FormatBeginJob(path, command),
+            Action.RequestFlatten => $"flatten {path} (left to its writer)",
             Action.FinishJob => $"{FormatJob(command.FinishJob.Kind)} {path} (completed)",
             Action.SnapshotCommit => FormatSnapshotCommit(paths, command.SnapshotCommit),
             Action.SnapshotRemove => FormatSnapshotRemove(path, command.SnapshotRemove),

@@ -146,6 +146,7 @@ internal static class VolumeCommandHandler
             Action.Close => VolumeOpenHandler.Close(editor, command),
             Action.BreakLock => VolumeLockHandler.BreakLock(editor, command),
             Action.BeginJob => VolumeJobHandler.Begin(editor, command),
+            Action.RequestFlatten => VolumeJobHandler.RequestFlatten(editor, command),
             Action.FinishJob => VolumeJobHandler.Finish(editor, command),
             Action.SnapshotCreate => VolumeSnapshotHandler.Create(editor, command),
             Action.SnapshotCommit => VolumeSnapshotHandler.Commit(editor, command),

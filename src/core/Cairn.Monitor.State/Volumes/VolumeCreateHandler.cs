@@ -174,16 +174,7 @@ internal static class VolumeCreateHandler
     {
         (CatalogVolume parent, ulong snapshot) = ClaimParentSnapshot(editor, command);
         editor.RequireReadable(parent, snapshot);
-
-        int ancestorsOfClone = editor.GetAncestors(parent).All.Count + 1;
-        if (ancestorsOfClone >= VolumeRecord.MaxAncestors)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.LimitExceeded,
-                $"a chain of clones is limited to {VolumeRecord.MaxAncestors} volumes; "
-                    + $"flatten '{editor.GetPath(parent)}' and remove its older snapshots first"
-            );
-        }
+        RequireRoomInChain(editor, parent, snapshot);
 
         ulong size = SizeHistory.GetAtSnapshot(parent.Record, snapshot).Size;
         return new VolumeRecord
@@ -198,6 +189,24 @@ internal static class VolumeCreateHandler
                 Size = size,
             },
         };
+    }
+
+    /// <summary>Requires that a clone of this snapshot would not make its chain of clones too long.</summary>
+    private static void RequireRoomInChain(CatalogEditor editor, CatalogVolume parent, ulong snapshot)
+    {
+        // Release 0.1 also counted the ancestors that only other snapshots read from.
+        VolumeAncestry ancestry = editor.GetAncestors(parent, snapshot);
+        bool countsAllAncestors = editor.Draft.FeatureLevel < Maps.FeatureLevel.Release02;
+        int ancestorsOfParent = countsAllAncestors ? ancestry.All.Count : ancestry.Needed;
+        int ancestorsOfClone = ancestorsOfParent + 1;
+        if (ancestorsOfClone >= VolumeRecord.MaxAncestors)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"a chain of clones is limited to {VolumeRecord.MaxAncestors} volumes; "
+                    + $"flatten '{editor.GetPath(parent)}', and clone a new snapshot of it"
+            );
+        }
     }
 
     /// <summary>

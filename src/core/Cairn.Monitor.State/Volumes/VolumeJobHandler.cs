@@ -35,6 +35,30 @@ internal static class VolumeJobHandler
         return $"started: {editor.DescribeJob(started)}";
     }
 
+    /// <summary>
+    /// Records a flatten job for the owner of the volume's lock, which learns of it with its next heartbeat.
+    /// </summary>
+    /// <returns>The result message.</returns>
+    public static string RequestFlatten(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
+        RequireCanBegin(editor, volume, new VolumeBeginJob { Kind = VolumeJobKind.Flatten });
+        RequireSettled(editor, volume);
+        editor.RequireReadable(volume, snapshot: 0);
+        editor.Reply.Id = volume.Record.Id;
+
+        // The writer of a flat volume has nothing to copy, and would never complete the job.
+        if (!volume.Record.ReadsFromParent)
+        {
+            editor.Update(volume, static record => record.Job = null);
+            return $"volume '{editor.GetPath(volume)}' is already flat";
+        }
+
+        VolumeJob job = new() { Kind = VolumeJobKind.Flatten, StartedUnixMs = editor.Draft.StampUnixMs };
+        editor.Update(volume, record => record.Job = job);
+        return $"volume '{editor.GetPath(volume)}' will be flattened by its writer";
+    }
+
     /// <summary>Begins the import into a volume that the same command has just created.</summary>
     public static void BeginImport(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
     {
@@ -57,7 +81,7 @@ internal static class VolumeJobHandler
 
     /// <summary>
     /// Completes a job: sets the volume's final sizes, removes the job from its record, and closes the handle that ran
-    /// it. A writer that has flattened a clone in the background sends this command too, without a recorded job.
+    /// it. A writer that has flattened a clone in the background sends this command too, even without a recorded job.
     /// </summary>
     /// <returns>The result message.</returns>
     public static string Finish(CatalogEditor editor, VolumeCommand command)
@@ -74,7 +98,7 @@ internal static class VolumeJobHandler
         NamespaceState lockState = editor.GetLock(volume);
         NamespaceWriter writer = RequireUninterruptedWriter(editor, command, volume);
 
-        // The job is null after a flatten in the background. Any other job that is recorded then stays unfinished.
+        // The job is null after a flatten that nobody has requested. Any other recorded job then stays unfinished.
         VolumeJob? job = FindJobToFinish(volume.Record, finish.Kind);
         volume = StoreFinalRecord(editor, volume, finish.Kind, job);
 
@@ -367,7 +391,7 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>Returns the recorded job of this kind. The import of a move cannot be completed as a job.</summary>
-    /// <returns>Null if a writer has flattened the volume in the background, for which no job is recorded.</returns>
+    /// <returns>Null if a writer has flattened the volume because of its depth, which records no job.</returns>
     private static VolumeJob? FindJobToFinish(VolumeRecord record, VolumeJobKind kind)
     {
         VolumeJob? job = record.Job;

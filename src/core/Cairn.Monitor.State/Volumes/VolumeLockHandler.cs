@@ -182,7 +182,7 @@ internal static class VolumeLockHandler
     }
 
     /// <summary>
-    /// A flatten job never takes the lock from a live writer, because that writer flattens the volume in the
+    /// A flatten job never takes the lock from a live writer, because that writer can flatten the volume in the
     /// background.
     /// </summary>
     private static void RequireNoLiveOwner(CatalogEditor editor, CatalogVolume volume, NamespaceAcquire command)

@@ -54,6 +54,11 @@ internal static class VolumeMoveHandler
             SuspendClients(editor, source);
         }
 
+        if (requested.EndsReadLeases)
+        {
+            source = CloneReadLeases.EndForMove(editor, source);
+        }
+
         VolumeHandle moverHandle = new() { RunsJob = true, Pace = CopyKnownFields(requested) };
         VolumeOpenHandler.Register(editor, command, source, moverHandle);
         return "";

@@ -77,6 +77,9 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         }
 
         RequireCreatedByRequest(volume, request, labels[RequestLabel]);
+
+        // If this call times out while it flattens a clone at the end of a long chain, its retry resumes that.
+        volume = await pool.Clones.LimitDepthAsync(volume, token);
         return new() { Volume = ToWire(volume) };
     }
 

@@ -1,0 +1,106 @@
+using System.Collections;
+using Cairn.Client;
+using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Writing;
+
+namespace Cairn.Volumes.Clones;
+
+/// <summary>
+/// Learns which objects an open clone does not have, so that reads of them go directly to the parent. It loads a chunk
+/// of the object map in the background, after a read has found no object there. Thread-safe.
+/// </summary>
+/// <remarks>
+/// The owner of the lock keeps a map of its own. Any other handle can have one only under a read lease: the clone was
+/// not locked when the map was loaded, its record has had the same version since, and the monitors have confirmed that
+/// recently. They increase the version when they grant the lock, and the new owner waits until the last confirmation
+/// has expired. A reader that is frozen or cut off therefore stops using its map before the first write.
+/// </remarks>
+internal sealed class CloneObjectMap(Volume volume, OpenHandle handle)
+{
+    private volatile LeasedMap _map = new(handle.LeaseNumber, new ObjectBitmap());
+    private int _isLoading;
+
+    /// <summary>Whether the object is known not to exist under a read lease.</summary>
+    public bool IsObjectAbsent(long number)
+    {
+        // A confirmation changes the number before it renews the lease, so they are read in the opposite order.
+        LeasedMap map = _map;
+        return !map.Objects.MayExist(number) && handle.HasLease && map.LeaseNumber == handle.LeaseNumber;
+    }
+
+    /// <summary>Reports that a read has asked for an object in vain, which the map may prevent next time.</summary>
+    public void OnObjectNotFound(long number)
+    {
+        bool isAlreadyLoading = Interlocked.Exchange(ref _isLoading, 1) != 0;
+        if (!isAlreadyLoading)
+        {
+            _ = LoadAsync(number);
+        }
+    }
+
+    private async Task LoadAsync(long number)
+    {
+        try
+        {
+            if (volume.ExclusiveLock.IsOwner)
+            {
+                await volume.ExclusiveLock.EnsureAcquiredAsync(first: number, last: number).NoContext();
+            }
+            else
+            {
+                await LoadUnderLeaseAsync(number).NoContext();
+            }
+        }
+        catch (Exception e) when (e is CairnException or OperationCanceledException or ObjectDisposedException)
+        {
+            // Reads are correct without the map, and the next one that misses it starts another attempt.
+        }
+        finally
+        {
+            Volatile.Write(ref _isLoading, 0);
+        }
+    }
+
+    /// <summary>Loads an object's chunk of the map, unless the content can change without notice.</summary>
+    private async Task LoadUnderLeaseAsync(long number)
+    {
+        int leaseNumber = handle.LeaseNumber;
+        LeasedMap map = _map.LeaseNumber == leaseNumber ? _map : new LeasedMap(leaseNumber, new ObjectBitmap());
+        if (map.Objects.IsLoaded(number) || !CanHaveLease())
+        {
+            return;
+        }
+
+        // The cluster map may be older than the record. After a refresh, it shows any lock that the record reflects.
+        await handle.RefreshAsync().NoContext();
+        await handle.Catalog.Client.WaitForEpochAsync(handle.VerifiedEpoch, CancellationToken.None).NoContext();
+        if (!CanHaveLease())
+        {
+            return;
+        }
+
+        long first = ObjectBitmap.GetChunkStart(number);
+        long remaining = volume.CountObjects(volume.Info.DataEnd) - first;
+        string[] names = ObjectNames.GetRange(first, (int)Math.Clamp(remaining, 0, ObjectBitmap.ChunkObjects));
+        (BitArray mayExist, _) = await volume
+            .Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, ObjectBitmap.QueryTimeout))
+            .NoContext();
+        map.Objects.LoadChunk(ObjectBitmap.GetChunkIndex(number), mayExist);
+        _map = map;
+    }
+
+    /// <summary>Whether the content cannot change before the record does, as far as the cluster map shows.</summary>
+    private bool CanHaveLease()
+    {
+        // The monitors end no leases on a volume that has been flattened.
+        if (volume.View.Parent is null || !handle.HasLease)
+        {
+            return false;
+        }
+
+        return handle.Snapshot != 0 || volume.Objects.GetLock().Owners.Count == 0;
+    }
+
+    /// <summary>An object map, and the <see cref="OpenHandle.LeaseNumber"/> for which it is valid.</summary>
+    private sealed record LeasedMap(int LeaseNumber, ObjectBitmap Objects);
+}
