@@ -38,6 +38,12 @@ internal sealed class AgedStoreBuilder : IDisposable
         );
         _compactor = new IndexRunCompactor(_engine);
         _pgs = [.. _engine.Catalog.Collections.All.Where(static c => c.Pg.Pool > 0)];
+
+        // The objects are written directly into the index, so the store must count them when it is opened.
+        foreach (Collection pg in _pgs)
+        {
+            _engine.Catalog.Usage.Discard(pg);
+        }
     }
 
     public static string GetOmapKey(long number) => $"photos/2026/{number:x16}/img-{number:d11}.jpg";

@@ -48,7 +48,6 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
                             .Count(static id => id.Snapshot == 2)
                     )
                 ),
-            ["split"] = static s => Submit(s, new SplitCollection(new PgId(1, 1), 2)),
         };
 
     /// <summary>On a device, each sync of the directory writes an entry for every file.</summary>
@@ -95,6 +94,26 @@ public sealed class ScalingTests(ScalingTests.Stores stores) : IClassFixture<Sca
             await store.CloseWithoutCheckpointAsync();
             Assert.Equal(blockingReads, store.Engine.Index.BlockingReads);
             return (store.Engine.IndexReader.Reads, store.Engine.Index.RecordsTouched - records);
+        });
+
+    /// <summary>A split leaves the count of usage to the background, which does not run in a loaded engine.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public Task A_split_and_a_step_of_its_count_cost_the_same_and_read_nothing_under_the_lock(int countSteps) =>
+        AssertFlat(storage =>
+        {
+            using EngineContext engine = StoreLoader.Load(storage, Options);
+            long blockingReads = engine.Index.BlockingReads;
+            long records = engine.Index.RecordsTouched;
+            engine.Applier.Apply(Pg, new StoreTransaction().Add(new SplitCollection(new PgId(1, 1), 2)), []);
+            for (int i = 0; i < countSteps; i++)
+            {
+                new UsageCounter(engine).RunStep();
+            }
+
+            Assert.Equal(blockingReads, engine.Index.BlockingReads);
+            return Task.FromResult((engine.IndexReader.Reads, engine.Index.RecordsTouched - records));
         });
 
     [Fact]

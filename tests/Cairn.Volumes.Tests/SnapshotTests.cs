@@ -266,25 +266,6 @@ public sealed class SnapshotTests
         });
 
     [Fact]
-    public void Snapshot_usage_counts_only_exclusively_referenced_data() =>
-        Simulate(async world =>
-        {
-            await using Volume volume = await world.CreateAsync(ObjectSize * Objects);
-            await volume.WriteAsync(0, Bytes(1, 10 * Block));
-            await world.Pool.Snapshots.CreateAsync("v", "a");
-            await volume.WriteAsync(0, Bytes(2, 3 * Block));
-            await world.Pool.Snapshots.CreateAsync("v", "b");
-            await volume.WriteAsync(2 * Block, Bytes(3, 4 * Block));
-
-            // Only "a" references three blocks. Only "b" references one, which was written after "a" and has since been
-            // overwritten. Three other blocks are shared by both.
-            Assert.Equal(
-                [("a", 3L * Block), ("b", 1L * Block)],
-                (await world.Pool.Snapshots.GetUsageAsync("v")).Select(static u => (u.Snapshot.Name, u.ExclusiveBytes))
-            );
-        });
-
-    [Fact]
     public void A_partially_restored_volume_cannot_be_opened_and_the_restore_can_be_restarted() =>
         Simulate(async world =>
         {

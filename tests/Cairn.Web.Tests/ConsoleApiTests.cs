@@ -230,6 +230,7 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
         (await owner.ActAsync("volume-create", "{'volume': 'team/mine', 'size': '1MiB'}")).Expect(OK);
         (await admin.GetAsync("volumes")).Expect(OK, "vms/db");
         Assert.Equal("team/mine", (string)(await owner.GetAsync("volumes")).Body.AsArray().Single()!["path"]!);
+        Assert.Equal(0, (long)(await owner.GetAsync("volume-usage")).Body.AsArray().Single()!["used_bytes"]!);
     }
 
     [Fact]

@@ -436,6 +436,39 @@ public sealed class PoolContext : IPoolContext
         CancellationToken cancellationToken = default
     ) => Scanner.FindObjectsAsync(names, timeout, cancellationToken);
 
+    /// <summary>
+    /// Returns the space that this namespace and each of its snapshots use. It costs one request to every PG of the
+    /// pool, regardless of the number of objects.
+    /// </summary>
+    /// <param name="timeout">How long to wait for the PGs.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>
+    /// Null if a PG has not replied in time, is recovering objects of the namespace to its primary, or is still being
+    /// counted after a split or an upgrade.
+    /// </returns>
+    public Task<NamespaceUsage?> GetNamespaceUsageAsync(
+        TimeSpan timeout,
+        CancellationToken cancellationToken = default
+    ) => NamespaceUsageReader.GetAsync(this, timeout, cancellationToken);
+
+    /// <summary>
+    /// Returns the <see cref="NamespaceUsage.TotalBytes"/> of many namespaces of the pool. The client needs read access
+    /// to all namespaces that start with the prefix.
+    /// </summary>
+    /// <param name="prefix">What the names of the namespaces start with.</param>
+    /// <param name="suffixes">The rest of each name.</param>
+    /// <param name="timeout">How long to wait for the PGs.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>
+    /// The bytes for each suffix, or null for the same reasons as <see cref="GetNamespaceUsageAsync"/>.
+    /// </returns>
+    public Task<IReadOnlyList<long>?> GetNamespaceTotalsAsync(
+        string prefix,
+        IReadOnlyList<string> suffixes,
+        TimeSpan timeout,
+        CancellationToken cancellationToken = default
+    ) => NamespaceUsageReader.GetTotalsAsync(this, prefix, suffixes, timeout, cancellationToken);
+
     // Locks on objects, and the lock of the namespace.
 
     /// <inheritdoc/>

@@ -374,25 +374,6 @@ public sealed class Volume : IAsyncDisposable
     }
 
     /// <summary>
-    /// Gives access to a volume's own objects without a handle, for statistics that need not be exact.
-    /// </summary>
-    internal static Volume CreateUnregistered(VolumePool pool, VolumeRecord record, ulong snapshot)
-    {
-        // The monitors have not checked the access rights, and only a policy with an owner treats a denial as final.
-        CatalogClient catalog = pool.Catalog;
-        RetryPolicy retryPolicy = new(catalog.Time, owner: new RetryPolicy(catalog.Time));
-        return new Volume(
-            catalog,
-            pool.Context,
-            record,
-            snapshot,
-            ancestors: [],
-            retryPolicy,
-            VolumeMode.WithoutParent
-        );
-    }
-
-    /// <summary>
     /// Gives access to one of this volume's snapshots, for as long as this volume is open. The result needs no
     /// disposal.
     /// </summary>

@@ -26,6 +26,7 @@ public sealed class VolumePool
         Provisioning = new VolumeProvisioning(this);
         Transfer = new VolumeTransfer(this);
         Mirrors = new VolumeMirrors(this);
+        Space = new VolumeSpace(this);
     }
 
     /// <summary>The pool name.</summary>
@@ -48,6 +49,9 @@ public sealed class VolumePool
 
     /// <summary>Mirrors volumes to another cluster.</summary>
     public VolumeMirrors Mirrors { get; }
+
+    /// <summary>Reports the space that volumes and snapshots use.</summary>
+    public VolumeSpace Space { get; }
 
     internal CatalogClient Catalog { get; }
 

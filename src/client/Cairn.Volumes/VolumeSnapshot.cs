@@ -44,10 +44,3 @@ public sealed record VolumeSnapshot
     /// <summary>Returns POOL/VOLUME@LABEL.</summary>
     public override string ToString() => Volume.ToString();
 }
-
-/// <summary>The space used by a snapshot.</summary>
-/// <param name="Snapshot">The snapshot.</param>
-/// <param name="ExclusiveBytes">
-/// The amount of data that only this snapshot references. Removing the snapshot frees this much on each replica.
-/// </param>
-public sealed record SnapshotUsage(VolumeSnapshot Snapshot, long ExclusiveBytes);

@@ -140,25 +140,6 @@ public sealed class VolumeSnapshots
     }
 
     /// <summary>
-    /// Calculates how much data each snapshot of a volume references exclusively: the data written since the previous
-    /// snapshot and overwritten before the next. The cost is proportional to the amount of change.
-    /// </summary>
-    /// <param name="volume">The volume.</param>
-    /// <param name="cancellationToken">A token that cancels the operation.</param>
-    /// <returns>The usage of all snapshots, oldest first.</returns>
-    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public async Task<IReadOnlyList<SnapshotUsage>> GetUsageAsync(
-        VolumeReference volume,
-        CancellationToken cancellationToken = default
-    )
-    {
-        VolumeDescription found = await DescribeAsync(volume, cancellationToken).NoContext();
-        SnapshotUsageCalculator calculator = new(_pool, found, cancellationToken);
-        long[] exclusiveBytes = await calculator.CalculateAsync().NoContext();
-        return [.. ToSnapshots(found).Select((snapshot, i) => new SnapshotUsage(snapshot, exclusiveBytes[i]))];
-    }
-
-    /// <summary>
     /// Opens a snapshot of a volume for reading. It cannot be removed while it is open, except by force.
     /// </summary>
     /// <inheritdoc cref="GetAsync" path="/exception"/>

@@ -56,9 +56,9 @@ public sealed class VolumeViewTests
     }
 
     [Theory]
-    [InlineData(null, "SIZE RETENTION", "4.0 KiB manual")]
-    [InlineData(8192L, "SIZE UNIQUE RETENTION", "4.0 KiB 8.0 KiB manual")]
-    public void The_space_of_snapshots_has_a_column_only_if_it_was_counted(long? held, string header, string row)
+    [InlineData(null, "SIZE USED RETENTION", "4.0 KiB unknown manual")]
+    [InlineData(8192L, "SIZE USED RETENTION", "4.0 KiB 8.0 KiB manual")]
+    public void The_space_of_a_snapshot_is_shown_or_called_unknown(long? held, string header, string row)
     {
         string output = string.Join('\n', SnapshotView.Format([SnapshotView.From(Monday, held)]));
         ErrorAssert.Mentions(string.Join(' ', output.Split(' ', StringSplitOptions.RemoveEmptyEntries)), header, row);

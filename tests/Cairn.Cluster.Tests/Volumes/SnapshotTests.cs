@@ -300,8 +300,8 @@ public sealed class SnapshotTests(VolumeCluster volumes) : IClassFixture<VolumeC
             await Cluster.CairnAsync("volume", "info", "vms/backed", "--format", "json")
         );
         Assert.Equal(
-            // The data overwritten or discarded before the next snapshot. Everything else is shared.
-            [(4L << 20) + 4096, 4096L + 65536],
+            // Each snapshot is charged for its data that was overwritten or discarded before the next one, or since.
+            [(4L << 20) + 4096, (12L << 20) + 65536],
             info.RootElement.GetProperty("snapshots")
                 .EnumerateArray()
                 .Select(static s => s.GetProperty("held").GetInt64())

@@ -74,11 +74,16 @@ public class VolumeCluster : IAsyncLifetime
             static status => status.Contains("\"users\":[]", StringComparison.Ordinal)
         );
 
+    /// <summary>Returns the bytes that a volume's content uses. They are unknown while a primary recovers.</summary>
     public async Task<long> BytesWrittenAsync(string volume)
     {
-        using JsonDocument info = JsonDocument.Parse(
-            await Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json")
+        string json = await Hang.UntilAsync(
+            () => Cluster.CairnAsync("volume", "info", $"vms/{volume}", "--format", "json"),
+            static info =>
+                info.Contains("\"written\":", StringComparison.Ordinal)
+                && !info.Contains("\"written\":null", StringComparison.Ordinal)
         );
+        using JsonDocument info = JsonDocument.Parse(json);
         return info.RootElement.GetProperty("written").GetInt64();
     }
 

@@ -81,6 +81,9 @@ public class FrameCodecTests
             new ReadClockOp(),
             new AssertBeforeOp(new Eversion(new Epoch(4), 9)),
             new ListIntentsOp(new ObjectId(3, "n", "m")),
+            new ListUsageOp(new("", IsPrefix: true) { After = new("", 0) }),
+            new ListUsageOp(new("n", IsPrefix: false) { After = new("n", ObjectId.Head) }),
+            new ListUsageOp(new("n", IsPrefix: false)),
         ];
 
     [Theory]

@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Reservations;
 
@@ -60,6 +61,28 @@ public sealed class NamespaceTests
         _cluster.Osds[2].DiskStalled = false;
         _cluster.Run();
         Assert.Equal("a", Assert.Single(_cluster.FindReply(asked)!.Results[0].Objects).Name);
+    }
+
+    [Fact]
+    public void The_usage_of_a_namespace_is_unknown_while_the_primary_is_missing_one_of_its_objects()
+    {
+        Acquire(Process);
+        _cluster.Down(0, 1, 2);
+        _cluster.Write("a", "data");
+        Assert.Equal(4, Assert.Single(ListUsage(_cluster.Namespace)!).Bytes);
+
+        _cluster.MessageFilter = static (_, _, message) => message is not Push;
+        _cluster.Up(0, 0, 1, 2);
+        _cluster.Run();
+        Assert.Null(ListUsage(_cluster.Namespace));
+        Assert.Equal(5, Assert.Single(ListUsage("")!).Bytes);
+
+        List<UsageEntry>? ListUsage(string nspace)
+        {
+            ulong asked = _cluster.SubmitPgOp(new ListUsageOp(new UsageQuery(nspace, IsPrefix: false)));
+            _cluster.Run();
+            return ListUsageOp.ParseResult(_cluster.FindReply(asked)!.Results[0]);
+        }
     }
 
     [Fact]

@@ -63,6 +63,7 @@ public sealed class StepTraitsTests
         typeof(ReadClockOp),
         typeof(AssertBeforeOp),
         typeof(ListIntentsOp),
+        typeof(ListUsageOp),
     ];
 
     [Theory]

@@ -223,6 +223,42 @@ public sealed class ModelStore : IObjectCatalog
         return bytes;
     }
 
+    public IReadOnlyList<UsageEntry>? ListUsage(PgId pg, UsageQuery query, int max)
+    {
+        ModelCollection collection = GetCollection(pg);
+        Dictionary<UsageKey, long> counts = [];
+        foreach ((ObjectId id, ModelObject version) in collection.Objects)
+        {
+            if (id.IsPending || id.IsTemp || !query.Covers(id.Namespace))
+            {
+                continue;
+            }
+
+            long bytes =
+                id.Snapshot == ObjectId.Head
+                    ? version.IsStored.AsSpan().Count(true)
+                    : CountUnsharedBytes(version, collection.Objects[collection.GetNextNewer(id)]);
+            UsageKey key = new(id.Namespace, query.IsPrefix ? UsageKey.Total : id.Snapshot);
+            counts[key] = counts.GetValueOrDefault(key) + bytes;
+        }
+
+        Comparer<UsageKey> order = Comparer<UsageKey>.Create(CompareUsageKeys);
+        return counts
+            .Where(count =>
+                count.Value != 0 && (query.After is null || order.Compare(count.Key, query.After.Value) > 0)
+            )
+            .OrderBy(static count => count.Key, order)
+            .Take(max)
+            .Select(static count => new UsageEntry(count.Key, count.Value))
+            .ToList();
+    }
+
+    private static int CompareUsageKeys(UsageKey a, UsageKey b)
+    {
+        int byNamespace = Utf8Order.Instance.Compare(a.Namespace, b.Namespace);
+        return byNamespace != 0 ? byNamespace : a.Snapshot.CompareTo(b.Snapshot);
+    }
+
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Find(pg, id)?.Xattrs.GetValueOrDefault(name);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) =>

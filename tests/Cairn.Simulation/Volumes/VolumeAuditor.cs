@@ -96,6 +96,7 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
         }
 
         await Task.WhenAll([.. snapshotReads, volumeRead]);
+        await new UsageAuditor(world, process).VerifyAsync(pool, info);
 
         // Growing a volume exposes whatever a shrink, a restore or an import has left beyond its end.
         await pool.ResizeAsync(info, Blocks.Max * Blocks.Bytes);

@@ -46,6 +46,12 @@ public sealed class GoldenImageTests
                     .Sum(static r => (long)r.Length)
             );
         Assert.Equal(store.Usage.DataBytes - headBytes, store.GetCloneBytes(pg));
+
+        // The released format has no counts of usage, so the store counts its PGs in the background.
+        UsageQuery all = new("", IsPrefix: true);
+        Assert.True(SpinWait.SpinUntil(() => store.IsSettled, Hang.Limit));
+        IEnumerable<UsageEntry> usage = store.ListCollections().SelectMany(p => store.ListUsage(p, all, int.MaxValue)!);
+        Assert.Equal(store.Usage.DataBytes, usage.Sum(static entry => entry.Bytes));
         Assert.Equal(TemporaryStore.Identity, store.Identity);
         await store.SubmitAsync(
             new PgId(9, 0),

@@ -15,7 +15,12 @@ namespace Cairn.Admin.Volumes;
 public sealed class VolumeAdmin
 {
     private static readonly TimeSpan OutageTimeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan UsageTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan UsageTimeout = TimeSpan.FromSeconds(15);
+
+    /// <summary>How long to wait for the usage of a pool whose I/O is blocked. A full pool still answers.</summary>
+    private static readonly TimeSpan BlockedUsageTimeout = TimeSpan.FromSeconds(1);
+
+    private static readonly TimeSpan CloneScanTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
     /// The <see cref="VolumeMoveOptions.QuotaDelay"/> for a pool with a quota. It is longer than the largest
@@ -115,6 +120,34 @@ public sealed class VolumeAdmin
         return all;
     }
 
+    /// <summary>
+    /// Lists volumes like <see cref="ListAsync"/>, each with the space that it uses, if that is known.
+    /// </summary>
+    /// <inheritdoc cref="ListAsync"/>
+    public async Task<IReadOnlyList<VolumeReport>> ListWithUsageAsync(
+        string? pool = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        IReadOnlyList<VolumeReport> reports = await ListAsync(pool, cancellationToken);
+        IEnumerable<Task<VolumeReport[]>> queries = reports
+            .GroupBy(static report => report.Volume.Pool)
+            .Select(inPool => AddUsageAsync([.. inPool], cancellationToken));
+        VolumeReport[][] byPool = await Task.WhenAll(queries);
+        return [.. byPool.SelectMany(static inPool => inPool)];
+    }
+
+    /// <param name="reports">The volumes of one pool. There must be at least one.</param>
+    private async Task<VolumeReport[]> AddUsageAsync(VolumeReport[] reports, CancellationToken cancellationToken)
+    {
+        VolumePool pool = await OpenPoolAsync(reports[0].Volume.Pool, cancellationToken);
+        VolumeInfo[] volumes = [.. reports.Select(static report => report.Volume)];
+        IReadOnlyList<long>? totals = await TryGetUsageAsync(
+            pool.Space.GetTotalsAsync(volumes, GetUsageTimeout(reports[0]), cancellationToken)
+        );
+        return [.. reports.Select((report, i) => report with { UsedBytes = totals?[i] })];
+    }
+
     /// <summary>Lists the volumes of one pool by name, each with the reason why its I/O is blocked, if any.</summary>
     private async Task<List<VolumeReport>> ListPoolAsync(
         VolumePool volumes,
@@ -134,7 +167,7 @@ public sealed class VolumeAdmin
 
     /// <summary>Gets a volume with its lock owners, snapshots and schedule.</summary>
     /// <param name="countSpace">
-    /// Whether to count used space, which needs the OSDs. If that fails, only a notice is sent.
+    /// Whether to ask the OSDs for the space that is used. If that fails, the figures are null.
     /// </param>
     public async Task<VolumeReport> GetAsync(
         VolumePath path,
@@ -153,68 +186,42 @@ public sealed class VolumeAdmin
         );
         VolumeReport report = new(volume, blockedReason) { LockOwners = [.. volumes.GetLockOwners(volume)] };
 
-        SpaceCounts counts = new(SnapshotUsage: null, AllocatedBytes: null);
+        IReadOnlyList<SnapshotRule> schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken);
+        IReadOnlyList<VolumeSnapshot> snapshots = await volumes.Snapshots.ListAsync(volume, cancellationToken);
+
+        NamespaceUsage? usage = null;
         if (countSpace)
         {
-            counts = await CountSpaceAsync(
-                volumes,
-                report,
-                isPoolBlocked: blockedReason is not null,
-                cancellationToken
-            );
+            usage = await TryGetUsageAsync(volumes.Space.GetAsync(volume, GetUsageTimeout(report), cancellationToken));
         }
 
-        IReadOnlyList<SnapshotRule> schedule = await volumes.Snapshots.GetRulesAsync(volume, cancellationToken);
-        var snapshots = await ListSnapshotsAsync(volumes, volume, counts.SnapshotUsage, cancellationToken);
-        return report with { AllocatedBytes = counts.AllocatedBytes, Schedule = schedule, Snapshots = snapshots };
+        return report with
+        {
+            UsedBytes = usage?.TotalBytes,
+            WrittenBytes = usage?.CurrentBytes,
+            Schedule = schedule,
+            Snapshots = [.. snapshots.Select(s => (s, usage?.BytesBySnapshot.GetValueOrDefault(s.Id)))],
+        };
     }
 
-    /// <summary>Counts the space that a volume's snapshots use and, if the volume is readable, its own.</summary>
-    private async Task<SpaceCounts> CountSpaceAsync(
-        VolumePool volumes,
-        VolumeReport report,
-        bool isPoolBlocked,
-        CancellationToken cancellationToken
-    )
+    private static TimeSpan GetUsageTimeout(VolumeReport report) =>
+        report.PoolProblem is null ? UsageTimeout : BlockedUsageTimeout;
+
+    /// <summary>
+    /// Awaits a query for usage. A failure only sends a notice, because a report is useful without it.
+    /// </summary>
+    private async Task<T?> TryGetUsageAsync<T>(Task<T?> query)
+        where T : class
     {
-        // Counting needs I/O to the pool, so it gets less time while that is blocked.
-        TimeSpan timeout = isPoolBlocked ? OutageTimeout : UsageTimeout;
-        IReadOnlyList<SnapshotUsage>? snapshotUsage = await TryCountAsync(
-            subject: "snapshots",
-            timeout,
-            token => volumes.Snapshots.GetUsageAsync(report.Volume, token).WaitAsync(token),
-            cancellationToken
-        );
-        if (!report.IsReadable)
+        try
         {
-            return new SpaceCounts(snapshotUsage, AllocatedBytes: null);
+            return await query;
         }
-
-        long? allocatedBytes = await TryCountAsync(
-            subject: "volume",
-            timeout,
-            token => GetAllocatedBytesAsync(volumes, report.Volume, token),
-            cancellationToken
-        );
-        return new SpaceCounts(snapshotUsage, allocatedBytes);
-    }
-
-    /// <summary>Lists a volume's snapshots, each with the bytes that only it uses if those have been counted.</summary>
-    /// <param name="usage">The counts, or null if there are none.</param>
-    private static async Task<IReadOnlyList<(VolumeSnapshot Snapshot, long? ExclusiveBytes)>> ListSnapshotsAsync(
-        VolumePool volumes,
-        VolumeInfo volume,
-        IReadOnlyList<SnapshotUsage>? usage,
-        CancellationToken cancellationToken
-    )
-    {
-        if (usage is not null)
+        catch (CairnException e)
         {
-            return [.. usage.Select(static u => (u.Snapshot, (long?)u.ExclusiveBytes))];
+            _monitors.Notify($"cannot get the space that is used: {e.Message}");
+            return null;
         }
-
-        IReadOnlyList<VolumeSnapshot> snapshots = await volumes.Snapshots.ListAsync(volume, cancellationToken);
-        return [.. snapshots.Select(static snapshot => (snapshot, (long?)null))];
     }
 
     /// <summary>Creates a snapshot of volumes atomically, even across pools.</summary>
@@ -443,7 +450,9 @@ public sealed class VolumeAdmin
         ulong quota = map.FindPool(to.Pool)?.QuotaMaxBytes ?? 0;
         bool hasQuota = quota > 0;
         long availableBytes = await GetAvailableBytesAsync(to.Pool, quota, cancellationToken);
-        ThrowIfTooLarge(from, to, source, availableBytes);
+        VolumePool origin = await OpenPoolAsync(from.Pool, cancellationToken);
+        long neededBytes = await GetBytesToMoveAsync(origin, source, cancellationToken);
+        ThrowIfTooLarge(from, to, neededBytes, availableBytes);
 
         VolumeMoveOptions options = new()
         {
@@ -453,7 +462,6 @@ public sealed class VolumeAdmin
             Notices = new NoticeForwarder(_monitors),
             QuotaDelay = hasQuota ? QuotaDelay : TimeSpan.Zero,
         };
-        VolumePool origin = await OpenPoolAsync(from.Pool, cancellationToken);
         VolumeInfo moved = await origin.MoveAsync(source.Volume, destination, options, cancellationToken);
 
         // Backup policies and their grants refer to pools, so they may be affected by the move.
@@ -462,14 +470,10 @@ public sealed class VolumeAdmin
     }
 
     /// <summary>
-    /// Refuses to move a volume that does not fit into the destination pool with its snapshots. Space that could not
-    /// be counted is taken as 0.
+    /// Refuses to move a volume that does not fit into the destination pool with its snapshots.
     /// </summary>
-    private static void ThrowIfTooLarge(VolumePath from, VolumePath to, VolumeReport source, long availableBytes)
+    private static void ThrowIfTooLarge(VolumePath from, VolumePath to, long neededBytes, long availableBytes)
     {
-        long snapshotBytes = source.Snapshots?.Sum(static s => s.ExclusiveBytes ?? 0) ?? 0;
-        long neededBytes = (source.AllocatedBytes ?? 0) + snapshotBytes;
-
         bool changesPool = from.Pool != to.Pool;
         if (changesPool && neededBytes > availableBytes)
         {
@@ -540,7 +544,30 @@ public sealed class VolumeAdmin
     private static bool IsUnavailable(PgMapping mapping, Pool pool) =>
         !mapping.ActingPrimary.IsValid || mapping.Acting.Count(static osd => osd.IsValid) < pool.MinSize;
 
-    private static async Task<long?> GetAllocatedBytesAsync(
+    /// <summary>Returns the space that a volume needs in another pool. What is unknown is taken as 0.</summary>
+    private async Task<long> GetBytesToMoveAsync(VolumePool pool, VolumeReport source, CancellationToken token)
+    {
+        long usedBytes = source.UsedBytes ?? 0;
+        if (source.Volume.CloneDepth == 0 || !source.IsReadable)
+        {
+            return usedBytes;
+        }
+
+        // A move flattens a clone, and only a scan shows how much of its parent's data the clone still reads.
+        using TimeoutSource limit = new(CloneScanTimeout, _monitors.Time, token);
+        try
+        {
+            long snapshotBytes = usedBytes - (source.WrittenBytes ?? 0);
+            return snapshotBytes + await ScanDataBytesAsync(pool, source.Volume, limit.Token);
+        }
+        catch (Exception e) when (IsFailureOrTimeout(e, token))
+        {
+            _monitors.Notify($"cannot check whether the data that {source.Volume} shares with its parent fits");
+            return usedBytes;
+        }
+    }
+
+    private static async Task<long> ScanDataBytesAsync(
         VolumePool volumes,
         VolumeInfo info,
         CancellationToken cancellationToken
@@ -590,31 +617,6 @@ public sealed class VolumeAdmin
         }
     }
 
-    /// <summary>
-    /// Counts used space. A failure only sends a notice, because the rest of the report is useful without the count.
-    /// </summary>
-    /// <returns>Null if counting failed or timed out.</returns>
-    private async Task<T?> TryCountAsync<T>(
-        string subject,
-        TimeSpan timeout,
-        Func<CancellationToken, Task<T>> countBytesAsync,
-        CancellationToken cancellationToken
-    )
-    {
-        using TimeoutSource limit = new(timeout, _monitors.Time, cancellationToken);
-        try
-        {
-            return await countBytesAsync(limit.Token);
-        }
-        catch (Exception e) when (IsFailureOrTimeout(e, cancellationToken))
-        {
-            string reason =
-                e is CairnException ? e.Message : $"timed out after {UnitFormatter.FormatDuration(timeout)}";
-            _monitors.Notify($"cannot calculate the space used by the {subject}: {reason}");
-            return default;
-        }
-    }
-
     /// <summary>Whether a call has failed or timed out, as opposed to being canceled by the caller.</summary>
     private static bool IsFailureOrTimeout(Exception error, CancellationToken callerToken) =>
         (error is CairnException or OperationCanceledException) && !callerToken.IsCancellationRequested;
@@ -650,9 +652,6 @@ public sealed class VolumeAdmin
             return await reading.WaitAsync(token);
         }
     }
-
-    /// <summary>The space that a volume uses. A count is null if it was not requested or has failed.</summary>
-    private sealed record SpaceCounts(IReadOnlyList<SnapshotUsage>? SnapshotUsage, long? AllocatedBytes);
 
     private sealed class NoticeForwarder(MonitorConnection monitors) : IProgress<string>
     {

@@ -9,16 +9,22 @@ namespace Cairn.Admin.Volumes;
 /// </param>
 public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
 {
-    /// <summary>The bytes stored, excluding replication. Null if they were not counted.</summary>
-    public long? AllocatedBytes { get; init; }
+    /// <summary>
+    /// The bytes that the volume and its snapshots use, excluding replication. Null if they are unknown, or were not
+    /// requested.
+    /// </summary>
+    public long? UsedBytes { get; init; }
+
+    /// <summary>The part of <see cref="UsedBytes"/> that the current content uses. Null in a listing.</summary>
+    public long? WrittenBytes { get; init; }
 
     /// <summary>The writers in the map. A dead process stays there until another writer takes over.</summary>
     public IReadOnlyList<NamespaceLockOwner> LockOwners { get; init; } = [];
 
     /// <summary>
-    /// The snapshots, each with the bytes that only it uses, if they were counted. Null in a listing.
+    /// The snapshots, each with its <see cref="NamespaceUsage.BytesBySnapshot"/> if known. Null in a listing.
     /// </summary>
-    public IReadOnlyList<(VolumeSnapshot Snapshot, long? ExclusiveBytes)>? Snapshots { get; init; }
+    public IReadOnlyList<(VolumeSnapshot Snapshot, long? UsedBytes)>? Snapshots { get; init; }
 
     /// <summary>The rules of the snapshot schedule. Null in a listing.</summary>
     public IReadOnlyList<SnapshotRule>? Schedule { get; init; }

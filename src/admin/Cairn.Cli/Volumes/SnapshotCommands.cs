@@ -112,16 +112,15 @@ internal static class SnapshotCommands
     private static Command DefineList() =>
         Define(
             "ls",
-            "List a volume's snapshots. Use 'cairn volume info' to see how much space each one uses.",
+            "List a volume's snapshots, each with the space of the data that no newer snapshot or the volume shares.",
             VolumeCommands.Volume,
             ListAsync
         );
 
     private static async Task ListAsync(Invocation cli, VolumePath path)
     {
-        VolumePool pool = await OpenAsync(cli, path);
-        IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(path.Name, cli.Token);
-        IReadOnlyList<SnapshotView> views = [.. snapshots.Select(static snapshot => SnapshotView.From(snapshot))];
+        VolumeReport report = await cli.Admin.Volumes.GetAsync(path, countSpace: true, cli.Token);
+        IReadOnlyList<SnapshotView> views = VolumeView.From(report).Snapshots!;
         await cli.Show(views, SnapshotView.Format);
     }
 

@@ -108,23 +108,24 @@ internal static class VolumeCommands
     private static Command DefineList() =>
         Define(
             "ls",
-            "List volumes and show the state and exclusive lock owner of each.",
+            "List volumes and show the used space, state and exclusive lock owner of each.",
             Text("pool", "List only the volumes in this pool.").Optional(),
             ListAsync
         );
 
     private static async Task ListAsync(Invocation cli, string? pool)
     {
-        IReadOnlyList<VolumeReport> reports = await cli.Admin.Volumes.ListAsync(pool, cli.Token);
+        IReadOnlyList<VolumeReport> reports = await cli.Admin.Volumes.ListWithUsageAsync(pool, cli.Token);
         IReadOnlyList<VolumeView> views = [.. reports.Select(VolumeView.From)];
         await cli.Show(views, FormatVolumes);
     }
 
     private static IEnumerable<string> FormatVolumes(IReadOnlyList<VolumeView> volumes) =>
-        TextTable.Format("VOLUME|>SIZE|LIMITS|>OPEN|WRITER|STATE", volumes, static volume =>
+        TextTable.Format("VOLUME|>SIZE|>USED|LIMITS|>OPEN|WRITER|STATE", volumes, static volume =>
             [
                 $"{volume.Pool}/{volume.Name}",
                 FormatBytes(volume.Size),
+                VolumeView.FormatUsage(volume.Used),
                 volume.Limits,
                 volume.Open,
                 volume.Writer,
@@ -135,7 +136,7 @@ internal static class VolumeCommands
     private static Command DefineInfo() =>
         Define(
             "info",
-            "Show a volume's size, allocated space and exclusive lock owner, and the space used by each snapshot.",
+            "Show a volume's size, used space and exclusive lock owner, and the space used by each snapshot.",
             Volume,
             ShowInfoAsync
         );

@@ -6,7 +6,8 @@ using Cairn.Volumes;
 namespace Cairn.Cli.Volumes;
 
 /// <summary>A volume, for display.</summary>
-/// <param name="Written">The bytes stored, excluding replication. Null if they were not counted.</param>
+/// <param name="Used">The bytes that the volume and its snapshots use, per replica. Null if they are unknown.</param>
+/// <param name="Written">The part of those bytes that the current content uses. Null in a listing.</param>
 /// <param name="Writer">The running processes that own the exclusive lock.</param>
 /// <param name="State">"ok", or what is unfinished, damaged or blocked.</param>
 /// <param name="Keep">The retention rules of the snapshot schedule.</param>
@@ -16,6 +17,7 @@ internal sealed record VolumeView(
     string Name,
     string Id,
     long Size,
+    long? Used,
     long? Written,
     int ObjectSize,
     long CreatedUnixMs,
@@ -52,6 +54,8 @@ internal sealed record VolumeView(
         }
     }
 
+    public static string FormatUsage(long? bytes) => bytes is null ? "unknown" : FormatBytes(bytes.Value);
+
     /// <summary>
     /// Creates the view of a report. The schedule and the snapshots are null if the report omits them.
     /// </summary>
@@ -62,7 +66,7 @@ internal sealed record VolumeView(
         IEnumerable<string> writers = lockOwners.Select(static user => $"{user.Entity} on {user.Host}").Distinct();
         string[]? rules = report.Schedule?.Select(static rule => $"{rule}").ToArray();
         SnapshotView[]? snapshots = report
-            .Snapshots?.Select(static entry => SnapshotView.From(entry.Snapshot, entry.ExclusiveBytes))
+            .Snapshots?.Select(static entry => SnapshotView.From(entry.Snapshot, entry.UsedBytes))
             .ToArray();
 
         return new VolumeView(
@@ -70,7 +74,8 @@ internal sealed record VolumeView(
             Name: volume.Name,
             Id: volume.Id,
             Size: volume.Size,
-            Written: report.AllocatedBytes,
+            Used: report.UsedBytes,
+            Written: report.WrittenBytes,
             ObjectSize: volume.ObjectSize,
             CreatedUnixMs: volume.Created.ToUnixTimeMilliseconds(),
             OpsLimit: volume.Limits.OperationsPerSecond,
@@ -90,7 +95,7 @@ internal sealed record VolumeView(
     /// <summary>Formats the output of `cairn volume info`: one line per property, and a table of snapshots.</summary>
     public IEnumerable<string> Format()
     {
-        string written = Written is null ? "-" : FormatBytes(Written.Value);
+        string snapshotShare = Used > Written ? $", including {FormatUsage(Used - Written)} in snapshots" : "";
         string limits = Limits.Length > 0 ? Limits : "none";
         string writer = Writer.Length > 0 ? Writer : "none";
         List<string> lines =
@@ -98,7 +103,7 @@ internal sealed record VolumeView(
             $"volume   {Pool}/{Name}",
             $"id       {Id}",
             $"size     {FormatBytes(Size)} ({Size} bytes), object size {FormatBytes(ObjectSize)}",
-            $"written  {written}",
+            $"used     {FormatUsage(Used)}{snapshotShare}",
             $"created  {FormatTimestamp(CreatedUnixMs)}",
             $"limits   {limits}",
             $"writer   {writer}",
@@ -218,7 +223,9 @@ internal sealed record VolumeUserView(
 );
 
 /// <param name="Name">The name, or empty if the snapshot is identified only by its number.</param>
-/// <param name="Held">The bytes used exclusively by this snapshot, per replica. Null if they were not counted.</param>
+/// <param name="Held">
+/// The bytes that the snapshot has, but neither a newer one nor the volume, per replica. Null if they are unknown.
+/// </param>
 internal sealed record SnapshotView(
     string Volume,
     string Name,
@@ -246,26 +253,18 @@ internal sealed record SnapshotView(
             snapshot.IsDiffBase
         );
 
-    /// <summary>Formats a table. The space must have been counted for all of the snapshots or for none.</summary>
-    public static IEnumerable<string> Format(IReadOnlyList<SnapshotView> all)
-    {
-        bool isSpaceCounted = all.Any(static snapshot => snapshot.Held is not null);
-        string uniqueColumn = isSpaceCounted ? ">UNIQUE|" : "";
-        string header = $"SNAPSHOT|>NUMBER|CREATED|>SIZE|{uniqueColumn}RETENTION";
-        return TextTable.Format(header, all, static snapshot => snapshot.GetCells());
-    }
+    public static IEnumerable<string> Format(IReadOnlyList<SnapshotView> all) =>
+        TextTable.Format("SNAPSHOT|>NUMBER|CREATED|>SIZE|>USED|RETENTION", all, static s => s.GetCells());
 
-    private object?[] GetCells()
-    {
-        List<object?> cells = [Label, Number, FormatTimestamp(CreatedUnixMs), FormatBytes(Size)];
-        if (Held is not null)
-        {
-            cells.Add(FormatBytes(Held.Value));
-        }
-
-        cells.Add(DescribeRetention());
-        return [.. cells];
-    }
+    private object?[] GetCells() =>
+        [
+            Label,
+            Number,
+            FormatTimestamp(CreatedUnixMs),
+            FormatBytes(Size),
+            VolumeView.FormatUsage(Held),
+            DescribeRetention(),
+        ];
 
     /// <summary>Returns the main reason why the snapshot is kept.</summary>
     private string DescribeRetention()

@@ -5,6 +5,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Messaging;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
 
 namespace Cairn.Client.Objecter;
 
@@ -19,6 +20,11 @@ internal sealed class PoolScanner(
     Epoch startEpoch
 )
 {
+    /// <summary>
+    /// The number of PGs that are asked for their usage at a time, which bounds the replies in memory.
+    /// </summary>
+    private const int UsageConcurrency = 64;
+
     /// <summary>Lists objects PG by PG, one page at a time.</summary>
     /// <param name="createStep">Creates the step that requests the page after a given object.</param>
     public async IAsyncEnumerable<ObjectId> ListAsync(
@@ -114,6 +120,66 @@ internal sealed class PoolScanner(
         }
     }
 
+    /// <summary>Adds up the counts of allocated bytes of all PGs.</summary>
+    /// <param name="isWanted">Selects the counts to keep. Other clients may have created any number of them.</param>
+    /// <returns>Null if a PG does not know its counts, or has not replied in time.</returns>
+    public async Task<Dictionary<UsageKey, long>?> SumUsageAsync(
+        UsageQuery query,
+        Func<UsageKey, bool> isWanted,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
+    {
+        using TimeoutSource deadline = new(timeout, objecter.Time, cancellationToken);
+        try
+        {
+            // If PGs split meanwhile, the objects that moved may be missing from all replies, so the query is repeated.
+            UsageSum sum;
+            do
+            {
+                sum = new UsageSum(GetPool().PgNum, isWanted);
+                await AddUsageOfAllPgsAsync(query, sum, deadline.Token).NoContext();
+            } while (GetPool().PgNum != sum.PgNum);
+
+            return sum.IsKnown ? sum.Bytes : null;
+        }
+        catch (OperationCanceledException) when (deadline.IsCancellationRequested)
+        {
+            // The caller's cancellation is thrown, whereas the timeout is only reported.
+            cancellationToken.ThrowIfCancellationRequested();
+            return null;
+        }
+    }
+
+    private async Task AddUsageOfAllPgsAsync(UsageQuery query, UsageSum sum, CancellationToken cancellationToken)
+    {
+        foreach (int[] seeds in Enumerable.Range(0, (int)sum.PgNum).Chunk(UsageConcurrency))
+        {
+            IEnumerable<Task> queries = seeds.Select(seed =>
+                AddUsageOfPgAsync(new PgId(pool.Id, (uint)seed), query, sum, cancellationToken)
+            );
+            await Task.WhenAll(queries).NoContext();
+        }
+    }
+
+    private async Task AddUsageOfPgAsync(PgId pg, UsageQuery query, UsageSum sum, CancellationToken cancellationToken)
+    {
+        while (sum.IsKnown)
+        {
+            using OpResponse response = await SubmitToPgAsync(pg, new ListUsageOp(query), cancellationToken)
+                .NoContext();
+            StepResult page = response.Reply.Results[0];
+            List<UsageEntry>? entries = ListUsageOp.ParseResult(page);
+            sum.Add(entries);
+            if (entries is null || !page.More)
+            {
+                return;
+            }
+
+            query = query with { After = entries[^1].Key };
+        }
+    }
+
     /// <summary>Groups the indexes of the names by the PG that stores each object.</summary>
     private ILookup<PgId, int> GroupIndexesByPg(OsdMap map, IReadOnlyList<string> names, bool poolExists)
     {
@@ -173,4 +239,34 @@ internal sealed class PoolScanner(
 
     private Pool GetPool() =>
         pool.Find(objecter.Map!) ?? throw new PoolNotFoundException($"pool '{pool.Name}' no longer exists");
+
+    /// <summary>The sum of the pages that the PGs have returned so far. They may be added concurrently.</summary>
+    private sealed class UsageSum(uint pgNum, Func<UsageKey, bool> isWanted)
+    {
+        private readonly Lock _lock = new();
+
+        public uint PgNum => pgNum;
+
+        public Dictionary<UsageKey, long> Bytes { get; } = [];
+
+        public bool IsKnown { get; private set; } = true;
+
+        /// <param name="entries">A page, or null if its PG does not know the counts.</param>
+        public void Add(List<UsageEntry>? entries)
+        {
+            if (entries is null)
+            {
+                IsKnown = false;
+                return;
+            }
+
+            lock (_lock)
+            {
+                foreach ((UsageKey key, long bytes) in entries.Where(entry => isWanted(entry.Key)))
+                {
+                    Bytes[key] = Bytes.GetValueOrDefault(key) + bytes;
+                }
+            }
+        }
+    }
 }

@@ -99,18 +99,6 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     }
 
     /// <summary>
-    /// Returns the ranges of the volume in which an object has data, excluding data inherited from a parent.
-    /// </summary>
-    public async Task<RangeSet> GetAllocatedRangesAsync(long number)
-    {
-        IReadOnlyList<ObjectRange> allocated = await QueryObjectAsync(GetRangesAsync, ifMissing: []).NoContext();
-        return ToVolumeRanges(number, allocated);
-
-        Task<IReadOnlyList<ObjectRange>> GetRangesAsync(PoolContext objects) =>
-            objects.GetAllocatedRangesAsync(ObjectNames.Get(number), 0, volume.Info.ObjectSize);
-    }
-
-    /// <summary>
     /// Returns an object's ranges, as volume offsets, that may have changed since a snapshot, including everything
     /// beyond the object's end.
     /// </summary>

@@ -28,6 +28,13 @@ public interface IObjectCatalog
     /// </summary>
     long GetCloneBytes(PgId pg);
 
+    /// <summary>
+    /// Lists up to <paramref name="max"/> counts of allocated bytes, omitting those that are 0. The cost does not
+    /// depend on the number of objects. Temporary objects and pending data are not counted.
+    /// </summary>
+    /// <returns>Null while the store is still counting the PG, after a split or an upgrade.</returns>
+    IReadOnlyList<UsageEntry>? ListUsage(PgId pg, UsageQuery query, int max);
+
     /// <returns>The value, or null if the object or the xattr does not exist.</returns>
     byte[]? GetXattr(PgId pg, ObjectId id, string name);
 

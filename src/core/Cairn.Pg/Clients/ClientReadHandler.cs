@@ -227,10 +227,26 @@ internal sealed class ClientReadHandler(
                 return ObjectLister.GetExistenceBitmap(pg.Catalog, pg.Id, find, pg.Missing.Contains);
             case ListIntentsOp intents:
                 return ObjectLister.ListIntents(pg.Catalog, pg.Id, intents);
+            case ListUsageOp usage:
+                return ListUsageOp.CreateResult(ListUsage(usage.Query));
             default:
                 IEnumerable<ObjectId> missing = pg.Missing.Items.Select(static item => item.Object);
                 return ObjectLister.List(pg.Catalog, pg.Id, step, pg.Options.Limits, missing);
         }
+    }
+
+    /// <returns>Null if the store is still counting the PG, or its objects are not up to date.</returns>
+    private List<UsageEntry>? ListUsage(UsageQuery query)
+    {
+        bool lacksObjects = pg.Missing.Items.Any(item => query.Covers(item.Object.Namespace));
+        if (lacksObjects || pg.BuildInfo().IsIncomplete)
+        {
+            return null;
+        }
+
+        // The other shards of an erasure-coded PG are assumed to hold as many bytes as this one.
+        IReadOnlyList<UsageEntry>? local = pg.Catalog.ListUsage(pg.Id, query, ListUsageOp.MaxEntries);
+        return local?.Select(entry => entry with { Bytes = entry.Bytes * pg.Backend.DataShards }).ToList();
     }
 
     /// <summary>Locks the operation's range against writes until its data has arrived.</summary>

@@ -34,6 +34,7 @@ namespace Cairn.Web.Api;
 [JsonSerializable(typeof(IReadOnlyList<TopologyRow>))]
 [JsonSerializable(typeof(IReadOnlyList<TrashRow>))]
 [JsonSerializable(typeof(IReadOnlyList<VolumeRow>))]
+[JsonSerializable(typeof(IReadOnlyList<VolumeUsageRow>))]
 [JsonSerializable(typeof(LoginRequest))]
 [JsonSerializable(typeof(OidcSettings))]
 [JsonSerializable(typeof(OptionOverview))]

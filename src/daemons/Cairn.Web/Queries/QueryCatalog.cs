@@ -54,6 +54,7 @@ internal static class QueryCatalog
         Define("options", "List the options", ListOptionsAsync),
         Define("log text type", "Search the cluster log; the type is command, health or osd", SearchLogAsync),
         Define("volumes", "List the volumes", ListVolumesAsync),
+        Define("volume-usage", "List the space that each volume uses, with its snapshots", ListVolumeUsageAsync),
         Define("volume path", "Show a volume with its users and snapshots", GetVolumeAsync),
         Define("trash", "List the volumes in the trash", ListTrashAsync),
         Define("backups", "List the backup targets and policies, and their status", GetBackupsAsync, isShared: false),
@@ -187,23 +188,31 @@ internal static class QueryCatalog
         return rows;
     }
 
+    /// <summary>Lists the used space. This needs every PG, so it is not part of the listing of the volumes.</summary>
+    private static async Task<IReadOnlyList<VolumeUsageRow>> ListVolumeUsageAsync(QueryContext context)
+    {
+        IReadOnlyList<VolumeReport> reports = await context.Admin.Volumes.ListWithUsageAsync(pool: null, context.Token);
+        return [.. reports.Select(static report => new VolumeUsageRow($"{report.Volume}", report.UsedBytes))];
+    }
+
     /// <summary>
     /// Describes the volume whose path is the query's parameter, with its users, schedule and snapshots.
     /// </summary>
     private static async Task<VolumeDetail> GetVolumeAsync(QueryContext context)
     {
         VolumePath path = ParsePath(context.Values[0]);
-        VolumeReport report = await context.Admin.Volumes.GetAsync(path, countSpace: false, context.Token);
+        VolumeReport report = await context.Admin.Volumes.GetAsync(path, countSpace: true, context.Token);
 
         VolumeInfo volume = report.Volume;
         string state = report.GetState(context.Time.GetUtcNow());
 
         // The schedule and the snapshots are null only in the reports of a listing.
         string[] schedule = [.. report.Schedule!.Select(static rule => $"{rule}")];
-        SnapshotRow[] snapshots = [.. report.Snapshots!.Select(static entry => ToRow(entry.Snapshot))];
+        SnapshotRow[] snapshots = [.. report.Snapshots!.Select(static entry => ToRow(entry.Snapshot, entry.UsedBytes))];
         return new VolumeDetail(
             $"{volume}",
             volume.Size,
+            report.UsedBytes,
             volume.Created,
             state,
             Severities.OfVolume(report),
@@ -216,8 +225,8 @@ internal static class QueryCatalog
         );
     }
 
-    private static SnapshotRow ToRow(VolumeSnapshot snapshot) =>
-        new(snapshot.Label, snapshot.Created, snapshot.Volume.Size, snapshot.IsScheduled, snapshot.Clones);
+    private static SnapshotRow ToRow(VolumeSnapshot snapshot, long? usedBytes) =>
+        new(snapshot.Label, snapshot.Created, snapshot.Volume.Size, usedBytes, snapshot.IsScheduled, snapshot.Clones);
 
     /// <summary>
     /// Lists the volumes that can be restored from the trash of each pool that the caller can access.
@@ -321,9 +330,13 @@ internal sealed record OptionOverview(IReadOnlyList<CentralOption> Central, IRea
 
 internal sealed record VolumeRow(string Path, long Size, string State, Severity Severity, IReadOnlyList<string> OpenOn);
 
+/// <param name="UsedBytes">Null if the OSDs do not know it at the moment.</param>
+internal sealed record VolumeUsageRow(string Path, long? UsedBytes);
+
 internal sealed record VolumeDetail(
     string Path,
     long Size,
+    long? UsedBytes,
     DateTimeOffset Created,
     string State,
     Severity Severity,
@@ -335,7 +348,14 @@ internal sealed record VolumeDetail(
     IReadOnlyList<SnapshotRow> Snapshots
 );
 
-internal sealed record SnapshotRow(string Label, DateTimeOffset Created, long Size, bool IsScheduled, int Clones)
+internal sealed record SnapshotRow(
+    string Label,
+    DateTimeOffset Created,
+    long Size,
+    long? UsedBytes,
+    bool IsScheduled,
+    int Clones
+)
 {
     /// <summary>Whether the next backup or mirroring pass needs the snapshot.</summary>
     public bool IsForBackup => VolumeReport.IsBackupSnapshot(Label);

@@ -94,3 +94,8 @@ export function formatAge(time: number | string): string {
 export function formatOsds(ids: number[]): string {
   return ids.map((id) => `osd.${id}`).join(" ");
 }
+
+/** Formats the space that a volume or a snapshot uses. It is missing while the OSDs do not know it. */
+export function formatUsedBytes(bytes: number | null | undefined): string {
+  return typeof bytes === "number" ? formatBytes(bytes) : "unknown";
+}

@@ -21,6 +21,12 @@ internal sealed class Collection(ulong id, PgId pg)
     /// <summary>The size of the data that the clones own, or null if it has not been counted since a split.</summary>
     public long? CloneBytes { get; set; } = 0;
 
+    /// <summary>The counts of allocated bytes. They cover no object unless they are set.</summary>
+    public CollectionUsage Usage { get; set; } = new();
+
+    /// <summary>Whether the <see cref="UsageTable"/> has queued the collection for background work.</summary>
+    public bool IsQueuedForUsage { get; set; }
+
     /// <summary>Whether the collection differs from its record.</summary>
     public bool IsDirty { get; set; }
 

@@ -31,6 +31,8 @@ internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
 
         TransferKeyspaces(parent, child, childHashes);
         InvalidateCloneBytes(parent, child);
+        catalog.Usage.Discard(parent);
+        catalog.Usage.Discard(child);
 
         child.IsDirty = true;
         parent.IsDirty = true;

@@ -6,8 +6,20 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Catalog;
 
 /// <summary>The collections and their metadata. Guarded by the store's lock.</summary>
-internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, LogTable log, GarbageQueue garbage)
+internal sealed class CollectionTable(
+    IndexStore index,
+    CatalogIdAllocator ids,
+    LogTable log,
+    GarbageQueue garbage,
+    UsageTable usage
+)
 {
+    /// <summary>
+    /// The number that ends the key of a collection's <see cref="CollectionUsage"/>. Release 0.1 wrote no such record,
+    /// so its collections are counted in the background.
+    /// </summary>
+    private const ulong UsagePart = 1;
+
     private readonly Dictionary<PgId, Collection> _byPg = [];
     private readonly Dictionary<ulong, Collection> _byId = [];
     private readonly RecordWriter _records = new(index);
@@ -20,6 +32,7 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
     public Collection Create(PgId pg)
     {
         var collection = new Collection(ids.Allocate(), pg) { IsDirty = true };
+        collection.Usage.CountedUpTo = CollectionUsage.EndOfHashes;
         Add(collection);
         return collection;
     }
@@ -38,9 +51,11 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
         }
 
         log.RemoveAll(collection);
+        usage.Discard(collection);
         _byPg.Remove(collection.Pg);
         _byId.Remove(collection.Id);
         index.Delete(GetKey(collection));
+        index.Delete(GetUsageKey(collection));
     }
 
     public byte[]? GetMeta(Collection collection, string key)
@@ -103,11 +118,13 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
         {
             collection.Encode(_records.BeginValue());
             _records.Put(GetKey(collection));
+            collection.Usage.Encode(_records.BeginValue());
+            _records.Put(GetUsageKey(collection));
             collection.IsDirty = false;
         }
     }
 
-    /// <summary>Loads a collection, one of its metadata keys or one of its log blocks.</summary>
+    /// <summary>Loads a collection, its usage, one of its metadata keys or one of its log blocks.</summary>
     /// <exception cref="MalformedDataException">The record is invalid.</exception>
     public void Load(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
@@ -115,8 +132,11 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
         ulong id = fields.ReadNumber();
         switch ((RecordKind)key[0])
         {
-            case RecordKind.Collection:
+            case RecordKind.Collection when fields.IsAtEnd:
                 Add(Collection.Decode(id, value));
+                break;
+            case RecordKind.Collection:
+                Get(id).Usage = CollectionUsage.Decode(value);
                 break;
             case RecordKind.Meta:
                 Get(id).MetaKeys.Set(fields.ReadText(), true);
@@ -146,6 +166,8 @@ internal sealed class CollectionTable(IndexStore index, CatalogIdAllocator ids, 
     }
 
     private RecordKey GetKey(Collection collection) => _records.Key.Begin(RecordKind.Collection).Number(collection.Id);
+
+    private RecordKey GetUsageKey(Collection collection) => GetKey(collection).Number(UsagePart);
 
     private RecordKey GetMetaKey(Collection collection, string key) =>
         _records.Key.Begin(RecordKind.Meta).Number(collection.Id).Text(key);

@@ -14,10 +14,13 @@ internal enum GarbageKind
 
     /// <summary>The old values in an omap that no clone needs.</summary>
     OmapHistory,
+
+    /// <summary>The counts of a collection that has been split or removed. See <see cref="UsageTable"/>.</summary>
+    Usage,
 }
 
 /// <summary>An entry of the <see cref="GarbageQueue"/>.</summary>
-/// <param name="Id">The ID of the omap. For a range of objects, it equals the serial number.</param>
+/// <param name="Id">The ID of the omap or of the counts. For a range of objects, it equals the serial number.</param>
 /// <param name="Serial">A number that changes if the same garbage is queued again while it is being collected.</param>
 internal sealed record Garbage(GarbageKind Kind, ulong Id, ulong Serial, long Pool, KeyspaceRange Range)
 {

@@ -145,6 +145,8 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
 
     private ReadOnlySpan<byte> _rest = key[1..];
 
+    public readonly bool IsAtEnd => _rest.IsEmpty;
+
     /// <summary>
     /// Reads the key of a <see cref="RecordKind.Head"/> or <see cref="RecordKind.Namespace"/> record.
     /// </summary>

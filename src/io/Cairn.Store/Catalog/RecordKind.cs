@@ -10,7 +10,9 @@ internal enum RecordKind : byte
     /// <summary>The key has no fields. See <see cref="CatalogSummary"/>.</summary>
     Summary,
 
-    /// <summary>The collection ID.</summary>
+    /// <summary>
+    /// The collection ID. In a second record, which has its <see cref="CollectionUsage"/>, the number 1 follows.
+    /// </summary>
     Collection,
 
     /// <summary>The collection ID and the metadata key.</summary>
@@ -50,4 +52,7 @@ internal enum RecordKind : byte
 
     /// <summary>The omap ID. See <see cref="OmapSharing"/>.</summary>
     OmapSharing,
+
+    /// <summary>The table ID, the section, the namespace and the snapshot. See <see cref="UsageTable"/>.</summary>
+    Usage,
 }

@@ -102,11 +102,14 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         while (onode is not null)
         {
             Onode? older = onode.OlderSnapshot == NoNeighbor ? null : GetAdjacentClone(onode, onode.OlderSnapshot);
+            long bytes = catalog.GetDataBytes(onode);
+            catalog.Usage.Add(onode, -bytes);
             catalog.Unlist(onode);
 
             Onode moved = catalog.CreateOnode(collection, target.AtSnapshot(onode.Id.Snapshot), onode.Uid);
             moved.CopyFrom(onode);
             catalog.OnXattrsChanged(moved);
+            catalog.Usage.Add(moved, bytes);
             onode = older;
         }
     }

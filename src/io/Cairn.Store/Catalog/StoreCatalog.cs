@@ -48,7 +48,8 @@ internal sealed class StoreCatalog
         _accounting = new ExtentAccounting(segments, SegmentRecords, staging, cache);
         Garbage = new GarbageQueue(index, _ids);
         Log = new LogTable(index, _ids);
-        Collections = new CollectionTable(index, _ids, Log, Garbage);
+        Usage = new UsageTable(index, _ids, Garbage);
+        Collections = new CollectionTable(index, _ids, Log, Garbage, Usage);
         Omap = new OmapTable(index, _ids, _cache, Garbage);
         Clones = new SnapshotCloneManager(this);
     }
@@ -62,6 +63,8 @@ internal sealed class StoreCatalog
     public SnapshotCloneManager Clones { get; }
 
     public GarbageQueue Garbage { get; }
+
+    public UsageTable Usage { get; }
 
     public SegmentRecords SegmentRecords { get; }
 
@@ -260,6 +263,25 @@ internal sealed class StoreCatalog
         return Clones.ResolveChunk(onode, number, (int)fromInChunk, (int)toInChunk);
     }
 
+    /// <summary>
+    /// Returns the size of the data that a head or a clone owns. It is too low if the index has missed.
+    /// </summary>
+    public long GetDataBytes(Onode onode)
+    {
+        if (onode.IsClone)
+        {
+            return onode.OwnedBytes;
+        }
+
+        long bytes = 0;
+        foreach (uint number in onode.EnumerateChunks())
+        {
+            bytes += FindChunk(onode, number)?.DataBytes ?? 0;
+        }
+
+        return bytes;
+    }
+
     /// <summary>Returns a clone or the head that an onode refers to.</summary>
     /// <returns>Null only if the index has missed.</returns>
     public Onode? FindAdjacent(Onode onode, ulong snapshot)
@@ -365,6 +387,7 @@ internal sealed class StoreCatalog
         foreach (Collection collection in Collections.All)
         {
             LogTable.EndLoad(collection);
+            Usage.EnqueueIfNeeded(collection);
         }
 
         // The summary lists the chunks whose data is only in the WAL. Their staged writes must know about them.
@@ -486,10 +509,11 @@ internal sealed class StoreCatalog
         return onode;
     }
 
-    /// <summary>If an object is a clone, counts the data that a change has added to it or removed from it.</summary>
+    /// <summary>Counts the data that a change has added to a head or a clone, or removed from it.</summary>
     private void UpdateOwnedBytes(Onode changed, long dataBytesBefore)
     {
         long addedBytes = DataBytes - dataBytesBefore;
+        Usage.Add(changed, addedBytes);
         if (!changed.IsClone || addedBytes == 0)
         {
             return;

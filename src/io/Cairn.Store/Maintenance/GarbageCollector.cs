@@ -98,7 +98,7 @@ internal sealed class GarbageCollector(EngineContext engine)
     }
 
     private IEnumerable<bool> DeleteInSteps(Garbage garbage) =>
-        garbage.Kind == GarbageKind.Objects ? DeleteObjects(garbage) : DeleteOmapRecords(garbage);
+        garbage.Kind == GarbageKind.Objects ? DeleteObjects(garbage) : DeleteRecords(garbage);
 
     /// <summary>Removes a finished entry, unless it was queued again while it was being collected.</summary>
     private void RemoveFromQueue(Garbage garbage)
@@ -165,18 +165,24 @@ internal sealed class GarbageCollector(EngineContext engine)
     }
 
     /// <summary>
-    /// Deletes an omap, or the old values in its history that no clone sees. It yields after each batch of records.
+    /// Deletes an omap, the old values in its history that no clone sees, or a table of usage counts. It yields after
+    /// each batch of records.
     /// </summary>
-    private IEnumerable<bool> DeleteOmapRecords(Garbage garbage)
+    private IEnumerable<bool> DeleteRecords(Garbage garbage)
     {
-        RecordKind kind = garbage.Kind == GarbageKind.Omap ? RecordKind.Omap : RecordKind.OmapHistory;
+        RecordKind kind = garbage.Kind switch
+        {
+            GarbageKind.Omap => RecordKind.Omap,
+            GarbageKind.OmapHistory => RecordKind.OmapHistory,
+            _ => RecordKind.Usage,
+        };
         List<byte[]> batchKeys = [];
-        IndexScan scan = CreateBatchScan(kind, omapId: garbage.Id, batchKeys);
+        IndexScan scan = CreateBatchScan(kind, garbage.Id, batchKeys);
         HistoryEntry lastExamined = new(Name: "", Generation: 0);
         while (!scan.IsAtEnd)
         {
             engine.IndexReader.Scan(scan);
-            DeleteOmapBatch(kind, omapId: garbage.Id, batchKeys, ref lastExamined);
+            DeleteRecordBatch(kind, garbage.Id, batchKeys, ref lastExamined);
             yield return true;
 
             // The next scan resumes where this one stopped.
@@ -185,8 +191,8 @@ internal sealed class GarbageCollector(EngineContext engine)
         }
     }
 
-    /// <summary>Creates a scan that adds an omap's record keys to a list, and pauses when a batch is full.</summary>
-    private IndexScan CreateBatchScan(RecordKind kind, ulong omapId, List<byte[]> batchKeys)
+    /// <summary>Creates a scan that adds the keys under an ID to a list, and pauses when a batch is full.</summary>
+    private IndexScan CreateBatchScan(RecordKind kind, ulong id, List<byte[]> batchKeys)
     {
         bool CollectKey(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
@@ -194,18 +200,18 @@ internal sealed class GarbageCollector(EngineContext engine)
             return batchKeys.Count < BatchSize;
         }
 
-        return _key.Begin(kind).Number(omapId).ToScan(CollectKey);
+        return _key.Begin(kind).Number(id).ToScan(CollectKey);
     }
 
     /// <summary>Deletes the records with these keys, except for history records that a clone still sees.</summary>
-    private void DeleteOmapBatch(RecordKind kind, ulong omapId, List<byte[]> keys, ref HistoryEntry lastExamined)
+    private void DeleteRecordBatch(RecordKind kind, ulong id, List<byte[]> keys, ref HistoryEntry lastExamined)
     {
         lock (engine.StoreLock)
         {
             List<byte[]> unneeded = keys;
             if (kind == RecordKind.OmapHistory)
             {
-                unneeded = FindUnseenValues(omapId, keys, ref lastExamined);
+                unneeded = FindUnseenValues(omapId: id, keys, ref lastExamined);
             }
 
             foreach (byte[] key in unneeded)

@@ -3,7 +3,9 @@ using Cairn.Store.Segments;
 
 namespace Cairn.Store.Maintenance;
 
-/// <summary>Schedules garbage collection, cleaning and defragmentation, which share one background thread.</summary>
+/// <summary>
+/// Schedules garbage collection, the counting of usage, cleaning and defragmentation, which share one thread.
+/// </summary>
 internal sealed class SpaceReclaimer : IDisposable
 {
     /// <summary>
@@ -17,6 +19,7 @@ internal sealed class SpaceReclaimer : IDisposable
     private readonly Action _wakeCheckpointer;
     private readonly ExtentMover _mover;
     private readonly GarbageCollector _garbage;
+    private readonly UsageCounter _usage;
     private readonly SegmentCleaner _cleaner;
     private readonly Defragmenter _defragmenter;
 
@@ -34,6 +37,7 @@ internal sealed class SpaceReclaimer : IDisposable
         _wakeCheckpointer = wakeCheckpointer;
         _mover = new ExtentMover(engine, AppendStream.Clean);
         _garbage = new GarbageCollector(engine);
+        _usage = new UsageCounter(engine);
         _cleaner = new SegmentCleaner(engine, _mover);
         _defragmenter = new Defragmenter(engine, _mover);
     }
@@ -60,7 +64,7 @@ internal sealed class SpaceReclaimer : IDisposable
                 return false;
             }
 
-            return _garbage.HasWork || ShouldDefragment;
+            return _garbage.HasWork || _usage.HasWork || ShouldDefragment;
         }
     }
 
@@ -102,6 +106,7 @@ internal sealed class SpaceReclaimer : IDisposable
         }
 
         CollectGarbage();
+        CountUsage();
         if (ShouldClean)
         {
             CleanSegment();
@@ -139,6 +144,17 @@ internal sealed class SpaceReclaimer : IDisposable
 
             _engine.CleanerPacer.RemoveLimit();
         }
+    }
+
+    private void CountUsage()
+    {
+        if (!_usage.HasWork || _engine.AreChangesAtLimit || OnlyCleans)
+        {
+            return;
+        }
+
+        _usage.RunStep();
+        _engine.CleanerPacer.RemoveLimit();
     }
 
     private void CleanSegment()

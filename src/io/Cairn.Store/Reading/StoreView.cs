@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Objects.Transactions;
 using Cairn.Store.Catalog;
 using Cairn.Store.Engine;
 
@@ -77,6 +78,38 @@ internal sealed class StoreView(EngineContext engine)
         }
 
         return Query(pg, SaveSum, defaultValue: 0L);
+    }
+
+    /// <inheritdoc cref="IObjectCatalog.ListUsage"/>
+    /// <remarks>
+    /// Only the PG's own thread changes its objects, and only that thread calls this, so the records stay complete
+    /// while they are listed.
+    /// </remarks>
+    public IReadOnlyList<UsageEntry>? ListUsage(PgId pg, UsageQuery query, int max)
+    {
+        ulong table;
+        using (engine.StoreLock.Enter())
+        {
+            Collection? collection = engine.Catalog.Find(pg);
+            if (collection is null)
+            {
+                return [];
+            }
+
+            if (!collection.Usage.IsComplete)
+            {
+                return null;
+            }
+
+            while (collection.Usage.Changes.Count > 0)
+            {
+                engine.Catalog.Usage.FoldSome(collection, engine.IndexReader);
+            }
+
+            table = collection.Usage.TableId;
+        }
+
+        return UsageTable.List(engine.IndexReader.Scan, table, query, max);
     }
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => Query(pg, id, onode => onode.GetXattr(name), null);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Objects;
+using Cairn.Objects.Transactions;
 using Cairn.Store.Catalog;
 using Cairn.Store.Devices;
 using Cairn.Store.Engine;
@@ -105,14 +106,27 @@ internal sealed class Fsck(EngineContext engine)
     }
 
     /// <summary>
-    /// Checks every clone and head of a collection, and the recorded total of the data that its clones own.
+    /// Checks every clone and head of a collection, and the recorded totals of the data that they own.
     /// </summary>
     private void CheckObjects(Collection collection, bool isRemoved)
     {
         long cloneBytes = 0;
+        int earlierErrors = _errors.Count;
+        CollectionUsage actualUsage = new();
         foreach (ObjectId id in EnumerateClonesAndHeads(collection))
         {
+            long bytesBefore = _dataBytes;
             cloneBytes += CheckObject(collection, id, isRemoved);
+            if (UsageTable.IsCountable(id) && id.SortHash < collection.Usage.CountedUpTo)
+            {
+                actualUsage.Add(id.Namespace, id.Snapshot, _dataBytes - bytesBefore);
+            }
+        }
+
+        // The size of a damaged object is not known.
+        if (_errors.Count == earlierErrors)
+        {
+            CheckUsage(collection, actualUsage);
         }
 
         // The recorded total is null if it is unknown, as after a split.
@@ -122,6 +136,25 @@ internal sealed class Fsck(EngineContext engine)
                 $"pg {collection.Pg} is recorded as having {collection.CloneBytes} bytes in clones, "
                     + $"but actually has {cloneBytes}"
             );
+        }
+    }
+
+    /// <summary>Subtracts a collection's recorded counts from the actual ones, which must leave nothing.</summary>
+    private void CheckUsage(Collection collection, CollectionUsage actual)
+    {
+        foreach ((UsageKey key, long bytes) in UsageTable.ListAll(engine.Index.ScanBlocking, collection.Usage.TableId))
+        {
+            actual.AddChange(key, -bytes);
+        }
+
+        foreach ((UsageKey key, long bytes) in collection.Usage.Changes)
+        {
+            actual.AddChange(key, -bytes);
+        }
+
+        foreach (string nspace in actual.Changes.Keys.Select(static key => key.Namespace).Distinct())
+        {
+            _errors.Add($"pg {collection.Pg}: the recorded usage of namespace '{nspace}' differs from its objects");
         }
     }
 

@@ -174,6 +174,7 @@ internal static class TransactionPrefetcher
         if (op is RenameObject rename)
         {
             // The source may not exist yet, because an earlier operation of the transaction creates it.
+            PrefetchContent(catalog, onode);
             PrefetchClones(catalog, onode);
             PrefetchRemoval(catalog, catalog.Find(collection, rename.Target));
             return;

@@ -78,6 +78,8 @@ internal sealed class ShardCatalog(IObjectCatalog store, ShardedOp? clientOp = n
 
     public long GetCloneBytes(PgId pg) => store.GetCloneBytes(pg);
 
+    public IReadOnlyList<UsageEntry>? ListUsage(PgId pg, UsageQuery query, int max) => store.ListUsage(pg, query, max);
+
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => store.GetXattr(pg, id, name);
 
     public IReadOnlyList<KeyValuePair<string, byte[]>> GetXattrs(PgId pg, ObjectId id) => store.GetXattrs(pg, id);

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import type { Api } from "../api/types";
 import { Badge } from "../components/Badge";
-import { formatBytes, formatCount, formatOperationRate, formatThroughput, NO_VALUE } from "../format";
+import { formatBytes, formatCount, formatOperationRate, formatThroughput, formatUsedBytes, NO_VALUE } from "../format";
 import { linkTo } from "../routes";
 import type { Status } from "../tone";
 
@@ -17,6 +17,11 @@ export interface Column<Row> {
 /** Creates a column of sizes. */
 export function bytesColumn<Row>(title: string, getBytes: (row: Row) => number): Column<Row> {
   return { title, value: getBytes, render: (row) => formatBytes(getBytes(row)) };
+}
+
+/** Creates the column of the space that volumes or snapshots use, which may be unknown. */
+export function usedColumn<Row>(getBytes: (row: Row) => number | null | undefined): Column<Row> {
+  return { title: "Used", value: (row) => getBytes(row) ?? -1, render: (row) => formatUsedBytes(getBytes(row)) };
 }
 
 /** Creates a column of numbers that can be large. */

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Leases;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
 using Google.Protobuf;
 using Code = Cairn.Messaging.Wire.OpStep.Types.Code;
 
@@ -110,6 +111,7 @@ internal static class StepCodec
                 Version = op.Deadline.Version,
             },
             ListIntentsOp op => new(Code.ListIntents) { After = op.After },
+            ListUsageOp op => UsageQueryToFields(op.Query),
             AcquireLeaseOp op => new(Code.AcquireLease) { Data = op.Lease.ToByteArray() },
             ReleaseLeaseOp op => new(Code.ReleaseLease) { Lease = op.Id, Exclusive = op.IsBreak },
             RenewLockOp op => new(Code.RenewLock) { Lease = op.Id },
@@ -187,6 +189,7 @@ internal static class StepCodec
             Code.ReadClock => new ReadClockOp(),
             Code.AssertBefore => new AssertBeforeOp(GetVersion(fields)),
             Code.ListIntents => new ListIntentsOp(fields.After),
+            Code.ListUsage => new ListUsageOp(ToUsageQuery(fields)),
             Code.AcquireLease => new AcquireLeaseOp(ParseLease(fields.Data.Span)),
             Code.ReleaseLease => new ReleaseLeaseOp(fields.Lease, fields.Exclusive),
             Code.RenewLock => new RenewLockOp(fields.Lease),
@@ -244,6 +247,35 @@ internal static class StepCodec
 
         string? end = keys.Count == 2 ? keys[1] : null;
         return new OmapRemoveRangeOp(keys[0], end);
+    }
+
+    private static OpStepFields UsageQueryToFields(UsageQuery query) =>
+        new(Code.ListUsage)
+        {
+            Name = query.Namespace,
+            Exclusive = !query.IsPrefix,
+            Keys = query.After is null ? null : [query.After.Value.Namespace],
+            Snapshot = query.After?.Snapshot,
+        };
+
+    /// <summary>Decodes <c>LIST_USAGE</c>, whose only key, if it has one, is the namespace of the last count.</summary>
+    private static UsageQuery ToUsageQuery(in OpStepFields fields)
+    {
+        UsageQuery query = new(RequireName(fields), IsPrefix: !fields.Exclusive);
+        if (fields.Keys is null)
+        {
+            return query;
+        }
+
+        if (fields.Keys.Count != 1)
+        {
+            throw CreateKeyCountException(fields);
+        }
+
+        return query with
+        {
+            After = new UsageKey(fields.Keys[0], RequireSnapshot(fields)),
+        };
     }
 
     private static FrameFormatException CreateKeyCountException(in OpStepFields fields) =>

@@ -2,7 +2,7 @@ import { ActionButton } from "../../actions/ActionButton";
 import type { Api } from "../../api/types";
 import { Card } from "../../components/Card";
 import { formatAge, formatTime, pluralize } from "../../format";
-import { bytesColumn, type Column } from "../../table/columns";
+import { bytesColumn, usedColumn, type Column } from "../../table/columns";
 import { Table } from "../../table/Table";
 
 type Snapshot = Api["SnapshotRow"];
@@ -15,6 +15,7 @@ const COLUMNS: Column<Snapshot>[] = [
   { title: "Kept", value: describeRetention },
   { title: "Clones", value: (snapshot) => snapshot.clones },
   bytesColumn("Size", (snapshot) => snapshot.size),
+  usedColumn((snapshot) => snapshot.used_bytes),
 ];
 
 interface SnapshotsCardProps {

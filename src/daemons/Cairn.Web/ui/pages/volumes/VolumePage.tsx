@@ -6,7 +6,14 @@ import { Card } from "../../components/Card";
 import { Facts } from "../../components/Facts";
 import { Loaded } from "../../components/Loaded";
 import { Page } from "../../components/Page";
-import { formatBytes, formatLatency, formatOperationRate, formatThroughput, formatTime } from "../../format";
+import {
+  formatBytes,
+  formatLatency,
+  formatOperationRate,
+  formatThroughput,
+  formatTime,
+  formatUsedBytes,
+} from "../../format";
 import { linkTo } from "../../routes";
 import type { Column } from "../../table/columns";
 import { Table } from "../../table/Table";
@@ -58,6 +65,7 @@ function FactsCard({ volume, load }: FactsCardProps) {
   const facts = {
     State: <Badge text={volume.state} tone={SEVERITY_TONES[volume.severity]} />,
     Size: formatBytes(volume.size),
+    "Used, with snapshots": formatUsedBytes(volume.used_bytes),
     Created: formatTime(volume.created),
     "Cloned from": volume.parent,
     Reads: describeIo(load?.reads),

@@ -6,7 +6,7 @@ import { Loaded } from "../../components/Loaded";
 import { Page } from "../../components/Page";
 import { formatTime } from "../../format";
 import type { PageProps } from "../../routes";
-import { bytesColumn, linkColumn, loadColumns, statusColumn, type Column } from "../../table/columns";
+import { bytesColumn, linkColumn, loadColumns, statusColumn, usedColumn, type Column } from "../../table/columns";
 import { Table } from "../../table/Table";
 import { SEVERITY_TONES } from "../../tone";
 import { VolumePage } from "./VolumePage";
@@ -31,12 +31,15 @@ function VolumesCard() {
   const query = useQuery("/api/volumes");
   const loads = useQuery("/api/load").data?.volumes ?? [];
   const loadByPath = new Map(loads.map((load) => [load.name, load]));
+  const usage = useQuery("/api/volume-usage").data ?? [];
+  const usedBytesByPath = new Map(usage.map((volume) => [volume.path, volume.used_bytes]));
 
   const columns: Column<Volume>[] = [
     linkColumn("Volume", "volumes", (volume) => volume.path),
     statusColumn("State", (volume) => ({ text: volume.state, tone: SEVERITY_TONES[volume.severity] })),
     { title: "Open on", value: (volume) => volume.open_on.join(", ") },
     bytesColumn("Size", (volume) => volume.size),
+    usedColumn((volume) => usedBytesByPath.get(volume.path)),
     ...loadColumns<Volume>((volume) => loadByPath.get(volume.path)),
   ];
 
