@@ -240,17 +240,19 @@ public sealed class GatewayTests(GatewayFixture s3) : GatewayTestBase(s3)
     {
         await using InProcessGateway gateway = await StartReportingGatewayAsync();
         gateway.WriteCertificate("second");
-        Assert.Equal("CN=second", await GetSubjectAsync());
+        await Hang.UntilAsync(GetSubjectAsync, static subject => subject == "CN=second");
         await File.WriteAllTextAsync(gateway.CertificatePath, "half a file");
-        Assert.Equal("CN=second", await GetSubjectAsync());
         await Hang.UntilAsync(
             () => GetHealthAsync(),
             health => health.Contains(gateway.CertificatePath, StringComparison.Ordinal)
         );
+        Assert.Equal("CN=second", await GetSubjectAsync());
+
         gateway.WriteCertificate("weak", rsaBits: 1024);
+        await Hang.UntilAsync(GetHealthAsync, static health => health.Contains("1024 bits", StringComparison.Ordinal));
         Assert.Equal("CN=second", await GetSubjectAsync());
         gateway.WriteCertificate("third", rsaBits: 2048);
-        Assert.Equal("CN=third", await GetSubjectAsync());
+        await Hang.UntilAsync(GetSubjectAsync, static subject => subject == "CN=third");
 
         async Task<string> GetSubjectAsync()
         {

@@ -7,6 +7,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Control;
 using Cairn.Daemons;
+using Cairn.Daemons.Certificates;
 using Cairn.Daemons.Metrics;
 using Cairn.Hosting;
 using Cairn.Maps.Auth;
@@ -156,7 +157,7 @@ internal static class S3CommandLine
         using MasterKeys keys = new(Connect, store.Catalog);
         using S3Gateway gateway = new(store, keys, keyring, metrics, problems, domains, logsAccess, time, logger);
 
-        ServerCertificate? certificate = LoadCertificate(parsed, logger);
+        ServerCertificate? certificate = await LoadCertificateAsync(parsed, logger);
         await using WebApplication server = CreateServer(parsed, certificate, time);
         await StartServerAsync(server, gateway, logger, stopping);
 
@@ -169,6 +170,7 @@ internal static class S3CommandLine
                 stopping
             ),
             maintenance.RunAsync(stopping),
+            certificate?.RunAsync(time, stopping) ?? Task.CompletedTask,
         ];
         foreach (IPEndPoint address in parsed.GetValue(Metrics) ?? [])
         {
@@ -205,7 +207,7 @@ internal static class S3CommandLine
         IReadOnlyList<DateTimeOffset> monitorTimes = await monitors.GetMonitorTimesAsync(stopping);
         clock.Update(monitorTimes);
         await keys.RefreshAsync(monitors.Secrets, stopping);
-        return [clock.Problem, certificate?.FindProblem(DateTimeOffset.FromUnixTimeMilliseconds(clock.NowMs))];
+        return [clock.Problem, certificate?.Problem];
     }
 
     /// <summary>
@@ -271,7 +273,7 @@ internal static class S3CommandLine
     }
 
     /// <returns>Null if the gateway does not serve HTTPS.</returns>
-    private static ServerCertificate? LoadCertificate(ParseResult parsed, ILogger logger)
+    private static async Task<ServerCertificate?> LoadCertificateAsync(ParseResult parsed, ILogger logger)
     {
         string? path = parsed.GetValue(Certificate);
         if (path is null)
@@ -280,7 +282,7 @@ internal static class S3CommandLine
         }
 
         string keyPath = parsed.GetValue(Key) ?? path;
-        return new ServerCertificate(path, keyPath, logger);
+        return await ServerCertificate.LoadAsync(path, keyPath, logger);
     }
 
     /// <summary>Builds the web server with the addresses, limits and trusted proxies from the command line.</summary>

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Net;
 using Cairn.Client;
 using Cairn.Daemons;
+using Cairn.Daemons.Certificates;
 using Cairn.Web.Api;
 using Cairn.Web.Login;
 using Cairn.Web.Queries;
@@ -96,7 +97,7 @@ internal static class WebCommandLine
         OidcLogin? oidc = oidcPath is null ? null : new OidcLogin(oidcPath, sessions, time, logger);
         ApiHandler api = new(admin, sessions, cache, sampler, hasOidc: oidc is not null, time, logger);
 
-        await using WebApplication server = CreateServer(parsed, admin.Auth.TlsDirectory, api, oidc, time, logger);
+        await using WebApplication server = await CreateServerAsync(parsed, admin.Auth.TlsDirectory, api, oidc, time, logger);
         AddMiddlewareAndRoutes(server, api, hasOidc: oidc is not null);
 
         await server.StartAsync(stopping);
@@ -159,7 +160,7 @@ internal static class WebCommandLine
     }
 
     /// <summary>Builds the web server. Without any address, it serves HTTPS on the loopback address.</summary>
-    private static WebApplication CreateServer(
+    private static async Task<WebApplication> CreateServerAsync(
         ParseResult parsed,
         string tlsDirectory,
         ApiHandler api,
@@ -180,7 +181,7 @@ internal static class WebCommandLine
             throw new AdminException(ErrorCode.Usage, "--http accepts only loopback addresses; use --https");
         }
 
-        ServerCertificate? certificate = https.Length == 0 ? null : LoadCertificate(parsed, tlsDirectory, logger);
+        ServerCertificate? certificate = https.Length == 0 ? null : await LoadCertificateAsync(parsed, tlsDirectory, logger);
 
         WebApplicationBuilder builder = CreateBuilderWithServices(api, oidc, time);
 
@@ -193,7 +194,9 @@ internal static class WebCommandLine
             SetLimits(kestrel);
             Listen(kestrel, http, https, certificate);
         });
-        return builder.Build();
+        WebApplication server = builder.Build();
+        _ = certificate?.RunAsync(time, server.Lifetime.ApplicationStopping);
+        return server;
     }
 
     private static WebApplicationBuilder CreateBuilderWithServices(ApiHandler api, OidcLogin? oidc, TimeProvider time)
@@ -212,17 +215,17 @@ internal static class WebCommandLine
     }
 
     /// <summary>Loads the certificate that was given with --cert, or else that of the console's own client.</summary>
-    private static ServerCertificate LoadCertificate(ParseResult parsed, string tlsDirectory, ILogger logger)
+    private static Task<ServerCertificate> LoadCertificateAsync(ParseResult parsed, string tlsDirectory, ILogger logger)
     {
         string? path = parsed.GetValue(Certificate);
         if (path is not null)
         {
             string keyPath = parsed.GetValue(Key) ?? path;
-            return new ServerCertificate(path, keyPath, logger);
+            return ServerCertificate.LoadAsync(path, keyPath, logger);
         }
 
         string clientPath = Path.Combine(tlsDirectory, WebAdmin.Client);
-        return new ServerCertificate($"{clientPath}.crt", $"{clientPath}.key", logger);
+        return ServerCertificate.LoadAsync($"{clientPath}.crt", $"{clientPath}.key", logger);
     }
 
     private static void SetLimits(KestrelServerOptions kestrel)
