@@ -160,13 +160,20 @@ groups:
         annotations:
           summary: "A daemon exited with an error and has not restarted"
           command: "cairn health detail; systemctl reset-failed UNIT; systemctl start UNIT"
+      - alert: CairnServiceDown
+        expr: (ceph_health_detail{name="SERVICE_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A gateway, console, backup service or NBD server is down"
+          command: "cairn health detail; cairn service ls"
       - alert: CairnGatewayError
         expr: (ceph_health_detail{name="GATEWAY_ERROR"} == 1) unless on (cluster, name) cairn_health_muted
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "An S3 gateway needs attention"
-          command: "cairn health detail; journalctl -u cairn-s3"
+          summary: "An S3 gateway or a console needs attention"
+          command: "cairn health detail; journalctl -u cairn-s3 -u cairn-web"
       - alert: CairnBackupFailing
         expr: (ceph_health_detail{name=~"BACKUP_FAILING|BACKUP_SERVICE_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
         for: 15m
@@ -210,6 +217,13 @@ groups:
         annotations:
           summary: "Clock skew has been detected between hosts"
           command: "cairn health detail; timedatectl set-ntp true"
+      - alert: CairnServiceCertificateExpiring
+        expr: (ceph_health_detail{name="SERVICE_CERTIFICATE_EXPIRING"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of a service expires soon"
+          command: "cairn health detail; cairn service ls"
       - alert: CairnCertificateExpiring
         expr: >-
           (ceph_health_detail{name=~"DAEMON_CERTIFICATE_EXPIRING|CA_CERTIFICATE_EXPIRING"} == 1)

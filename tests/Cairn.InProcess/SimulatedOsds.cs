@@ -142,7 +142,8 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
     private WebApplication CreateAdminServer(CairnConfig config, HostPort address)
     {
         GrpcClientLimiter limiter = new(config, TimeProvider.System);
-        WebApplicationBuilder builder = DaemonHost.CreateBuilder(address, _identities[0], limiter, _ =>
+        IPEndPoint endPoint = new(IPAddress.Parse(address.Host), address.Port);
+        WebApplicationBuilder builder = ServerBuilder.CreateGrpc(endPoint, _identities[0], limiter, _ =>
             new(GetRefusalReason)
         );
         builder.Services.AddSingleton(new OsdEpochService(_simulator));

@@ -1,4 +1,5 @@
 using System.Net;
+using Cairn.Daemons;
 using Cairn.Web.Hosting;
 using Microsoft.AspNetCore.Connections;
 
@@ -9,7 +10,7 @@ public sealed class AddressLimiterTests
     [Fact]
     public async Task An_address_has_at_most_256_connections_and_does_not_affect_others()
     {
-        using AddressLimiter limiter = new();
+        using AddressLimiter limiter = new(WebCommandLine.MaxConnectionsPerAddress);
         TaskCompletionSource closed = new();
         int served = 0;
         Task[] connections = [.. Enumerable.Range(0, 300).Select(_ => ConnectAsync("192.0.2.1"))];

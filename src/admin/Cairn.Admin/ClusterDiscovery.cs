@@ -1,4 +1,4 @@
-using Cairn.Client;
+using Cairn.Configuration;
 
 namespace Cairn.Admin;
 

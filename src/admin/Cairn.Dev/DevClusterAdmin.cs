@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Cairn.Admin;
 using Cairn.Admin.Web;
 using Cairn.Client;
+using Cairn.Configuration;
 using Cairn.Hosting;
 using Cairn.Linux;
 

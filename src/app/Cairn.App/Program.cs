@@ -7,6 +7,7 @@ using Cairn.BackupService;
 using Cairn.Cli.Shell;
 using Cairn.Common;
 using Cairn.Csi;
+using Cairn.Daemons;
 using Cairn.Hosting;
 using Cairn.Hosting.Certificates;
 using Cairn.Linux;
@@ -42,22 +43,20 @@ switch (CurrentProcess.Name)
         GcSettings.ApplyForMonitor(args);
         return await RunDaemonAsync(MonitorCommandLine.Build());
     case "cairn-nbd":
-        return await RunDaemonAsync(NbdCommandLine.Build(), NbdCommandLine.ShutdownTimeout);
+        return await RunDaemonAsync(NbdCommandLine.Build());
     case "cairn-csi":
-        return await RunDaemonAsync(CsiCommandLine.Build(), TimeSpan.FromSeconds(5));
+        return await RunDaemonAsync(CsiCommandLine.Build());
     case "cairn-s3":
-        return await RunDaemonAsync(S3CommandLine.Build(), TimeSpan.FromSeconds(10));
+        return await RunDaemonAsync(S3CommandLine.Build());
     case "cairn-backup":
-        return await RunDaemonAsync(BackupCommandLine.Build(), TimeSpan.FromSeconds(10));
+        return await RunDaemonAsync(BackupCommandLine.Build());
     case "cairn-web":
-        return await RunDaemonAsync(WebCommandLine.Build(), TimeSpan.FromSeconds(10));
+        return await RunDaemonAsync(WebCommandLine.Build());
     default:
         return await CommandLine.RunAsync(args, StandardOutput.OpenText(), Console.Error);
 }
 
-// A daemon that passes no timeout limits the duration of its shutdown itself. The default timeout of System.CommandLine
-// would terminate it sooner.
-async Task<int> RunDaemonAsync(RootCommand root, TimeSpan? shutdownTimeout = null)
+async Task<int> RunDaemonAsync(RootCommand root)
 {
     ParseResult parsed = root.Parse(args);
     if (parsed.Action is ParseErrorAction)
@@ -65,8 +64,9 @@ async Task<int> RunDaemonAsync(RootCommand root, TimeSpan? shutdownTimeout = nul
         string errors = string.Join(' ', parsed.Errors.Select(static e => e.Message));
         string message = $"{root.HelpName}: {errors} See '{root.HelpName} --help'.";
         await Console.Error.WriteLineAsync(ErrorCode.Usage.Format(message));
-        return 2;
+        return DaemonExitCode.Usage;
     }
 
-    return await parsed.InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = shutdownTimeout });
+    // DaemonHost handles signals itself. Short commands, such as mkfs, are ended by them at once.
+    return await parsed.InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = null });
 }

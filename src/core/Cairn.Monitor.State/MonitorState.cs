@@ -6,6 +6,7 @@ using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Records;
+using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State;
@@ -61,6 +62,8 @@ public sealed record MonitorState
 
     /// <summary>The crash reports of daemons.</summary>
     public CrashReportStore Crashes { get; init; } = CrashReportStore.Empty;
+
+    public ServiceRegistry Services { get; init; } = ServiceRegistry.Empty;
 
     /// <summary>The wall clock time of the leader that wrote the latest entry. For display only.</summary>
     public long StampUnixMs { get; init; }

@@ -8,6 +8,7 @@ using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Records;
+using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
 
@@ -37,6 +38,7 @@ public static class MonitorStateCodec
         snapshot.Secrets.AddRange(state.Secrets.All);
         snapshot.LogNewest = state.Log.Newest;
         snapshot.Crashes.AddRange(state.Crashes.Reports);
+        snapshot.Services.AddRange(state.Services.All);
         snapshot.Operations.AddRange(state.Operations.Records.Values);
         snapshot.SafetyRevision = state.SafetyRevision;
         state.Volumes.WriteTo(snapshot);
@@ -122,6 +124,7 @@ public static class MonitorStateCodec
             Operations = new OperationTable(snapshot.Operations.ToImmutableSortedDictionary(r => r.Id, r => r)),
             SafetyRevision = snapshot.SafetyRevision,
             Crashes = CrashReportStore.Create(snapshot.Crashes),
+            Services = ServiceRegistry.Restore(snapshot.Services),
         };
     }
 

@@ -4,9 +4,9 @@ using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Control;
 using Cairn.Daemons;
-using Cairn.Daemons.Metrics;
+using Cairn.Daemons.Services;
 using Cairn.Maps.Auth;
-using Microsoft.Extensions.Hosting.Systemd;
+using Cairn.Maps.Stats;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.BackupService;
@@ -18,8 +18,12 @@ internal static class BackupCommandLine
 {
     private const int MaxConcurrency = 32;
 
-    private static readonly Option<string> Conf = ServiceCommand.CreateConfOption();
-    private static readonly Option<string> Tls = ServiceCommand.CreateTlsOption(ClientCaps.BackupService);
+    private static readonly DaemonDescription Daemon = new("cairn-backup", "Cairn.Backup")
+    {
+        IsService = true,
+        StopTimeout = TimeSpan.FromSeconds(10),
+        GetErrorCode = static e => AdminException.From(e).Reason,
+    };
 
     private static readonly Option<int> Concurrency = new("--concurrency")
     {
@@ -27,62 +31,56 @@ internal static class BackupCommandLine
         DefaultValueFactory = static _ => 2,
     };
 
-    private static readonly Option<string> Metrics = new("--metrics")
-    {
-        Description = "Serve Prometheus metrics there.",
-        HelpName = "ADDRESS:PORT",
-    };
-
     public static RootCommand Build()
     {
-        RootCommand root = new("Carry out the cluster's backup policies.") { Conf, Tls, Concurrency, Metrics };
-        return root.RunsService("cairn-backup", "Cairn.Backup", RunAsync);
+        RootCommand root = new("Carry out the cluster's backup policies.")
+        {
+            Daemon.Options.Conf,
+            Daemon.Options.TlsDirectory,
+            Concurrency,
+            Daemon.Options.Metrics,
+            Daemon.Options.StateDirectory,
+        };
+        Daemon.RunsDaemon(root, RunAsync);
+        root.HelpName = Daemon.Program;
+        return root;
     }
 
-    /// <summary>
-    /// Connects to the cluster, and runs the scheduler and the metrics endpoint until the service is stopped.
-    /// </summary>
-    private static async Task RunAsync(
-        ParseResult parsed,
-        ILogger logger,
-        TimeProvider time,
-        CancellationToken stopping
-    )
+    /// <summary>Connects to the cluster, and runs the scheduler until the service is stopped.</summary>
+    private static async Task RunAsync(DaemonHost host)
     {
-        int concurrency = ParseConcurrency(parsed);
+        TimeProvider time = host.Time;
+        ILogger logger = host.Logger;
+        CancellationToken stopping = host.Stopping;
+        int concurrency = ParseConcurrency(host.Arguments);
 
-        string? metricsText = parsed.GetValue(Metrics);
-        HostPort? metricsAddress = metricsText is null ? null : HostPort.Parse(metricsText);
-        CairnClientOptions cluster = LoadClientOptions(parsed);
+        HostedService service = host.StartService(ClientCaps.BackupService);
+        CairnClientOptions cluster = CreateClientOptions(service.Config);
 
         await using CairnClient client = await CairnClient.ConnectAsync(cluster, stopping);
         PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName, stopping);
-        BackupStatusPublisher publisher = new(cluster);
+        BackupStatusPublisher publisher = new(time);
         ServiceKeyring keyring = new(ServiceKeyOwner.Backup, () => new ServiceClient(cluster), time);
         BackupScheduler scheduler = CreateScheduler(client, catalogPool, keyring, publisher, time, logger);
-        var metricsRoutes = CreateMetricsRoutes(publisher);
 
-        new SystemdNotifier().Notify(ServiceState.Ready);
+        host.NotifyReady();
         logger.Started();
+        service.Register(
+            new ServiceDescription(ServiceKind.Backup)
+            {
+                GetProblems = publisher.ListProblems,
+                CollectMetrics = publisher.CollectMetrics,
+            }
+        );
 
-        Task scheduling = scheduler.RunAsync(concurrency, status => publisher.PublishAsync(status, stopping), stopping);
-        MetricsEndpoint endpoint = new(metricsAddress?.Host ?? "", () => metricsAddress, metricsRoutes, time, logger);
-        Task servingMetrics = endpoint.RunAsync(stopping);
-
-        // If the scheduler or the metrics endpoint fails, the process must exit, so that it is restarted.
-        Task firstToEnd = await Task.WhenAny(scheduling, servingMetrics);
-        await firstToEnd;
-
-        // If the endpoint ended first without an exception, the scheduler is still running.
-        await scheduling;
+        await scheduler.RunAsync(concurrency, publisher.PublishAsync, stopping);
     }
 
-    private static CairnClientOptions LoadClientOptions(ParseResult parsed)
-    {
-        string configPath = parsed.GetRequiredValue(Conf);
-        CairnClientOptions options = CairnClientOptions.FromFile(configPath, ClientCaps.BackupService);
-        return options with { TlsDirectory = parsed.GetValue(Tls) };
-    }
+    private static CairnClientOptions CreateClientOptions(CairnConfig config) =>
+        CairnClientOptions.FromFile(config.Path!, ClientCaps.BackupService) with
+        {
+            TlsDirectory = config.TlsDirectory,
+        };
 
     /// <summary>Returns the value of --concurrency, or throws if it is out of range.</summary>
     private static int ParseConcurrency(ParseResult parsed)
@@ -94,14 +92,6 @@ internal static class BackupCommandLine
         }
 
         return concurrency;
-    }
-
-    /// <summary>Returns the paths that the metrics endpoint serves, each with its handler.</summary>
-    private static Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> CreateMetricsRoutes(
-        BackupStatusPublisher publisher
-    )
-    {
-        return new() { ["/metrics"] = _ => Task.FromResult(MetricsReply.FromPages(publisher.CollectMetrics())) };
     }
 
     /// <summary>

@@ -1,29 +1,31 @@
 using Cairn.Backups;
-using Cairn.Client;
-using Cairn.Control;
-using Cairn.Daemons.Metrics;
 using Cairn.Metrics;
 
 namespace Cairn.BackupService;
 
 /// <summary>
-/// Publishes the status of the backups as metrics, and reports late or failed backups to the monitors.
+/// Publishes the status of the backups as metrics, and late or failed backups as problems of the service.
 /// </summary>
-internal sealed class BackupStatusPublisher(CairnClientOptions cluster)
+internal sealed class BackupStatusPublisher(TimeProvider time)
 {
     /// <summary>
     /// The monitors keep eight problems of a report. The eighth is used to count those that are left out.
     /// </summary>
     private const int MaxProblems = 7;
 
+    /// <summary>The scheduler publishes at least every 20 seconds while the cluster is available.</summary>
+    private static readonly TimeSpan StallTimeout = TimeSpan.FromMinutes(1);
+
     private IReadOnlyList<BackupStatus> _statuses = [];
+    private volatile string[] _problems = [];
+    private long _publishedAt = time.GetTimestamp();
     private long _storedBytes;
 
     /// <summary>Counts the bytes that a completed backup has stored.</summary>
     public void AddStoredBytes(long bytes) => Interlocked.Add(ref _storedBytes, bytes);
 
-    /// <summary>Keeps the statuses for the metrics, and reports the problems among them to the monitors.</summary>
-    public async Task PublishAsync(IReadOnlyList<BackupStatus> statuses, CancellationToken stopping)
+    /// <summary>Keeps the statuses for the metrics, and the problems among them for the monitors.</summary>
+    public Task PublishAsync(IReadOnlyList<BackupStatus> statuses)
     {
         _statuses = statuses;
 
@@ -33,10 +35,24 @@ internal sealed class BackupStatusPublisher(CairnClientOptions cluster)
             problems = [.. problems[..MaxProblems], $"and {problems.Length - MaxProblems} more"];
         }
 
-        // Only the service's CairnClient follows new keys, CAs and monitors, and records them. Each report therefore
-        // uses a new connection, which starts from what was recorded.
-        await using ServiceClient monitors = new(cluster);
-        await monitors.ReportProblemsAsync(problems, stopping);
+        _problems = problems;
+        Volatile.Write(ref _publishedAt, time.GetTimestamp());
+        return Task.CompletedTask;
+    }
+
+    /// <summary>Returns the late and failed backups, or the fact that their status is not known anymore.</summary>
+    public IEnumerable<string> ListProblems()
+    {
+        if (time.GetElapsedTime(Volatile.Read(ref _publishedAt)) > StallTimeout)
+        {
+            return
+            [
+                $"the service on {Environment.MachineName} has not been able to evaluate the policies for over a "
+                    + $"minute; check that the pool {BackupCatalog.PoolName} is available, and read the service's log",
+            ];
+        }
+
+        return _problems;
     }
 
     /// <summary>
@@ -62,7 +78,6 @@ internal sealed class BackupStatusPublisher(CairnClientOptions cluster)
 
         page.AddCounter("cairn_backup_stored_bytes_total", "Bytes that this process has stored for completed backups.")
             .Add(storedBytes);
-        ProcessMetrics.AddTo(page, $"backup.{Environment.MachineName}");
         return page;
     }
 

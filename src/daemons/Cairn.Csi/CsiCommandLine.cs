@@ -7,7 +7,9 @@ using Cairn.Csi.Controller;
 using Cairn.Csi.Enrollment;
 using Cairn.Csi.Node;
 using Cairn.Daemons;
+using Cairn.Daemons.Services;
 using Cairn.Hosting;
+using Cairn.Maps.Stats;
 using Cairn.Security;
 using Cairn.Volumes;
 using Microsoft.AspNetCore.Builder;
@@ -20,11 +22,14 @@ namespace Cairn.Csi;
 /// <summary>The command line of <c>cairn-csi</c>.</summary>
 internal static class CsiCommandLine
 {
-    private static readonly Option<string> Conf = CreateOption(
-        "--conf",
-        "Configuration file.",
-        "/etc/cairn/cairn.conf"
-    );
+    private static readonly DaemonDescription Daemon = new("cairn-csi", "Cairn.Csi")
+    {
+        IsService = true,
+        StopTimeout = TimeSpan.FromSeconds(5),
+        GetErrorCode = static e => AdminException.From(e).Reason,
+    };
+
+    private static readonly Option<string> Conf = Daemon.Options.Conf;
 
     private static readonly Option<string> Name = CreateOption("--name", "Name of the driver.", "csi.cairn.storage");
 
@@ -96,6 +101,8 @@ internal static class CsiCommandLine
             Retention,
             Account,
             Prefix,
+            Daemon.Options.Metrics,
+            Daemon.Options.StateDirectory,
         };
 
         Command node = new("node", "Attach and mount volumes for the kubelet, through this node's cairn-nbd.")
@@ -107,6 +114,8 @@ internal static class CsiCommandLine
             Timeout,
             Registry,
             FileSystem,
+            Daemon.Options.Metrics,
+            Daemon.Options.StateDirectory,
         };
 
         Command enroll = new(
@@ -120,9 +129,9 @@ internal static class CsiCommandLine
             Prefix,
         };
 
-        SetAction(controller, RunControllerAsync);
-        SetAction(node, RunNodeAsync);
-        SetAction(enroll, EnrollAsync);
+        Daemon.RunsDaemon(controller, RunControllerAsync);
+        Daemon.RunsDaemon(node, RunNodeAsync);
+        enroll.SetAction((parsed, stopping) => Daemon.RunToolAsync(() => EnrollAsync(parsed, stopping)));
 
         RootCommand root = new("Provide Cairn volumes to Kubernetes through the Container Storage Interface.")
         {
@@ -130,7 +139,7 @@ internal static class CsiCommandLine
             node,
             enroll,
         };
-        root.HelpName = "cairn-csi";
+        root.HelpName = Daemon.Program;
         return root;
     }
 
@@ -142,22 +151,32 @@ internal static class CsiCommandLine
     /// Serves the controller's CSI calls until it is stopped. With --node-account, it also issues certificates to
     /// nodes.
     /// </summary>
-    private static async Task RunControllerAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
+    private static async Task RunControllerAsync(DaemonHost host)
     {
-        await using ServiceClient monitors = CreateServiceClient(parsed);
+        ParseResult parsed = host.Arguments;
+        ILogger logger = host.Logger;
+        HostedService service = host.StartService(GetClientName(parsed));
+        await using ServiceClient monitors = CreateServiceClient(service.Config);
         string? nodeAccount = parsed.GetValue(Account);
         bool enrollsNodes = nodeAccount is not null;
         using KubernetesApi? api = enrollsNodes ? new() : null;
 
         await using WebApplication server = await ListenAsControllerAsync(parsed, monitors, logger);
+        host.NotifyReady();
+        service.Register(
+            new ServiceDescription(ServiceKind.CsiController)
+            {
+                Addresses = [Path.GetFullPath(parsed.GetRequiredValue(Socket))],
+            }
+        );
 
         if (enrollsNodes)
         {
-            await CreateEnrollment(parsed, api!).ServeAsync(monitors, nodeAccount!, logger, stopping);
+            await CreateEnrollment(parsed, api!).ServeAsync(monitors, nodeAccount!, logger, host.Stopping);
         }
         else
         {
-            await WaitUntilStoppedAsync(stopping);
+            await host.WaitUntilStoppedAsync();
         }
     }
 
@@ -189,9 +208,12 @@ internal static class CsiCommandLine
     }
 
     /// <summary>Serves the node's CSI calls until it is stopped.</summary>
-    private static async Task RunNodeAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
+    private static async Task RunNodeAsync(DaemonHost host)
     {
-        await using ServiceClient monitors = CreateServiceClient(parsed);
+        ParseResult parsed = host.Arguments;
+        ILogger logger = host.Logger;
+        HostedService service = host.StartService(GetClientName(parsed));
+        await using ServiceClient monitors = CreateServiceClient(service.Config);
         string socket = Path.GetFullPath(parsed.GetRequiredValue(Socket));
 
         string client = GetClientName(parsed);
@@ -211,7 +233,9 @@ internal static class CsiCommandLine
         // The registration comes last, because the kubelet allows about one second for it, and then backs off for up to
         // two minutes.
         await using WebApplication? registration = await ListenForKubeletAsync(parsed, socket, logger);
-        await WaitUntilStoppedAsync(stopping);
+        host.NotifyReady();
+        service.Register(new ServiceDescription(ServiceKind.CsiNode) { Addresses = [socket] });
+        await host.WaitUntilStoppedAsync();
     }
 
     /// <summary>
@@ -240,7 +264,7 @@ internal static class CsiCommandLine
         );
     }
 
-    private static async Task EnrollAsync(ParseResult parsed, ILogger logger, CancellationToken stopping)
+    private static async Task<int> EnrollAsync(ParseResult parsed, CancellationToken stopping)
     {
         string node = parsed.GetRequiredValue(NodeName);
         string client = NodeEnrollment.GetClientName(parsed.GetRequiredValue(Prefix), node);
@@ -256,6 +280,7 @@ internal static class CsiCommandLine
 
         string clientId = client["client.".Length..];
         await parsed.InvocationConfiguration.Output.WriteLineAsync(clientId);
+        return 0;
     }
 
     private static string GetClientName(ParseResult parsed) => $"client.{parsed.GetValue(Id)}";
@@ -267,14 +292,11 @@ internal static class CsiCommandLine
     /// Creates the connection to the cluster, which may be down. A missing configuration or key is reported
     /// immediately.
     /// </summary>
-    private static ServiceClient CreateServiceClient(ParseResult parsed)
+    private static ServiceClient CreateServiceClient(CairnConfig config)
     {
-        string client = GetClientName(parsed);
-        ServiceClient monitors = new(CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), client));
-
         // The identity is loaded only to verify that it can be.
-        EntityIdentity.Load(monitors.TlsDirectory, Common.EntityName.Parse(client)).Dispose();
-        return monitors;
+        EntityIdentity.Load(config.TlsDirectory, config.Entity).Dispose();
+        return new ServiceClient(CairnClientOptions.FromFile(config.Path!, config.Entity.ToString()));
     }
 
     /// <summary>Starts a server on a Unix socket, with the identity service and the given services.</summary>
@@ -290,7 +312,7 @@ internal static class CsiCommandLine
         Directory.CreateDirectory(Path.GetDirectoryName(socket)!);
         File.Delete(socket); // An earlier process may have left its socket behind.
 
-        WebApplicationBuilder builder = DaemonHost.CreateLocalBuilder(socket, TimeProvider.System);
+        WebApplicationBuilder builder = ServerBuilder.CreateLocalGrpc(socket, TimeProvider.System);
         builder.Services.AddSingleton(new CallInterceptor(parsed.GetValue(Timeout), TimeProvider.System, logger));
         builder.Services.AddSingleton(new IdentityService(parsed.GetRequiredValue(Name)));
         builder.Services.AddGrpc(static grpc => grpc.Interceptors.Add<CallInterceptor>());
@@ -303,36 +325,6 @@ internal static class CsiCommandLine
         await server.StartAsync();
         logger.Listening(socket);
         return server;
-    }
-
-    private static async Task WaitUntilStoppedAsync(CancellationToken stopping) =>
-        await Task.Delay(System.Threading.Timeout.InfiniteTimeSpan, TimeProvider.System, stopping)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-
-    private static void SetAction(Command command, Func<ParseResult, ILogger, CancellationToken, Task> run) =>
-        command.SetAction((parsed, stopping) => RunCommandAsync(parsed, run, stopping));
-
-    /// <summary>Runs a command and returns its exit code. A failure that is not a bug is printed as one line.</summary>
-    private static async Task<int> RunCommandAsync(
-        ParseResult parsed,
-        Func<ParseResult, ILogger, CancellationToken, Task> run,
-        CancellationToken stopping
-    )
-    {
-        using ILoggerFactory logging = LoggerFactory.Create(static builder =>
-            DaemonHost.AddLogging(builder, TimeProvider.System)
-        );
-        try
-        {
-            await run(parsed, logging.CreateLogger("Cairn.Csi"), stopping);
-            return 0;
-        }
-        catch (Exception e) when (IsExpected(e))
-        {
-            string message = AdminException.From(e).Reason.Format($"cairn-csi: {e.Message}");
-            await parsed.InvocationConfiguration.Error.WriteLineAsync(message);
-            return 1;
-        }
     }
 
     private static Option<string> CreateOption(string name, string description, string defaultValue) =>

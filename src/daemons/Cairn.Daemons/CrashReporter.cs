@@ -70,7 +70,7 @@ public sealed class CrashReporter : IDisposable
     {
         RunIgnoringIOErrors(() =>
         {
-            WritePendingReport($"{bug.GetType().Name}: {bug.Message}", bug.ToString(), RecentLogBuffer.All);
+            WritePendingReport(Describe(_daemon, bug, _time));
 
             // The next start must not report this crash as a kill.
             CrashMarker.Remove(_dataDirectory);
@@ -115,6 +115,29 @@ public sealed class CrashReporter : IDisposable
 
         Task removing = Task.Run(() => RunIgnoringIOErrors(() => CrashMarker.Remove(_dataDirectory)));
         removing.Wait(ExitTimeout);
+    }
+
+    /// <summary>Creates the report of a bug, with its stack trace and the last lines of the log.</summary>
+    internal static CrashReport Describe(EntityName daemon, Exception bug, TimeProvider time)
+    {
+        CrashReport report = CreateReport(daemon, $"{bug.GetType().Name}: {bug.Message}", time);
+        report.Stack = bug.ToString();
+        report.Log.AddRange(RecentLogBuffer.All);
+        return report;
+    }
+
+    private static CrashReport CreateReport(EntityName daemon, string reason, TimeProvider time)
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        return new CrashReport
+        {
+            Id = string.Create(CultureInfo.InvariantCulture, $"{daemon}-{now.UtcDateTime:yyyyMMdd-HHmmss}"),
+            Daemon = daemon.ToString(),
+            UnixMs = now.ToUnixTimeMilliseconds(),
+            Version = ReleaseVersion.Text,
+            Reason = reason,
+            CrashCount = 1,
+        };
     }
 
     private static void RunIgnoringIOErrors(Action action)
@@ -178,30 +201,19 @@ public sealed class CrashReporter : IDisposable
         string reason =
             $"the process that started at {started} exited unexpectedly; "
             + "possible causes include a signal, an out-of-memory kill, or a disk I/O timeout";
-        WritePendingReport(reason, stack: "", log: []);
+        WritePendingReport(CreateReport(_daemon, reason, _time));
     }
 
     /// <summary>
     /// Replaces the pending report, and adds this crash to its count. The stack is empty if the process was killed.
     /// </summary>
-    private void WritePendingReport(string reason, string stack, IReadOnlyList<string> log)
+    private void WritePendingReport(CrashReport report)
     {
-        DateTimeOffset now = _time.GetUtcNow();
         CrashReport? previous = ReadPendingReport();
-        CrashReport report = new()
-        {
-            Id = string.Create(CultureInfo.InvariantCulture, $"{_daemon}-{now.UtcDateTime:yyyyMMdd-HHmmss}"),
-            Daemon = _daemon.ToString(),
-            UnixMs = now.ToUnixTimeMilliseconds(),
-            Version = ReleaseVersion.Text,
-            Reason = reason,
-            Stack = stack,
-            CrashCount = 1 + (previous?.CrashCount ?? 0),
-            Log = { log },
-        };
+        report.CrashCount += previous?.CrashCount ?? 0;
 
         // An unreported exception is more informative than a kill, so its report is kept.
-        bool isKill = stack.Length == 0;
+        bool isKill = report.Stack.Length == 0;
         if (isKill && previous is not null && previous.Stack.Length > 0)
         {
             previous.CrashCount = report.CrashCount;

@@ -1,159 +1,269 @@
-using System.Net;
-using System.Text;
+using System.Collections.Concurrent;
+using System.CommandLine;
+using System.Runtime.ExceptionServices;
+using System.Runtime.InteropServices;
 using Cairn.Configuration;
-using Cairn.Hosting.Listening;
+using Cairn.Daemons.Services;
+using Cairn.Hosting;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
-using Grpc.AspNetCore.Server;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Hosting.Server;
-using Microsoft.AspNetCore.Hosting.Server.Features;
-using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Console;
 
 namespace Cairn.Daemons;
 
 /// <summary>
-/// The hosting code common to all daemons: gRPC over mutual TLS, and structured logging to stderr for the journal.
+/// Runs a daemon from its start to its exit code. It provides the configuration, logging and the notification of
+/// systemd, turns signals and failures into <see cref="Stopping"/>, and reports why the daemon has failed.
 /// </summary>
-public static class DaemonHost
+/// <remarks>
+/// The first failure of any task stops the daemon, and determines the exit code. Later ones only follow from it. An
+/// operational error is printed as one line. A bug is recorded as a crash, and is then rethrown with its stack trace.
+/// </remarks>
+public sealed class DaemonHost : IDisposable
 {
-    /// <summary>Creates a host that serves gRPC at the address. The caller adds services and maps them.</summary>
-    /// <param name="guard">Creates the guard that checks each call.</param>
-    /// <param name="allowAnonymous">Whether some calls are served to peers without a certificate.</param>
-    public static WebApplicationBuilder CreateBuilder(
-        HostPort grpcAddress,
-        EntityIdentity identity,
-        GrpcClientLimiter limiter,
-        Func<IServiceProvider, PeerAuthInterceptor> guard,
-        bool allowAnonymous = false
+    /// <summary>The exit codes for a stop that has timed out. A shell shows the same for a fatal signal.</summary>
+    private static readonly Dictionary<PosixSignal, int> SignalExitCodes = new()
+    {
+        [PosixSignal.SIGINT] = 130,
+        [PosixSignal.SIGQUIT] = 131,
+        [PosixSignal.SIGTERM] = 143,
+    };
+
+    private readonly CancellationTokenSource _stop;
+    private readonly PosixSignalRegistration[] _signals;
+    private readonly SystemdNotifier _systemd = new();
+    private readonly Lazy<ILoggerFactory> _loggers;
+    private readonly ConcurrentQueue<Task> _backgroundTasks = [];
+
+    /// <summary>Completes at the first signal or failure, with the exit code for a stop that then times out.</summary>
+    private readonly TaskCompletionSource<int> _stopRequest = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    private Exception? _failure;
+    private int _exitCode;
+    private ClusterMember? _member;
+    private HostedService? _service;
+
+    private DaemonHost(DaemonDescription description, ParseResult arguments, CancellationToken cancellationToken)
+    {
+        Description = description;
+        Arguments = arguments;
+        _stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        Stopping = _stop.Token;
+
+        // A monitor logs only through its server, and a logger of its own would cost a thread.
+        _loggers = new Lazy<ILoggerFactory>(() =>
+            LoggerFactory.Create(logging => DaemonLogging.AddLogging(logging, Time))
+        );
+        _signals = [.. SignalExitCodes.Keys.Select(signal => PosixSignalRegistration.Create(signal, OnSignal))];
+    }
+
+    public ParseResult Arguments { get; }
+
+    public TimeProvider Time { get; } = TimeProvider.System;
+
+    /// <summary>Canceled when the daemon is asked to stop, or when one of its tasks has failed.</summary>
+    public CancellationToken Stopping { get; }
+
+    public ILoggerFactory Loggers => _loggers.Value;
+
+    public ILogger Logger => Loggers.CreateLogger(Description.LogCategory);
+
+    internal DaemonDescription Description { get; }
+
+    /// <summary>Whether systemd has started this process as a unit that reports its readiness.</summary>
+    internal bool IsSystemdUnit => _systemd.IsEnabled;
+
+    internal bool HasFailed => Volatile.Read(ref _failure) is not null;
+
+    /// <summary>Loads the daemon's configuration, and applies its log level.</summary>
+    /// <inheritdoc cref="DaemonOptions.LoadConfig"/>
+    public CairnConfig LoadConfig(string entity, params IEnumerable<KeyValuePair<string, string>> forced)
+    {
+        CairnConfig config = Description.Options.LoadConfig(Arguments, entity, forced);
+        DaemonLogging.SetMinimumLevel(config);
+        return config;
+    }
+
+    /// <summary>Makes this process a service that runs as a client. From now on, its crashes are reported.</summary>
+    /// <inheritdoc cref="DaemonOptions.LoadConfig"/>
+    public HostedService StartService(string client, params IEnumerable<KeyValuePair<string, string>> forced)
+    {
+        _service = new HostedService(this, LoadConfig(client, forced));
+        return _service;
+    }
+
+    /// <summary>
+    /// Makes this process a monitor or an OSD. From now on, the reason for a failure is sent to the monitors, and a bug
+    /// is recorded in the data directory.
+    /// </summary>
+    /// <param name="getMonitors">Returns the monitors that receive the reason.</param>
+    /// <returns>The daemon's identity, which the host disposes.</returns>
+    public EntityIdentity StartClusterMember(
+        CairnConfig config,
+        string dataDirectory,
+        Func<IEnumerable<HostPort>> getMonitors
     )
     {
-        WebApplicationBuilder builder = CreateEmptyBuilder();
-        builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration();
-        builder.WebHost.ConfigureKestrel(kestrel =>
-        {
-            IPEndPoint endPoint = new(IPAddress.Parse(grpcAddress.Host), grpcAddress.Port);
-            kestrel.ListenGrpc(endPoint, identity, limiter, allowAnonymous);
-        });
-
-        builder.Services.AddSingleton(limiter);
-        AddLogging(builder.Logging, identity.Time);
-        builder.Services.AddRouting();
-        builder.Services.AddSingleton(guard);
-        builder.Services.AddGrpc(grpc =>
-        {
-            grpc.MaxReceiveMessageSize = GrpcChannelFactory.MaxMessageBytes;
-            grpc.MaxSendMessageSize = GrpcChannelFactory.MaxMessageBytes;
-            grpc.Interceptors.Add<PeerAuthInterceptor>();
-        });
-
-        // Cairn never uses compression. An attacker could otherwise make a daemon decompress a thousand times what was
-        // sent before the caller is authorized. PostConfigure runs after AddGrpc has set its defaults.
-        builder.Services.PostConfigure<GrpcServiceOptions>(static grpc => grpc.CompressionProviders.Clear());
-        return builder;
+        EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity, dataDirectory);
+        _member = new ClusterMember(identity, dataDirectory, getMonitors);
+        return identity;
     }
+
+    /// <summary>Notifies systemd that the daemon is ready. It may be called more than once.</summary>
+    public void NotifyReady() => _systemd.Notify(ServiceState.Ready);
+
+    /// <summary>Sets the exit code of a daemon that stops itself. Only the first call has an effect.</summary>
+    public void SetExitCode(int exitCode) => Interlocked.CompareExchange(ref _exitCode, exitCode, 0);
 
     /// <summary>
-    /// Creates a host that serves gRPC to local processes over a Unix socket. The file's permissions control access.
+    /// Waits until the daemon is stopping and all these tasks have ended. If one of them fails, the daemon stops.
     /// </summary>
-    public static WebApplicationBuilder CreateLocalBuilder(string socketPath, TimeProvider time)
+    public async Task WaitUntilStoppedAsync(params IEnumerable<Task> tasks)
     {
-        WebApplicationBuilder builder = CreateEmptyBuilder();
-        builder.WebHost.UseKestrelCore();
-        builder.WebHost.ConfigureKestrel(kestrel =>
-        {
-            kestrel.RequestHeaderEncodingSelector = static name =>
-                name == ":authority" ? LocalhostEncoding.Instance : null;
-            kestrel.ListenUnixSocket(socketPath, static listen => listen.Protocols = HttpProtocols.Http2);
-        });
-
-        AddLogging(builder.Logging, time);
-        builder.Services.AddRouting();
-        builder.Services.AddGrpc();
-        return builder;
+        Task stopping = Task.Delay(Timeout.InfiniteTimeSpan, Time, Stopping);
+        await Task.WhenAll(tasks.Append(stopping).Select(task => SuperviseAsync(() => task)));
     }
 
-    /// <summary>Returns the address that a started host listens on.</summary>
-    public static HostPort GetBoundAddress(this WebApplication host)
+    public void Dispose()
     {
-        IServer server = host.Services.GetRequiredService<IServer>();
-        IServerAddressesFeature bound = server.Features.Get<IServerAddressesFeature>()!;
-        Uri uri = new(bound.Addresses.First());
-        return new HostPort(uri.IdnHost, uri.Port);
-    }
-
-    /// <summary>The minimum log level of this process. It may change at any time.</summary>
-    public static LogLevel MinimumLevel { get; private set; } = LogLevel.Information;
-
-    /// <summary>Applies the <c>log_level</c> option.</summary>
-    public static void SetMinimumLevel(CairnConfig config) =>
-        MinimumLevel = config.GetText("log_level") switch
+        foreach (PosixSignalRegistration signal in _signals)
         {
-            "trace" => LogLevel.Trace,
-            "debug" => LogLevel.Debug,
-            "warning" => LogLevel.Warning,
-            "error" => LogLevel.Error,
-            _ => LogLevel.Information,
-        };
-
-    /// <summary>Sets up logging to stderr, in the journal's format.</summary>
-    public static void AddLogging(ILoggingBuilder logging, TimeProvider time)
-    {
-        logging.SetMinimumLevel(LogLevel.Trace);
-        logging.AddFilter(static level => level >= MinimumLevel);
-        logging.AddFilter("Microsoft", LogLevel.Warning);
-
-        // Kestrel warns about each connection that exceeds its limit, which anyone can cause.
-        LogRateLimiter limiter = new();
-        logging.AddFilter("Microsoft.AspNetCore.Server.Kestrel", level =>
-            level >= LogLevel.Warning && limiter.TryAcquire(time)
-        );
-
-        logging.AddFilter("Grpc", LogLevel.Warning);
-        logging.AddFilter("System", LogLevel.Warning);
-
-        logging.AddProvider(new RecentLogBuffer(time));
-        logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
-
-        // stdout is reserved for output that the user requested.
-        logging.Services.Configure<ConsoleLoggerOptions>(static options =>
-            options.LogToStandardErrorThreshold = LogLevel.Trace
-        );
-    }
-
-    /// <summary>Creates a host without default services or configuration sources.</summary>
-    internal static WebApplicationBuilder CreateEmptyBuilder() =>
-        WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "cairn" });
-
-    /// <summary>
-    /// Decodes anything as "localhost". The kubelet sends the socket's path as the host name, which Kestrel rejects.
-    /// </summary>
-    private sealed class LocalhostEncoding : Encoding
-    {
-        private const string Host = "localhost";
-
-        public static LocalhostEncoding Instance { get; } = new();
-
-        public override int GetCharCount(byte[] bytes, int index, int count) => Host.Length;
-
-        public override int GetMaxCharCount(int byteCount) => Host.Length;
-
-        public override int GetChars(byte[] bytes, int byteIndex, int byteCount, char[] chars, int charIndex)
-        {
-            Host.CopyTo(chars.AsSpan(charIndex));
-            return Host.Length;
+            signal.Dispose();
         }
 
-        public override int GetByteCount(char[] chars, int index, int count) => throw new NotSupportedException();
-
-        public override int GetMaxByteCount(int charCount) => throw new NotSupportedException();
-
-        public override int GetBytes(char[] chars, int charIndex, int charCount, byte[] bytes, int byteIndex) =>
-            throw new NotSupportedException();
+        _service?.EndCrashDetection();
+        _member?.Identity.Dispose();
+        _stop.Dispose();
+        if (_loggers.IsValueCreated)
+        {
+            _loggers.Value.Dispose();
+        }
     }
+
+    /// <returns>The exit code of the process.</returns>
+    internal static async Task<int> RunAsync(
+        DaemonDescription description,
+        ParseResult arguments,
+        Func<DaemonHost, Task> run,
+        CancellationToken cancellationToken
+    )
+    {
+        Exception? failure;
+        using (DaemonHost host = new(description, arguments, cancellationToken))
+        {
+            await host.RunWithStopTimeoutAsync(run);
+            failure = host._failure;
+            if (failure is null)
+            {
+                return host._exitCode;
+            }
+
+            await host.ReportFailureAsync(failure);
+        }
+
+        // The log has been flushed, so the error is the last line.
+        if (!description.IsOperationalError(failure))
+        {
+            ExceptionDispatchInfo.Throw(failure);
+        }
+
+        return await description.PrintErrorAsync(failure, arguments);
+    }
+
+    /// <summary>Runs a task until the daemon stops. The process waits for it, and stops if it fails.</summary>
+    internal void RunInBackground(Func<CancellationToken, Task> run) =>
+        _backgroundTasks.Enqueue(Task.Run(() => SuperviseAsync(() => run(Stopping))));
+
+    private async Task RunWithStopTimeoutAsync(Func<DaemonHost, Task> run)
+    {
+        Task work = RunToEndAsync(run);
+        await Task.WhenAny(work, _stopRequest.Task);
+        try
+        {
+            await work.WaitAsync(Description.StopTimeout, Time);
+        }
+        catch (TimeoutException)
+        {
+            SetExitCode(await _stopRequest.Task);
+        }
+    }
+
+    private async Task RunToEndAsync(Func<DaemonHost, Task> run)
+    {
+        await SuperviseAsync(() => run(this));
+        await _stop.CancelAsync();
+        await Task.WhenAll(_backgroundTasks);
+    }
+
+    /// <summary>Runs a task, and stops the daemon if it fails. This method does not throw.</summary>
+    private async Task SuperviseAsync(Func<Task> run)
+    {
+        try
+        {
+            await run();
+        }
+        catch (Exception e) when (IsInterruption(e))
+        {
+            // The task has ended because the daemon is stopping.
+        }
+        catch (Exception e)
+        {
+            Interlocked.CompareExchange(ref _failure, e, null);
+            RequestStop(DaemonExitCode.Failed);
+        }
+    }
+
+    /// <summary>
+    /// Whether an exception only means that work was interrupted by the stop. A service stores nothing, so none of its
+    /// errors matters by then. A monitor or an OSD that cannot close its store has failed.
+    /// </summary>
+    private bool IsInterruption(Exception e) =>
+        Stopping.IsCancellationRequested && (Description.IsService || e is OperationCanceledException);
+
+    private void OnSignal(PosixSignalContext context)
+    {
+        context.Cancel = true;
+        RequestStop(SignalExitCodes[context.Signal]);
+        _systemd.Notify(ServiceState.Stopping);
+    }
+
+    private void RequestStop(int exitCodeAfterTimeout)
+    {
+        if (_stopRequest.TrySetResult(exitCodeAfterTimeout))
+        {
+            // The token's callbacks must not run on the thread that delivers signals.
+            _ = _stop.CancelAsync();
+        }
+    }
+
+    /// <summary>Reports the exit reason of a monitor or an OSD, and records a bug as a crash.</summary>
+    private async Task ReportFailureAsync(Exception failure)
+    {
+        bool isBug = !Description.IsOperationalError(failure);
+        if (_service is not null && isBug)
+        {
+            await _service.ReportBugAsync(failure);
+        }
+
+        // If the data directory is in use, the daemon is running well in another process.
+        bool isAlreadyRunning = failure is IHasErrorCode { Code: ErrorCode.StoreInUse };
+        bool areMonitorsUnusable = failure is MonitorException;
+        if (_member is null || isAlreadyRunning || areMonitorsUnusable)
+        {
+            return;
+        }
+
+        await ExitReasonReporter.ReportAsync(_member.GetMonitors(), _member.Identity, failure.Message);
+        if (isBug)
+        {
+            CrashReporter.Write(_member.DataDirectory, _member.Identity.Name, failure, Time);
+        }
+    }
+
+    private sealed record ClusterMember(
+        EntityIdentity Identity,
+        string DataDirectory,
+        Func<IEnumerable<HostPort>> GetMonitors
+    );
 }

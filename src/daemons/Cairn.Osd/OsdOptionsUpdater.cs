@@ -33,7 +33,7 @@ internal sealed class OsdOptionsUpdater(
 
         OsdOptions options = OsdOptions.From(configTracker.Options.Config, _options.Id.Value);
         _options = options;
-        DaemonHost.SetMinimumLevel(configTracker.Options.Config);
+        DaemonLogging.SetMinimumLevel(configTracker.Options.Config);
         services.RequestBudget.Resize(options.MaxRequestBytes, options.MaxRequests);
 
         services.PgOptions = options.Pg;

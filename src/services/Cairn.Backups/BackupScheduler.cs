@@ -27,7 +27,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     /// <summary>The interval between evaluations while there are no jobs.</summary>
     private const long IdleIntervalMs = 2000;
 
-    /// <summary>The longest interval between evaluations. The monitors forget a report after a minute.</summary>
+    /// <summary>The longest interval between evaluations. Health reports a gap of a minute.</summary>
     private const long MaxIntervalMs = 20_000;
 
     private const int EvaluationsPerPeriod = 10;

@@ -1,4 +1,3 @@
-using System.Net;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Messaging;
@@ -67,15 +66,6 @@ public sealed class ServiceClient(CairnClientOptions options) : IAsyncDisposable
 
         ulong leftInQuota = quotaBytes - Math.Min(quotaBytes, usage.Bytes);
         return Math.Min(usage.AvailableBytes, leftInQuota);
-    }
-
-    /// <summary>Shows a service's problems in the cluster's health for a minute, or until its next report.</summary>
-    /// <param name="problems">Up to eight sentences.</param>
-    public Task ReportProblemsAsync(IEnumerable<string> problems, CancellationToken cancellationToken = default)
-    {
-        string instance = $"{Dns.GetHostName()} (process {Environment.ProcessId})";
-        ReportProblemsRequest report = new() { Instance = instance, Problems = { problems } };
-        return _monitors.CallAsync((monitor, call) => monitor.ReportProblemsAsync(report, call), cancellationToken);
     }
 
     /// <summary>Returns the present time on the clock of each monitor that answers within three seconds.</summary>

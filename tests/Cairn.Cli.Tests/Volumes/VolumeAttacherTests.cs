@@ -17,7 +17,7 @@ public sealed class VolumeAttacherTests
         VolumeAttacher attacher = new(socket);
         await AssertFailsAsync(ErrorCode.Unavailable, attacher.ListAsync(), "systemctl start");
 
-        await using WebApplication service = DaemonHost.CreateLocalBuilder(socket, TimeProvider.System).Build();
+        await using WebApplication service = ServerBuilder.CreateLocalGrpc(socket, TimeProvider.System).Build();
         service.MapGrpcService<FakeService>();
         await service.StartAsync();
         VolumeAttachment attached = await attacher.AttachAsync(

@@ -112,8 +112,31 @@ public sealed class ClusterAdmin
             reply.FeatureLevel,
             reply.OsdFeatureLevel,
             [.. reply.Waiting]
-        );
+        )
+        {
+            Services =
+            [
+                .. reply.Services.Select(static s => new ServiceVersion(s.Id, s.Kind.GetName(), s.Host, s.Version)),
+            ],
+        };
     }
+
+    /// <summary>Lists the registered services, by kind and host.</summary>
+    public async Task<IReadOnlyList<ServiceInfo>> ListServicesAsync(CancellationToken cancellationToken = default)
+    {
+        ListServicesReply reply = await _monitors.CallAsync(
+            static (m, call) => m.ListServicesAsync(new(), call),
+            cancellationToken
+        );
+        return [.. reply.Services.Select(ServiceInfo.From)];
+    }
+
+    /// <summary>Removes the registrations of services. A service that is still running registers again.</summary>
+    /// <param name="ids">The instances, or none for all that are down.</param>
+    public Task<CommandOutcome> RemoveServicesAsync(
+        IEnumerable<string> ids,
+        CancellationToken cancellationToken = default
+    ) => _monitors.ApplyAsync(new() { ServiceRemove = new() { Ids = { ids } } }, cancellationToken);
 
     /// <summary>Reads the cluster log, oldest record first.</summary>
     /// <param name="follow">
@@ -285,7 +308,11 @@ public sealed class ClusterAdmin
             report.Reason,
             report.Stack,
             [.. report.Log]
-        );
+        )
+        {
+            Program = report.Program,
+            Host = report.Host,
+        };
 
     /// <summary>
     /// Reports the events of one monitor's stream that have not been shown yet, until the stream ends.

@@ -1,4 +1,5 @@
 using Cairn.Admin.Monitors;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Status;
@@ -15,6 +16,9 @@ public sealed record ClusterStatus(
     RecoveryProgress? Recovery
 )
 {
+    /// <summary>The kinds of services that have registered instances.</summary>
+    public IReadOnlyList<ServiceCount> Services { get; init; } = [];
+
     internal static ClusterStatus From(StatusReply reply) =>
         new(
             new Guid(reply.Fsid.Span, bigEndian: true),
@@ -24,7 +28,10 @@ public sealed record ClusterStatus(
             GetDataSummary(reply),
             GetIoRates(reply),
             GetRecoveryProgress(reply)
-        );
+        )
+        {
+            Services = [.. reply.Services.Select(static s => new ServiceCount(s.Kind.GetName(), s.Running, s.Down))],
+        };
 
     private static DataSummary GetDataSummary(StatusReply reply) =>
         new(
@@ -142,7 +149,11 @@ public sealed record ClusterVersions(
     uint FeatureLevel,
     uint OsdFeatureLevel,
     IReadOnlyList<string> Waiting
-);
+)
+{
+    /// <summary>The registered services. They have no feature level, because they are clients.</summary>
+    public IReadOnlyList<ServiceVersion> Services { get; init; } = [];
+}
 
 /// <summary>The release of one daemon.</summary>
 /// <param name="Version">Empty if the daemon has not reported it.</param>

@@ -155,4 +155,11 @@ public sealed record CrashInfo(
     string Reason,
     string Stack,
     IReadOnlyList<string> Log
-);
+)
+{
+    /// <summary>The program of a service, such as "cairn-s3". Empty for a monitor or an OSD.</summary>
+    public string Program { get; init; } = "";
+
+    /// <summary>The host of a service. Empty for a monitor or an OSD.</summary>
+    public string Host { get; init; } = "";
+}

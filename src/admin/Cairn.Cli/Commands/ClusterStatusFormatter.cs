@@ -59,7 +59,7 @@ internal static class ClusterStatusFormatter
         string levels =
             $"the monitors are at feature level {versions.FeatureLevel}; "
             + $"all OSDs support feature level {versions.OsdFeatureLevel}";
-        return [.. table, levels, .. versions.Waiting];
+        return [.. table, levels, .. versions.Waiting, .. FormatServiceVersions(versions.Services)];
     }
 
     public static IEnumerable<string> FormatSpaceUsage(SpaceUsage usage)
@@ -95,6 +95,20 @@ internal static class ClusterStatusFormatter
         return lines;
     }
 
+    private static IEnumerable<string> FormatServiceVersions(IReadOnlyList<ServiceVersion> services)
+    {
+        if (services.Count == 0)
+        {
+            return [];
+        }
+
+        var groups = services.GroupBy(static service => (service.Version, service.Kind));
+        IEnumerable<string> table = TextTable.Format("VERSION|SERVICE|HOSTS", groups, static group =>
+            [group.Key.Version, group.Key.Kind, string.Join(' ', group.Select(static s => s.Host).Distinct())]
+        );
+        return ["", .. table];
+    }
+
     private static IEnumerable<string> FormatClusterSection(ClusterStatus status)
     {
         yield return "  cluster:";
@@ -117,6 +131,12 @@ internal static class ClusterStatusFormatter
         if (osds.Flags.Count > 0)
         {
             yield return $"         flags {string.Join(',', osds.Flags)}";
+        }
+
+        foreach (ServiceCount service in status.Services)
+        {
+            string down = service.Down > 0 ? $", {service.Down} down" : "";
+            yield return $"    {$"{service.Kind}:", -4} {service.Running} running{down}";
         }
     }
 

@@ -273,9 +273,11 @@ internal static class LogCommands
         static string Indent(string line) => $"    {line}";
 
         string repeats = crash.Times > 1 ? $" (latest of {crash.Times} occurrences)" : "";
+        bool isService = crash.Program.Length > 0;
+        string process = isService ? $" ({crash.Program} on {crash.Host})" : "";
         List<string> lines =
         [
-            $"{crash.Daemon} {crash.Version} at {FormatTimestamp(crash.UnixMs)}{repeats}",
+            $"{crash.Daemon}{process} {crash.Version} at {FormatTimestamp(crash.UnixMs)}{repeats}",
             crash.Reason,
         ];
 
@@ -293,8 +295,8 @@ internal static class LogCommands
         else
         {
             // The systemd unit of osd.3 is cairn-osd@3.
-            string unit = crash.Daemon.Replace('.', '@');
-            lines.Add($"for recent log lines, run this on the daemon's host: journalctl -u cairn-{unit}");
+            string unit = isService ? crash.Program : $"cairn-{crash.Daemon.Replace('.', '@')}";
+            lines.Add($"for recent log lines, run this on the daemon's host: journalctl -u {unit}");
         }
 
         return lines.Select(static line => PrintableText.Sanitize(line.TrimEnd('\r')));

@@ -22,6 +22,7 @@ internal static class StatusCommands
         "health detail",
         "versions",
         "mon stat",
+        "service ls",
         "df",
         "top --once",
         "osd tree",

@@ -109,6 +109,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<S3UploadInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<S3User>))]
 [JsonSerializable(typeof(IReadOnlyList<S3UserUsage>))]
+[JsonSerializable(typeof(IReadOnlyList<ServiceInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<SnapshotView>))]
 [JsonSerializable(typeof(IReadOnlyList<StoredFile>))]
 [JsonSerializable(typeof(IReadOnlyList<TrashEntryView>))]

@@ -5,6 +5,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Records;
+using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Applying;
@@ -35,6 +36,7 @@ internal sealed class Draft
         Secrets = previousState.Secrets;
         Log = previousState.Log;
         Crashes = previousState.Crashes;
+        Services = previousState.Services;
         Volumes = previousState.Volumes;
         Operations = previousState.Operations;
         SafetyRevision = previousState.SafetyRevision;
@@ -92,6 +94,8 @@ internal sealed class Draft
     public ClusterLog Log { get; set; }
 
     public CrashReportStore Crashes { get; set; }
+
+    public ServiceRegistry Services { get; set; }
 
     public Volumes.VolumeCatalog Volumes { get; set; }
 

@@ -17,6 +17,7 @@ using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Quotas;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
@@ -202,6 +203,7 @@ internal sealed class EntryApplier
             Secrets = _draft.Secrets,
             Log = TrimLog(_draft),
             Crashes = _draft.Crashes,
+            Services = _draft.Services,
             Volumes = _draft.Volumes,
             Operations = _draft.Operations,
             SafetyRevision = _draft.SafetyRevision,
@@ -358,6 +360,9 @@ internal sealed class EntryApplier
             Change.KindOneofCase.SnapshotsDue => SnapshotScheduleHandler.RunSchedules(draft),
             Change.KindOneofCase.HealthUpdate => ClusterLogRecorder.RecordHealth(draft, change.HealthUpdate),
             Change.KindOneofCase.Crash => CrashHandler.Record(draft, change.Crash),
+            Change.KindOneofCase.ServiceStarted => ServiceHandler.RecordStart(draft, change.ServiceStarted),
+            Change.KindOneofCase.ServiceStopped => ServiceHandler.RecordStop(draft, change.ServiceStopped),
+            Change.KindOneofCase.ServiceSilent => ServiceHandler.RecordSilence(draft, change.ServiceSilent),
             Change.KindOneofCase.CatalogEnable => CatalogLoader.Enable(draft),
             Change.KindOneofCase.CatalogFreeze => CatalogLoader.Freeze(draft, change.CatalogFreeze),
             Change.KindOneofCase.CatalogLoad => CatalogLoader.Load(draft, change.CatalogLoad),

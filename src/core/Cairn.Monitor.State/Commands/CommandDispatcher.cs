@@ -6,6 +6,7 @@ using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Secrets;
+using Cairn.Monitor.State.Services;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -61,6 +62,7 @@ internal static class CommandDispatcher
                 command.HealthUnmute
             ),
             Command.ActionOneofCase.CrashArchive => CrashHandler.Archive(draft, command.CrashArchive),
+            Command.ActionOneofCase.ServiceRemove => ServiceHandler.Remove(draft, command.ServiceRemove),
             Command.ActionOneofCase.AuditRecord => Records.AuditRecordHandler.Apply(draft, command.AuditRecord, entity),
             Command.ActionOneofCase.ConfigSet => ConfigHandler.Set(draft, command.ConfigSet),
             Command.ActionOneofCase.ConfigRemove => ConfigHandler.Remove(draft, command.ConfigRemove),

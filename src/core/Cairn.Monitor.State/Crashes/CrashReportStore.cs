@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps.Records;
+using Cairn.Monitor.State.Services;
 
 namespace Cairn.Monitor.State.Crashes;
 
@@ -28,6 +29,8 @@ public sealed record CrashReportStore
         limited.Version = Truncate(report.Version, MaxReasonLength);
         limited.Reason = Truncate(report.Reason, MaxReasonLength);
         limited.Stack = Truncate(report.Stack, MaxStackLength);
+        limited.Program = ServicePolicy.SanitizeName(report.Program);
+        limited.Host = ServicePolicy.SanitizeName(report.Host);
 
         limited.Log.Clear();
         foreach (string line in report.Log.TakeLast(MaxLines))

@@ -184,7 +184,7 @@ internal static class CertificateHealth
         + $"or run 'cairn auth issue {name} --keep-old' on the host with the CA key, "
         + $"copy {name}.crt and {name}.key to the daemon's TLS directory, and restart the daemon";
 
-    private static string GetClientAdvice(string name) =>
+    public static string GetClientAdvice(string name) =>
         "automatic renewal has not succeeded. Give a monitor access to the CA key, "
         + $"or run 'cairn auth issue {name} --keep-old' on the host with the CA key "
         + $"and copy {name}.crt and {name}.key to the hosts that use them";

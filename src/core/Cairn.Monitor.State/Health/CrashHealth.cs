@@ -36,7 +36,8 @@ internal static class CrashHealth
     {
         string time = Timestamp.FormatUtc(report.UnixMs);
         string count = report.CrashCount > 1 ? $" ({report.CrashCount} times)" : "";
-        return $"{report.Daemon} crashed{count}, detected at {time}: {report.Reason}. "
+        string process = report.Program.Length > 0 ? $" ({report.Program} on {report.Host})" : "";
+        return $"{report.Daemon}{process} crashed{count}, detected at {time}: {report.Reason}. "
             + $"Run 'cairn crash info {report.Id}' for details, "
             + $"and 'cairn crash archive {report.Id}' to clear this warning";
     }

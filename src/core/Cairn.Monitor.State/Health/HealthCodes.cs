@@ -78,6 +78,8 @@ public static class HealthCodes
         "GATEWAY_ERROR",
         "BACKUP_FAILING",
         "BACKUP_SERVICE_DOWN",
+        "SERVICE_CERTIFICATE_EXPIRING",
+        "SERVICE_DOWN",
     ];
 
     public static ImmutableSortedDictionary<string, HealthSeverity> All { get; } =

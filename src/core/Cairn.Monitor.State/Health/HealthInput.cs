@@ -65,9 +65,6 @@ public sealed record HealthInput(
     /// </summary>
     public IReadOnlyList<string> Versions { get; init; } = [];
 
-    /// <summary>The recent reports of S3 gateways and backup services.</summary>
-    public IReadOnlyList<ServiceReport> ServiceReports { get; init; } = [];
-
     /// <summary>The volumes whose clients report that their I/O is waiting.</summary>
     public IReadOnlyList<(Volumes.VolumeKey Volume, string Reason)> BlockedVolumes { get; init; } = [];
 

@@ -27,9 +27,25 @@ internal static class MetricsHealth
             }
         }
 
+        foreach (ServiceReport service in input.Stats.Services.List(input.State.Services))
+        {
+            if (service.Condition is not null && service.Condition.MetricsProblem.Length > 0)
+            {
+                findings.Add(Describe(service));
+            }
+        }
+
         checks.AddIfAny("DAEMON_METRICS_UNAVAILABLE", HealthSeverity.HealthWarn, findings, static count =>
             $"{count} daemon(s) cannot serve metrics"
         );
+    }
+
+    private static Finding Describe(ServiceReport service)
+    {
+        string detail =
+            $"{ServiceHealth.Describe(service.Instance)}: {service.Condition.MetricsProblem}; "
+            + "restart it with another --metrics address";
+        return Finding.ForEntity(service.Instance.Entity, detail);
     }
 
     private static Finding Describe(string daemon, string problem)

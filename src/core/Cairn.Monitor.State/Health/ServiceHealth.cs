@@ -1,57 +1,125 @@
+using Cairn.Common;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Services;
 
 namespace Cairn.Monitor.State.Health;
 
-/// <summary>The problems that one process of a service has reported, if any.</summary>
-public sealed record ServiceReport(string Client, string Instance, IReadOnlyList<string> Problems)
-{
-    public const long LifetimeMs = 60_000;
-}
-
 /// <summary>
-/// Reports the problems of S3 gateways and of backups. A dead backup service cannot report, so silence is a problem.
+/// Reports services that are down, that have problems, or whose certificates expire soon. Clients supply these facts,
+/// so none of them is more severe than a warning.
 /// </summary>
 internal static class ServiceHealth
 {
+    private const long DayMs = 86_400_000;
+
+    /// <summary>A client certificate is normally renewed long before this.</summary>
+    private const long ClientCertificateWarningMs = 30 * DayMs;
+
+    /// <summary>Public CAs issue certificates that are normally replaced only a few weeks before they expire.</summary>
+    private const long ServedCertificateWarningMs = 7 * DayMs;
+
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        CheckGateways(input, checks);
-        CheckBackups(input, checks);
+        IReadOnlyList<ServiceReport> services = input.Stats.Services.List(input.State.Services);
+        ServiceReport[] reporting = [.. services.Where(static service => service.Condition is not null)];
+
+        CheckDown(services, checks);
+        CheckCertificates(reporting, input.NowUnixMs, checks);
+        CheckGateways(reporting, checks);
+        CheckBackups(reporting, checks);
         CheckBackupServiceRunning(input, checks);
     }
 
-    private static void CheckGateways(HealthInput input, HealthCheckCollector checks)
+    /// <summary>Returns a text such as "cairn-s3 on host1 (client.s3)".</summary>
+    public static string Describe(ServiceInstance instance) =>
+        $"{instance.Kind.GetProgram()} on {instance.Host} ({instance.Entity})";
+
+    private static void CheckDown(IReadOnlyList<ServiceReport> services, HealthCheckCollector checks)
     {
         List<string> detail = [];
-        foreach (ServiceReport report in input.ServiceReports.Where(static report => !IsFromBackupService(report)))
+        foreach (ServiceInstance instance in services.Select(static service => service.Instance))
         {
-            foreach (string problem in report.Problems)
+            if (instance.DownSinceUnixMs != 0)
             {
-                detail.Add($"{report.Client} on {report.Instance}: {problem}");
+                detail.Add(
+                    $"{Describe(instance)} has been down since {Timestamp.FormatUtc(instance.DownSinceUnixMs)}; "
+                        + $"check 'journalctl -u {instance.Kind.GetProgram()}' on its host, "
+                        + $"or run 'cairn service rm {instance.Id}' if it is not needed anymore"
+                );
+            }
+        }
+
+        checks.AddIfAny("SERVICE_DOWN", HealthSeverity.HealthWarn, detail, static count => $"{count} service(s) down");
+    }
+
+    private static void CheckCertificates(ServiceReport[] services, long nowUnixMs, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (ServiceReport service in services)
+        {
+            long clientExpiryMs = service.Condition.ClientCertificateExpiryUnixMs;
+            if (clientExpiryMs > 0 && clientExpiryMs - nowUnixMs < ClientCertificateWarningMs)
+            {
+                detail.Add(
+                    $"{Describe(service.Instance)}: its client certificate is valid only until "
+                        + $"{Timestamp.FormatUtc(clientExpiryMs)}; "
+                        + CertificateHealth.GetClientAdvice(service.Instance.Entity)
+                );
+            }
+
+            long servedExpiryMs = service.Condition.ServedCertificateExpiryUnixMs;
+            if (servedExpiryMs > 0 && servedExpiryMs - nowUnixMs < ServedCertificateWarningMs)
+            {
+                detail.Add(
+                    $"{Describe(service.Instance)}: the certificate in {service.Condition.ServedCertificatePath} "
+                        + $"is valid only until {Timestamp.FormatUtc(servedExpiryMs)}; "
+                        + "replace the file, which needs no restart"
+                );
+            }
+        }
+
+        checks.AddIfAny("SERVICE_CERTIFICATE_EXPIRING", HealthSeverity.HealthWarn, detail, static count =>
+            $"{count} certificate(s) of services need renewal"
+        );
+    }
+
+    private static void CheckGateways(ServiceReport[] services, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (
+            ServiceReport service in services.Where(static s => s.Instance.Kind is ServiceKind.S3 or ServiceKind.Web)
+        )
+        {
+            foreach (string problem in service.Condition.Problems)
+            {
+                detail.Add($"{Describe(service.Instance)}: {problem}");
             }
         }
 
         checks.AddIfAny("GATEWAY_ERROR", HealthSeverity.HealthWarn, detail, static count =>
-            $"S3 gateways report {count} problem(s); see 'journalctl -u cairn-s3' on their hosts"
+            $"S3 gateways or consoles report {count} problem(s)"
         );
     }
 
-    private static void CheckBackups(HealthInput input, HealthCheckCollector checks)
+    private static void CheckBackups(ServiceReport[] services, HealthCheckCollector checks)
     {
         // Every process of the backup service reports on all policies, so the same problem can appear several times.
-        IEnumerable<ServiceReport> reports = input.ServiceReports.Where(IsFromBackupService);
-        string[] problems = [.. reports.SelectMany(static report => report.Problems).Distinct()];
+        IEnumerable<ServiceReport> backupServices = services.Where(static s => IsBackupService(s.Instance));
+        string[] problems = [.. backupServices.SelectMany(static service => service.Condition.Problems).Distinct()];
+
         checks.AddIfAny("BACKUP_FAILING", HealthSeverity.HealthWarn, problems, static _ =>
             "backups are late or have failed; see 'cairn backup status'"
         );
     }
 
+    /// <summary>Backups that have been set up need a service, even if the last one has stopped cleanly.</summary>
     private static void CheckBackupServiceRunning(HealthInput input, HealthCheckCollector checks)
     {
         bool isSetUp = input.Map.Auth.ContainsKey(ClientCaps.BackupService);
-        bool hasHadTimeToReport = input.LeaderForMs > ServiceReport.LifetimeMs;
-        if (!isSetUp || !hasHadTimeToReport || input.ServiceReports.Any(IsFromBackupService))
+        bool hasHadTimeToReport = input.LeaderForMs > ServiceTracker.TimeoutMs;
+        bool isRunning = input.State.Services.All.Any(static i => IsBackupService(i) && i.DownSinceUnixMs == 0);
+        if (!isSetUp || !hasHadTimeToReport || isRunning)
         {
             return;
         }
@@ -62,11 +130,12 @@ internal static class ServiceHealth
         checks.Add(
             "BACKUP_SERVICE_DOWN",
             HealthSeverity.HealthWarn,
-            "no backup service has reported in the last minute",
+            "no backup service is running",
             count: 1,
             [advice]
         );
     }
 
-    private static bool IsFromBackupService(ServiceReport report) => report.Client == ClientCaps.BackupService;
+    private static bool IsBackupService(ServiceInstance instance) =>
+        instance.Kind == ServiceKind.Backup && instance.Entity == ClientCaps.BackupService;
 }

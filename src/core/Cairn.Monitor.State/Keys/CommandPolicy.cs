@@ -70,6 +70,7 @@ public static class CommandPolicy
             or Action.HealthMute
             or Action.HealthUnmute
             or Action.CrashArchive
+            or Action.ServiceRemove
             or Action.ConfigSet
             or Action.ConfigRemove
             or Action.CrushAdd

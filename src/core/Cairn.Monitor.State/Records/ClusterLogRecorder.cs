@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
 
@@ -62,6 +63,19 @@ internal static class ClusterLogRecorder
             CommandLine = Truncate($"volume snapshot create {path}@{created}{expired}"),
             Epoch = draft.NextEpoch.Value,
             Action = (uint)Command.ActionOneofCase.SnapshotCreate,
+        };
+        Add(draft, new ClusterRecord { Command = record });
+    }
+
+    /// <summary>Logs that a service was removed because it had stopped reporting.</summary>
+    public static void RecordServiceExpiry(Draft draft, ServiceInstance instance)
+    {
+        CommandRecord record = new()
+        {
+            Entity = "timeout",
+            CommandLine = Truncate($"service rm {instance.Id} (it has stopped reporting from {instance.Host})"),
+            Epoch = draft.PreviousMap.Epoch.Value,
+            Action = (uint)Command.ActionOneofCase.ServiceRemove,
         };
         Add(draft, new ClusterRecord { Command = record });
     }

@@ -70,6 +70,7 @@ public static partial class CommandFormatter
             Action.HealthMute => FormatMute(command.HealthMute),
             Action.HealthUnmute => $"health unmute {command.HealthUnmute.Code}",
             Action.CrashArchive => FormatCrashArchive(command.CrashArchive),
+            Action.ServiceRemove => FormatServiceRemove(command.ServiceRemove),
 
             Action.ConfigSet => FormatConfigSet(command.ConfigSet),
             Action.ConfigRemove => $"config rm {command.ConfigRemove.Section} {command.ConfigRemove.Name}",
@@ -110,6 +111,9 @@ public static partial class CommandFormatter
 
     private static string FormatCrashArchive(CrashArchive archive) =>
         archive.Ids.Count == 0 ? "crash archive --all" : $"crash archive {FormatList(archive.Ids)}";
+
+    private static string FormatServiceRemove(ServiceRemove remove) =>
+        remove.Ids.Count == 0 ? "service rm --down" : $"service rm {FormatList(remove.Ids)}";
 
     private static string FormatConfigSet(ConfigSet set) =>
         $"config set {set.Section} {set.Name} {UrlSecrets.Mask(set.Value)}";

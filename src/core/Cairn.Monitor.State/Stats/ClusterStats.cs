@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Services;
 using Google.Protobuf.Collections;
 
 namespace Cairn.Monitor.State.Stats;
@@ -34,6 +35,8 @@ public sealed class ClusterStats
     public IoRates Rates { get; private set; } = new();
 
     public RecoveryEstimator Recovery { get; } = new();
+
+    public ServiceTracker Services { get; } = new();
 
     public IEnumerable<OsdStat> Osds => _osds.Values.Select(o => o.Stat);
 
@@ -80,6 +83,7 @@ public sealed class ClusterStats
         _osds.Clear();
         _poolRates.Clear();
         Recovery.Clear();
+        Services.Clear();
         Rates = new IoRates();
     }
 

@@ -7,8 +7,6 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Daemons.Metrics;
@@ -74,7 +72,7 @@ public sealed class MetricsEndpoint(
     /// </summary>
     public static HostPort GetDefaultAddress(HostPort grpc, int port)
     {
-        bool usesAnyFreePort = IsLoopback(grpc.Host) || port > ushort.MaxValue;
+        bool usesAnyFreePort = ListenAddress.IsLoopback(grpc.Host) || port > ushort.MaxValue;
         return grpc with { Port = usesAnyFreePort ? 0 : port };
     }
 
@@ -117,16 +115,6 @@ public sealed class MetricsEndpoint(
     {
         await CloseAsync();
         Problem = address is null ? "" : await StartListeningAsync(address.Value, stop);
-    }
-
-    private static bool IsLoopback(string host)
-    {
-        if (host == "localhost")
-        {
-            return true;
-        }
-
-        return IPAddress.TryParse(host, out IPAddress? ip) && IPAddress.IsLoopback(ip);
     }
 
     private static bool IsWildcard(string host)
@@ -199,7 +187,7 @@ public sealed class MetricsEndpoint(
 
     private WebApplication BuildServer(IPEndPoint address)
     {
-        WebApplicationBuilder builder = DaemonHost.CreateEmptyBuilder();
+        WebApplicationBuilder builder = ServerBuilder.CreateEmpty();
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
@@ -210,7 +198,6 @@ public sealed class MetricsEndpoint(
             kestrel.Limits.MaxRequestBodySize = 0;
             kestrel.Listen(address, ConfigureListener);
         });
-        builder.Services.AddSingleton<IHostLifetime, NoopHostLifetime>();
 
         WebApplication server = builder.Build();
         server.Run(HandleRequestAsync);
@@ -240,13 +227,5 @@ public sealed class MetricsEndpoint(
         }
 
         return await page.GetAsync(_stopping);
-    }
-
-    /// <summary>Ignores signals. The daemon handles them, and stops this server itself.</summary>
-    private sealed class NoopHostLifetime : IHostLifetime
-    {
-        public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-        public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
     }
 }

@@ -1,13 +1,10 @@
 using System.CommandLine;
-using System.Net.Sockets;
 using Cairn.Common;
 using Cairn.Configuration;
-using Cairn.Hosting.Options;
-using Cairn.Messaging;
+using Cairn.Daemons;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Rescue;
 using Cairn.Monitor.State.Applying;
-using Cairn.Security;
 
 namespace Cairn.Monitor.Hosting;
 
@@ -17,6 +14,11 @@ namespace Cairn.Monitor.Hosting;
 /// </summary>
 internal static class MonitorCommandLine
 {
+    private static readonly DaemonDescription Daemon = new("cairn-mon", "Cairn.Monitor")
+    {
+        FindPermanentCause = static e => e.GetBaseException() as UnsupportedFeatureLevelException,
+    };
+
     public static RootCommand Build()
     {
         Option<string> id = new("--id", "-i")
@@ -25,17 +27,10 @@ internal static class MonitorCommandLine
             Required = true,
             Recursive = true,
         };
-        Option<string> conf = new("--conf", "-c")
-        {
-            Description = "Configuration file.",
-            DefaultValueFactory = _ => "/etc/cairn/cairn.conf",
-            Recursive = true,
-        };
-        Option<string[]> set = new("--set")
-        {
-            Description = "Override a configuration option (NAME=VALUE).",
-            Recursive = true,
-        };
+        Option<string> conf = Daemon.Options.Conf;
+        Option<string[]> set = Daemon.Options.Set;
+        conf.Recursive = true;
+        set.Recursive = true;
 
         Command mkfs = CreateMkfsCommand(LoadConfig);
         Command setAddresses = CreateSetAddressesCommand(LoadConfig);
@@ -49,25 +44,21 @@ internal static class MonitorCommandLine
             run,
             setAddresses,
         };
-        foreach (Command recoveryCommand in MonitorRecoveryCommands.Create(LoadConfig, RunWithErrorHandlingAsync))
+        foreach (Command recoveryCommand in MonitorRecoveryCommands.Create(LoadConfig, RunToolAsync))
         {
             root.Subcommands.Add(recoveryCommand);
         }
 
-        run.SetAction(Run);
-        root.SetAction(Run);
-        root.HelpName = "cairn-mon";
+        Daemon.RunsDaemon(run, RunAsync);
+        Daemon.RunsDaemon(root, RunAsync);
+        root.HelpName = Daemon.Program;
         return root;
 
-        Task<int> Run(ParseResult parsed, CancellationToken cancellationToken) =>
-            RunWithErrorHandlingAsync(() => MonitorHost.RunAsync(LoadConfig(parsed), cancellationToken));
+        Task RunAsync(DaemonHost host) => MonitorHost.RunAsync(host, host.LoadConfig(GetEntity(host.Arguments)));
 
-        CairnConfig LoadConfig(ParseResult parsed) =>
-            LoadConfigWithOverrides(
-                parsed.GetRequiredValue(id),
-                parsed.GetRequiredValue(conf),
-                parsed.GetValue(set) ?? []
-            );
+        CairnConfig LoadConfig(ParseResult parsed) => Daemon.Options.LoadConfig(parsed, GetEntity(parsed));
+
+        string GetEntity(ParseResult parsed) => EntityName.Monitor(parsed.GetRequiredValue(id)).ToString();
     }
 
     private static Command CreateMkfsCommand(Func<ParseResult, CairnConfig> loadConfig)
@@ -79,7 +70,7 @@ internal static class MonitorCommandLine
                 + "Without this option, the monitor waits to receive the map from the existing monitors.",
         };
         Command command = new("mkfs", "Create the data directory of a new monitor.") { newCluster };
-        command.SetAction((parsed, _) => RunWithErrorHandlingAsync(() => CreateDirectoryAsync(parsed)));
+        command.SetAction((parsed, _) => RunToolAsync(() => CreateDirectoryAsync(parsed)));
         return command;
 
         Task CreateDirectoryAsync(ParseResult parsed)
@@ -106,9 +97,7 @@ internal static class MonitorCommandLine
         };
         command.SetAction(
             (parsed, stop) =>
-                RunWithErrorHandlingAsync(() =>
-                    SetAddressesAsync(loadConfig(parsed), parsed.GetRequiredValue(hosts), stop)
-                )
+                RunToolAsync(() => SetAddressesAsync(loadConfig(parsed), parsed.GetRequiredValue(hosts), stop))
         );
         return command;
     }
@@ -124,65 +113,10 @@ internal static class MonitorCommandLine
         );
     }
 
-    /// <summary>
-    /// Loads a monitor's configuration file, and applies the NAME=VALUE arguments of --set on top of it.
-    /// </summary>
-    private static CairnConfig LoadConfigWithOverrides(string id, string configPath, string[] assignments)
-    {
-        Dictionary<string, string> overrides = [];
-        foreach (string option in assignments)
+    private static Task<int> RunToolAsync(Func<Task> run) =>
+        Daemon.RunToolAsync(async () =>
         {
-            int equalsIndex = option.IndexOf('=', StringComparison.Ordinal);
-            if (equalsIndex <= 0)
-            {
-                throw new ConfigException(
-                    ErrorCode.ConfigSyntax,
-                    $"invalid --set value '{option}': expected NAME=VALUE"
-                );
-            }
-
-            string name = option[..equalsIndex];
-            string value = option[(equalsIndex + 1)..];
-            overrides[name] = value;
-        }
-
-        return KnownOptions.LoadConfig(configPath, EntityName.Monitor(id).ToString(), overrides);
-    }
-
-    /// <summary>
-    /// Runs a command and returns its exit code. A problem that an administrator can fix is printed as a one-line
-    /// message. Any other exception is a bug and prints its stack trace.
-    /// </summary>
-    private static async Task<int> RunWithErrorHandlingAsync(Func<Task> action)
-    {
-        try
-        {
-            await action();
-            return Environment.ExitCode;
-        }
-        catch (Exception e) when (IsOperationalError(e))
-        {
-            ErrorCode code = ErrorCodeMapper.FromException(e);
-            await Console.Error.WriteLineAsync(code.Format($"cairn-mon: {e.Message}"));
-            return MonitorExitCode.Failed;
-        }
-        catch (Exception e) when (e.GetBaseException() is UnsupportedFeatureLevelException newer)
-        {
-            await Console.Error.WriteLineAsync(newer.Code.Format($"cairn-mon: {newer.Message}"));
-            return MonitorExitCode.NoRestart;
-        }
-    }
-
-    /// <summary>
-    /// Whether the exception describes a problem with the host or the cluster, so that its message is all that an
-    /// administrator needs.
-    /// </summary>
-    public static bool IsOperationalError(Exception e) =>
-        e
-            is MonitorStartupException
-                or ConfigException
-                or IdentityException
-                or IOException
-                or SocketException
-                or UnauthorizedAccessException;
+            await run();
+            return 0;
+        });
 }

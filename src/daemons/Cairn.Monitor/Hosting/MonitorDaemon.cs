@@ -35,6 +35,7 @@ internal sealed class MonitorDaemon(
     EventFeed events,
     LeaderState leaderState,
     GrpcClientLimiter clientLimiter,
+    DaemonHost host,
     CrashReporter crashes,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
@@ -159,7 +160,6 @@ internal sealed class MonitorDaemon(
         ClockSkewTracker clocks = new(core.Node, core.Gateway, members, time);
         MonitorStatPoller statPoller = new(core.Node, core.Gateway, members, settingsProvider, statCollector, time);
         ExitReportRegistry exitReports = new(feed, members, time);
-        ServiceProblemRegistry serviceProblems = new(time);
         HealthHistory history = new();
         MonitorJoinTask joins = new(core.Node, core.Proposer, members, core.Gateway, feed, settings, time, _logger);
         return new ObserverComponents(
@@ -171,7 +171,6 @@ internal sealed class MonitorDaemon(
             clocks,
             statPoller,
             exitReports,
-            serviceProblems,
             history,
             joins
         );
@@ -214,7 +213,7 @@ internal sealed class MonitorDaemon(
             leaderWork.Operations,
             settingsProvider
         );
-        CrashRpcHandler crashRpcHandler = new(core.Node, core.Proposer, core.Gateway, time);
+        CrashRpcHandler crashRpcHandler = new(core.Node, core.Proposer, core.Gateway, feed, time);
         HealthRecorder recorder = new(core.Proposer, feed, core.Clock);
         HealthWatcher healthWatcher = new(
             core.Node,
@@ -248,7 +247,6 @@ internal sealed class MonitorDaemon(
             observers.StatPoller,
             observers.Clocks,
             observers.ExitReports,
-            observers.ServiceProblems,
             observers.History,
             leaderWork.Volumes,
             leaderWork.Operations,
@@ -300,7 +298,7 @@ internal sealed class MonitorDaemon(
             observers.Monitors,
             reporting.Safety,
             observers.ExitReports,
-            observers.ServiceProblems,
+            new ServiceRpcHandler(core.Proposer, feed, leaderState, reporting.Status),
             reporting.CrashRpcHandler,
             membershipRpcHandler,
             new VersionRpcHandler(members, core.Gateway, settings, feed),
@@ -520,7 +518,7 @@ internal sealed class MonitorDaemon(
             }
 
             await ReportExitAsync(e.Message);
-            StopWithExitCode(MonitorExitCode.Failed);
+            StopWithExitCode(DaemonExitCode.Failed);
         }
     }
 
@@ -580,7 +578,7 @@ internal sealed class MonitorDaemon(
 
         if (exception is UnsupportedFeatureLevelException)
         {
-            // During startup, the exception reaches MonitorCommandLine, which reports it and sets the exit code.
+            // During startup, the exception reaches DaemonHost, which reports it and sets the exit code.
             if (_isRaftStarted)
             {
                 ExitWithoutRestart(ErrorCodeMapper.FromException(exception), exception.Message);
@@ -591,7 +589,7 @@ internal sealed class MonitorDaemon(
 
         MonitorLog.EntryApplyFailed(_logger, exception);
         crashes.Write(exception);
-        StopWithExitCode(MonitorExitCode.Failed);
+        StopWithExitCode(DaemonExitCode.Failed);
     }
 
     /// <summary>Reports this monitor's exit reason to the other monitors.</summary>
@@ -602,16 +600,13 @@ internal sealed class MonitorDaemon(
     private void ExitWithoutRestart(ErrorCode code, string reason)
     {
         MonitorLog.ExitingWithoutRestart(_logger, code.Format(reason));
-        StopWithExitCode(MonitorExitCode.NoRestart);
+        StopWithExitCode(DaemonExitCode.NoRestart);
     }
 
     /// <summary>Stops the monitor. If several failures call this, the first one determines the exit code.</summary>
     private void StopWithExitCode(int exitCode)
     {
-        if (Environment.ExitCode == 0)
-        {
-            Environment.ExitCode = exitCode;
-        }
+        host.SetExitCode(exitCode);
 
         // Stopping the host while it starts would end the process with an exception and another exit code. If the host
         // has already started, the callback runs immediately.
@@ -649,7 +644,6 @@ internal sealed class MonitorDaemon(
         ClockSkewTracker Clocks,
         MonitorStatPoller StatPoller,
         ExitReportRegistry ExitReports,
-        ServiceProblemRegistry ServiceProblems,
         HealthHistory History,
         MonitorJoinTask Joins
     );

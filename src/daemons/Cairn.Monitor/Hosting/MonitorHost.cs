@@ -2,7 +2,6 @@ using System.Net;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Daemons;
-using Cairn.Hosting;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Monitor.Certificates;
@@ -11,7 +10,6 @@ using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.Service;
-using Cairn.Monitor.State.Applying;
 using Cairn.Security;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -27,11 +25,8 @@ internal static class MonitorHost
     // systemd and `cairn dev down` wait 10 s before they kill the process.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(8);
 
-    /// <summary>
-    /// Runs the monitor until it stops. If it fails, the other monitors are notified of the reason, and a crash report
-    /// is written if the failure is a bug.
-    /// </summary>
-    public static async Task RunAsync(CairnConfig config, CancellationToken cancellationToken)
+    /// <summary>Runs the monitor until it stops.</summary>
+    public static async Task RunAsync(DaemonHost host, CairnConfig config)
     {
         MonitorSettings settings = MonitorSettings.From(config);
         if (MonitorDirectory.CanBootstrap(settings.DataDirectory))
@@ -40,44 +35,21 @@ internal static class MonitorHost
             MonitorPeer.RequireDistinctAddresses(settings.Members);
         }
 
-        using EntityIdentity identity = EntityIdentity.Load(
-            config.TlsDirectory,
-            EntityName.Monitor(settings.Name),
-            settings.DataDirectory
-        );
-        try
-        {
-            await RunDaemonAsync(config, settings, identity, cancellationToken);
-        }
-        catch (Exception e) when (e is not (OperationCanceledException or DataDirectoryInUseException))
-        {
-            await ReportFailureAsync(e, settings, identity);
-            throw;
-        }
-    }
-
-    /// <summary>Notifies the other monitors of why this one exits, and writes a crash report for a bug.</summary>
-    private static async Task ReportFailureAsync(Exception e, MonitorSettings settings, EntityIdentity identity)
-    {
         IEnumerable<MonitorPeer> others = settings.Members.Where(member => member.Name != settings.Name);
-        await ExitReasonReporter.ReportAsync(others.Select(static member => member.Address), identity, e.Message);
-
-        bool isExpected =
-            MonitorCommandLine.IsOperationalError(e) || e.GetBaseException() is UnsupportedFeatureLevelException;
-        if (!isExpected)
-        {
-            CrashReporter.Write(settings.DataDirectory, identity.Name, e, identity.Time);
-        }
+        EntityIdentity identity = host.StartClusterMember(config, settings.DataDirectory, () =>
+            others.Select(static member => member.Address)
+        );
+        await RunDaemonAsync(host, config, settings, identity);
     }
 
     /// <summary>
     /// Locks the data directory, recovers the monitor's state, and serves gRPC calls until the monitor stops.
     /// </summary>
     private static async Task RunDaemonAsync(
+        DaemonHost host,
         CairnConfig config,
         MonitorSettings settings,
-        EntityIdentity identity,
-        CancellationToken cancellationToken
+        EntityIdentity identity
     )
     {
         ProcessIsolation.SetNonDumpable();
@@ -85,29 +57,30 @@ internal static class MonitorHost
         using DataDirectoryLock directoryLock = DataDirectoryLock.Acquire(settings.DataDirectory);
         settings = settings with { Relocation = MonitorRelocation.Load(settings.DataDirectory) };
         using CrashReporter crashes = CrashReporter.Start(settings.DataDirectory, identity.Name, identity.Time);
-        IPEndPoint address = await settings.Self.Address.ResolveAsync(cancellationToken);
+        IPEndPoint address = await ListenAddress.ResolveAsync(settings.Self.Address, "mon_addr", host.Stopping);
 
         GrpcClientLimiter clientLimiter = CreateClientLimiter(config, identity.Time);
-        WebApplicationBuilder builder = DaemonHost.CreateBuilder(
-            HostPort.From(address),
+        WebApplicationBuilder builder = ServerBuilder.CreateGrpc(
+            address,
             identity,
             clientLimiter,
             CreateAuthInterceptor,
             allowAnonymous: true
         );
-        DaemonHost.SetMinimumLevel(config);
 
         // The log filter depends on the daemon, but must be registered before the daemon can be created.
         MonitorDaemon? daemon = null;
         builder.Logging.AddFilter("DotNext", level => IsRaftMessageLogged(level, daemon));
         AddServices(builder.Services, config, settings, identity, crashes);
+        builder.Services.AddSingleton(host);
 
         await using WebApplication app = builder.Build();
         daemon = app.Services.GetRequiredService<MonitorDaemon>();
-        await daemon.InitializeAsync(cancellationToken);
+        await daemon.InitializeAsync(host.Stopping);
 
         ConfigureRequestPipeline(app, clientLimiter);
-        await app.RunAsync(cancellationToken);
+        app.Lifetime.ApplicationStarted.Register(host.NotifyReady);
+        await app.RunAsync(host.Stopping);
     }
 
     private static GrpcClientLimiter CreateClientLimiter(CairnConfig config, TimeProvider time) =>
@@ -141,7 +114,6 @@ internal static class MonitorHost
         CrashReporter crashes
     )
     {
-        services.AddSystemdNotifications();
         services.Configure<HostOptions>(options => options.ShutdownTimeout = StopTimeout);
         services.AddSingleton(identity.Time);
         services.AddSingleton(config);
@@ -202,9 +174,9 @@ internal static class MonitorHost
     /// </summary>
     private static bool IsRaftMessageLogged(LogLevel level, MonitorDaemon? daemon)
     {
-        if (DaemonHost.MinimumLevel <= LogLevel.Debug)
+        if (DaemonLogging.MinimumLevel <= LogLevel.Debug)
         {
-            return level >= DaemonHost.MinimumLevel;
+            return level >= DaemonLogging.MinimumLevel;
         }
 
         return level >= LogLevel.Error && daemon is not { HasDiverged: true };

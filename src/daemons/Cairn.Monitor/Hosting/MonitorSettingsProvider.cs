@@ -66,7 +66,7 @@ internal sealed class MonitorSettingsProvider(
                 .Select(static option => KeyValuePair.Create(option.Key.Name, option.Value));
             EffectiveConfig options = previous.Options.WithUpdatedOptions(ownOptions);
 
-            DaemonHost.SetMinimumLevel(options.Config);
+            DaemonLogging.SetMinimumLevel(options.Config);
             foreach (string name in options.UnknownOptions)
             {
                 MonitorLog.CentralOptionUnknown(logger, name);

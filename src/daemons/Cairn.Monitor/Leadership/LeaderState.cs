@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Liveness;
+using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 
@@ -93,6 +94,23 @@ internal sealed class LeaderState(TimeProvider time)
         lock (_gate)
         {
             _stats.Record(map, osd, pgStats, SampleClockMs(), load);
+        }
+    }
+
+    public void RecordServiceReport(string id, ServiceCondition condition)
+    {
+        lock (_gate)
+        {
+            _stats.Services.Record(id, condition, SampleClockMs());
+        }
+    }
+
+    /// <inheritdoc cref="ServiceTracker.FindSilent"/>
+    public IReadOnlyList<Change> FindSilentServices(ServiceRegistry registry, OsdMap map)
+    {
+        lock (_gate)
+        {
+            return _stats.Services.FindSilent(registry, map, SampleClockMs());
         }
     }
 

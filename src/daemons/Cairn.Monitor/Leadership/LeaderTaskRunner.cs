@@ -194,6 +194,7 @@ internal sealed class LeaderTaskRunner(
         AddPgpNumChanges(changes, map);
         AddOsdFeatureLevelChanges(changes, state, map);
         AddPoolChanges(changes, map);
+        changes.AddRange(leaderState.FindSilentServices(state.Services, map));
         changes.AddRange(volumes.Evaluate(state));
         changes.AddRange(operations.Evaluate(state, () => GetPgViews(map)));
         AddDueSnapshots(changes, state, map, nowMs);

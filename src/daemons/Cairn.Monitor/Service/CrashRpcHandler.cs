@@ -13,14 +13,26 @@ using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Accepts crash reports from daemons, and submits this monitor's own.</summary>
-internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGateway gateway, TimeProvider time)
+/// <summary>Accepts crash reports from daemons and services, and submits this monitor's own.</summary>
+internal sealed class CrashRpcHandler(
+    RaftNode node,
+    Proposer proposer,
+    LeaderGateway gateway,
+    StateFeed feed,
+    TimeProvider time
+)
 {
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(5);
 
+    /// <summary>A report is large, and is stored in the Raft log, so clients cannot send them at will.</summary>
+    private static readonly TimeSpan ClientReportInterval = TimeSpan.FromMinutes(1);
+
+    /// <summary>The timestamps of the reports that clients have sent within the last interval.</summary>
+    private readonly Dictionary<EntityName, long> _recentClientReports = [];
+
     /// <summary>Accepts a report on the leader.</summary>
     /// <param name="daemon">The daemon that crashed and sent the report.</param>
-    /// <exception cref="RpcException">PermissionDenied if the caller is not a daemon.</exception>
+    /// <exception cref="RpcException">The caller is a client that cannot report a crash now.</exception>
     public async Task<ReportCrashReply> HandleReportAsync(
         CrashReport report,
         EntityName daemon,
@@ -29,7 +41,7 @@ internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGa
     {
         if (daemon.Type == EntityType.Client)
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{daemon} is not a daemon"));
+            AdmitClientReport(daemon);
         }
 
         CrashReport sanitized = Sanitize(report, daemon);
@@ -55,6 +67,32 @@ internal sealed class CrashRpcHandler(RaftNode node, Proposer proposer, LeaderGa
         MonitorService.MonitorServiceClient client = gateway.GetClient(leader);
         DateTime deadline = (time.GetUtcNow() + ReportTimeout).UtcDateTime;
         await client.ReportCrashAsync(report, deadline: deadline, cancellationToken: cancellationToken);
+    }
+
+    /// <summary>Requires that a client has a registered service, and has not sent a report recently.</summary>
+    private void AdmitClientReport(EntityName client)
+    {
+        if (feed.State.Services.CountInstancesOf(client.ToString()) == 0)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{client} has no registered service"));
+        }
+
+        lock (_recentClientReports)
+        {
+            foreach ((EntityName sender, long timestamp) in _recentClientReports)
+            {
+                if (time.GetElapsedTime(timestamp) >= ClientReportInterval)
+                {
+                    _recentClientReports.Remove(sender);
+                }
+            }
+
+            if (!_recentClientReports.TryAdd(client, time.GetTimestamp()))
+            {
+                string reason = $"{client} has already reported a crash in the last minute";
+                throw new RpcException(new Status(StatusCode.FailedPrecondition, reason));
+            }
+        }
     }
 
     /// <summary>

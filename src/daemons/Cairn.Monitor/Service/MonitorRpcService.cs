@@ -12,6 +12,7 @@ using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Keys;
+using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Wire;
 using Cairn.Monitor.Volumes;
 using Grpc.Core;
@@ -35,7 +36,7 @@ internal sealed class MonitorRpcService(
     MonStatRpcHandler monitors,
     SafetyRpcHandler safety,
     ExitReportRegistry exitReports,
-    ServiceProblemRegistry services,
+    ServiceRpcHandler services,
     CrashRpcHandler crashes,
     MembershipRpcHandler members,
     VersionRpcHandler versions,
@@ -194,21 +195,36 @@ internal sealed class MonitorRpcService(
         await RequireAccessAsync(context, Access.None);
         return await leader.RouteToLeaderAsync(
             context,
-            token => crashes.HandleReportAsync(request, LeaderGateway.GetCaller(context).Name, token),
+            token => crashes.HandleReportAsync(request, LeaderGateway.GetCredential(context).Name, token),
             (client, options) => client.ReportCrashAsync(request, options)
         );
     }
 
-    public override async Task<ReportProblemsReply> ReportProblems(
-        ReportProblemsRequest request,
-        ServerCallContext context
-    )
+    public override async Task<ServiceReply> RegisterService(ServiceReport request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read | Access.Write, static caps => caps.IsService);
+        EntityName client = await RequireServiceAsync(context, request.Instance);
         return await leader.RouteToLeaderAsync(
             context,
-            _ => services.AddAsync(LeaderGateway.GetCaller(context).Name, request),
-            (client, options) => client.ReportProblemsAsync(request, options)
+            token => services.RegisterAsync(client, request, token),
+            (monitor, options) => monitor.RegisterServiceAsync(request, options)
+        );
+    }
+
+    public override async Task<ServiceReply> DeregisterService(ServiceInstance request, ServerCallContext context)
+    {
+        EntityName client = await RequireServiceAsync(context, request);
+        return await leader.RouteToLeaderAsync(
+            context,
+            token => services.DeregisterAsync(client, request, token),
+            (monitor, options) => monitor.DeregisterServiceAsync(request, options)
+        );
+    }
+
+    public override async Task<ListServicesReply> ListServices(ListServicesRequest request, ServerCallContext context)
+    {
+        await RequireAccessAsync(context, Access.Read);
+        return await leader.RouteToLeaderAsync(context, services.ListAsync, (client, options) =>
+            client.ListServicesAsync(request, options)
         );
     }
 
@@ -520,6 +536,27 @@ internal sealed class MonitorRpcService(
 
     private bool AllowsCommand(RpcCaller caller, MonCaps caps, Command command) =>
         CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, command);
+
+    /// <summary>Requires that the caller is a client that can register this service under its own name.</summary>
+    /// <returns>The client.</returns>
+    private async Task<EntityName> RequireServiceAsync(ServerCallContext context, ServiceInstance? instance)
+    {
+        if (instance is null || instance.Kind == ServiceKind.Unspecified || !Enum.IsDefined(instance.Kind))
+        {
+            throw new RpcException(new Status(StatusCode.InvalidArgument, "the kind of service is not known"));
+        }
+
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        if (caller.Name.Type != EntityType.Client || caller.User is not null)
+        {
+            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} cannot register a service"));
+        }
+
+        await RequireAccessAsync(context, Access.Read | Access.Write, caps =>
+            ServicePolicy.CanRegister(caps, instance.Kind)
+        );
+        return caller.Name;
+    }
 
     /// <summary>Requires that the caller is the given OSD and is still in the map.</summary>
     private Task RequireOsdAsync(ServerCallContext context, int osd)

@@ -66,6 +66,7 @@ internal sealed class StatusRpcHandler(
         reply.PgStates.AddRange(
             summary.States.Select(s => new StatusReply.Types.StateCount { State = s.Key, Pgs = s.Value })
         );
+        reply.Services.AddRange(state.Services.List().GroupBy(static instance => instance.Kind).Select(CountServices));
         RemoveDetails(reply.Health);
         return leaderState.ReadStats((stats, now) => AddUsage(reply, map, stats, now));
     }
@@ -204,6 +205,14 @@ internal sealed class StatusRpcHandler(
 
     private static bool IsMappedTo(PgView view, OsdId osd) =>
         view.Mapping.Acting.Contains(osd) || view.Mapping.Up.Contains(osd);
+
+    private static StatusReply.Types.ServiceCount CountServices(IGrouping<ServiceKind, ServiceInstance> instances) =>
+        new()
+        {
+            Kind = instances.Key,
+            Running = (uint)instances.Count(static instance => instance.DownSinceUnixMs == 0),
+            Down = (uint)instances.Count(static instance => instance.DownSinceUnixMs != 0),
+        };
 
     private static void RemoveDetails(HealthReport report)
     {

@@ -32,6 +32,7 @@ internal sealed class VersionRpcHandler(
         {
             FeatureLevel = Math.Max(state.ActiveFeatureLevel, FeatureLevel.Oldest),
             OsdFeatureLevel = state.MinOsdFeatureLevel,
+            Services = { state.Services.List() },
         };
 
         MonitorPeer[] others = [.. members.Others];

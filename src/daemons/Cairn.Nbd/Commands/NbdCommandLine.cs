@@ -2,37 +2,34 @@ using System.CommandLine;
 using System.Text.Json;
 using Cairn.Client;
 using Cairn.Configuration;
-using Cairn.Hosting.Options;
+using Cairn.Daemons;
+using Cairn.Daemons.Services;
 using Cairn.Linux;
-using Cairn.Messaging.ControlPlane;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
-using Cairn.Security;
 
 namespace Cairn.Nbd.Commands;
 
 /// <summary>The command line of <c>cairn-nbd</c>.</summary>
 internal static class NbdCommandLine
 {
-    /// <summary>
-    /// EX_CONFIG. After this exit code, systemd does not restart the service, which would repeat the instructions in
-    /// its log ten times per second.
-    /// </summary>
-    private const int NoRestartExitCode = 78;
+    private static readonly DaemonDescription Daemon = new("cairn-nbd", "Cairn.Nbd")
+    {
+        IsService = true,
 
-    /// <summary>The server normally stops sooner. If it does not, the caller should not have to wait forever.</summary>
-    public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(18);
+        // The server normally stops sooner. If it does not, the caller should not have to wait forever.
+        StopTimeout = TimeSpan.FromSeconds(18),
+        GetErrorCode = CairnException.GetErrorCode,
+        FormatError = FormatErrorAsJson,
+
+        // A host without a key would otherwise repeat the instructions in its log ten times per second.
+        FindPermanentCause = static e => e is ConfigException { Code: ErrorCode.CertificateInvalid } ? e : null,
+    };
 
     private static readonly Argument<string[]> Volumes = new("volumes")
     {
         Description = "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools.",
         Arity = ArgumentArity.ZeroOrMore,
-    };
-
-    private static readonly Option<string> Conf = new("--conf", "-c")
-    {
-        Description = "Configuration file.",
-        DefaultValueFactory = static _ => "/etc/cairn/cairn.conf",
     };
 
     private static readonly Option<string> Id = new("--id")
@@ -83,11 +80,6 @@ internal static class NbdCommandLine
             "Accept plain TCP on loopback addresses. Every local user can then read and write all exported volumes.",
     };
 
-    private static readonly Option<string[]> Set = new("--set")
-    {
-        Description = "Override a configuration option (NAME=VALUE).",
-    };
-
     private static readonly Option<bool> Json = new("--json")
     {
         Description =
@@ -101,7 +93,7 @@ internal static class NbdCommandLine
         RootCommand root = new("Export Cairn volumes as block devices over the NBD protocol.")
         {
             Volumes,
-            Conf,
+            Daemon.Options.Conf,
             Id,
             Sockets,
             Addresses,
@@ -110,47 +102,41 @@ internal static class NbdCommandLine
             Shared,
             Tls,
             AllowAllLocalUsers,
-            Set,
+            Daemon.Options.Set,
+            Daemon.Options.Metrics,
+            Daemon.Options.StateDirectory,
             Json,
         };
-        root.SetAction((parsed, stopping) => RunAsync(parsed, driver, stopping));
-        root.HelpName = "cairn-nbd";
+        Daemon.RunsDaemon(root, host => RunAsync(host, driver));
+        root.HelpName = Daemon.Program;
         return root;
     }
 
     public static string FormatReady(IEnumerable<string> addresses) =>
         $"{{\"listening\":[{string.Join(',', addresses.Select(Quote))}]}}";
 
-    /// <returns>The exit code of the process.</returns>
-    private static async Task<int> RunAsync(ParseResult parsed, INbdDriver? driver, CancellationToken stopping)
+    private static Task RunAsync(DaemonHost host, INbdDriver? driver)
     {
-        try
+        // This comes first, because it may execute the program again, which must not look like a crash.
+        string? reclaimWarning = host.Arguments.GetValue(Attach) ? ReclaimDeadlockGuard.Enable() : null;
+        if (reclaimWarning is not null)
         {
-            NbdOptions options = CreateOptions(parsed, driver);
-            await ServeCommand.RunAsync(options, stopping);
-            return 0;
+            host.Logger.ReclaimProtectionUnavailable(reclaimWarning);
         }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+
+        string? id = host.Arguments.GetValue(Id);
+        if (id == HostIdentity.Placeholder)
         {
-            return 0;
+            id = SelectHostIdentity(host.Arguments);
         }
-        catch (Exception e) when (IsExpectedError(e))
-        {
-            string message = FormatError(parsed, e);
-            await parsed.InvocationConfiguration.Error.WriteLineAsync(message);
-            return e is ConfigException { Code: ErrorCode.CertificateInvalid } ? NoRestartExitCode : 1;
-        }
+
+        HostedService service = host.StartService($"client.{id}", NbdOptions.ForcedOptions);
+        return ServeCommand.RunAsync(host, service, CreateOptions(host.Arguments, service.Config, driver));
     }
 
     /// <summary>Converts the parsed command line into the server's options.</summary>
-    private static NbdOptions CreateOptions(ParseResult parsed, INbdDriver? driver)
+    private static NbdOptions CreateOptions(ParseResult parsed, CairnConfig config, INbdDriver? driver)
     {
-        string? id = parsed.GetValue(Id);
-        if (id == HostIdentity.Placeholder)
-        {
-            id = SelectHostIdentity(parsed);
-        }
-
         Action<IEnumerable<string>>? onReady = null;
         if (parsed.GetValue(Json))
         {
@@ -162,7 +148,7 @@ internal static class NbdCommandLine
         string[] addresses = parsed.GetValue(Addresses) ?? [];
         return new NbdOptions
         {
-            Config = LoadConfig(parsed, id),
+            Config = config,
             Volumes = [.. volumes.Select(ParseVolume)],
             Sockets = [.. sockets.Select(KernelPath.ResolveParents)],
             Addresses = [.. addresses.Select(HostPort.Parse)],
@@ -175,41 +161,18 @@ internal static class NbdCommandLine
         };
     }
 
-    /// <summary>Whether an exception is reported as a message, without a stack trace.</summary>
-    private static bool IsExpectedError(Exception e) =>
-        e
-            is ConfigException
-                or IdentityException
-                or MonitorException
-                or IOException
-                or FormatException
-                or UnauthorizedAccessException;
-
-    private static string FormatError(ParseResult parsed, Exception error)
-    {
-        ErrorCode code = CairnException.GetErrorCode(error);
-        if (parsed.GetValue(Json))
-        {
-            return $"{{\"code\":{Quote(code.GetName())},\"message\":{Quote(error.Message)}}}";
-        }
-
-        return code.Format($"cairn-nbd: {error.Message}");
-    }
+    /// <returns>Null without <c>--json</c>.</returns>
+    private static string? FormatErrorAsJson(ParseResult parsed, ErrorCode code, string message) =>
+        parsed.GetValue(Json) ? $"{{\"code\":{Quote(code.GetName())},\"message\":{Quote(message)}}}" : null;
 
     private static string Quote(string text) => $"\"{JsonEncodedText.Encode(text)}\"";
-
-    private static CairnConfig LoadConfig(ParseResult parsed, string? id)
-    {
-        string[] overrides = parsed.GetValue(Set) ?? [];
-        return KnownOptions.LoadConfig(parsed.GetValue(Conf), $"client.{id}", NbdOptions.ParseOverrides(overrides));
-    }
 
     private static string SelectHostIdentity(ParseResult parsed) =>
         HostIdentity.Select(Environment.MachineName, id => HasKey(parsed, id));
 
     private static bool HasKey(ParseResult parsed, string id)
     {
-        string directory = LoadConfig(parsed, id).TlsDirectory;
+        string directory = Daemon.Options.LoadConfig(parsed, $"client.{id}").TlsDirectory;
         return File.Exists(Path.Combine(directory, $"client.{id}.key"));
     }
 

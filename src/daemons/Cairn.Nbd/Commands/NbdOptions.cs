@@ -11,7 +11,7 @@ internal sealed record NbdOptions
     /// The server itself limits the requests in flight for each volume. The client library's limits are lifted, because
     /// one stalled volume could otherwise block all others. There is no timeout, because a block device has none.
     /// </summary>
-    private static readonly KeyValuePair<string, string>[] ForcedOptions =
+    public static readonly KeyValuePair<string, string>[] ForcedOptions =
     [
         new("objecter_inflight_ops", "1000000"),
         new("objecter_inflight_op_bytes", "64GiB"),
@@ -42,20 +42,4 @@ internal sealed record NbdOptions
 
     /// <summary>Called with the listening addresses once the server has connected to the cluster.</summary>
     public Action<IEnumerable<string>>? OnReady { get; init; }
-
-    /// <summary>Parses the values of <c>--set</c>, and appends the options that the server always overrides.</summary>
-    /// <exception cref="ConfigException">An override is not of the form NAME=VALUE.</exception>
-    public static IEnumerable<KeyValuePair<string, string>> ParseOverrides(IEnumerable<string> pairs) =>
-        pairs.Select(ParseOverride).Concat(ForcedOptions);
-
-    private static KeyValuePair<string, string> ParseOverride(string pair)
-    {
-        string[] parts = pair.Split('=', 2);
-        if (parts.Length != 2)
-        {
-            throw new ConfigException(ErrorCode.ConfigSyntax, $"invalid --set value '{pair}': expected NAME=VALUE");
-        }
-
-        return KeyValuePair.Create(parts[0], parts[1]);
-    }
 }

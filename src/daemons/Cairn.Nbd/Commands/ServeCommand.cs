@@ -2,13 +2,13 @@ using System.Net;
 using System.Net.Sockets;
 using Cairn.Client;
 using Cairn.Configuration;
+using Cairn.Daemons;
+using Cairn.Daemons.Services;
+using Cairn.Maps.Stats;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Cairn.Security;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Console;
 
 namespace Cairn.Nbd.Commands;
 
@@ -21,18 +21,10 @@ internal static class ServeCommand
     /// <summary>
     /// Opens the listening sockets, serves clients until the process is stopped, and removes the sockets again.
     /// </summary>
-    public static async Task RunAsync(NbdOptions options, CancellationToken stopping)
+    public static async Task RunAsync(DaemonHost host, HostedService service, NbdOptions options)
     {
-        string? reclaimWarning = options.AllowsAttach ? ReclaimDeadlockGuard.Enable() : null;
-        using ILoggerFactory logging = LoggerFactory.Create(AddLogging);
-        ILogger logger = logging.CreateLogger("Cairn.Nbd");
-        if (reclaimWarning is not null)
-        {
-            logger.ReclaimProtectionUnavailable(reclaimWarning);
-        }
-
         // Listen before contacting the cluster, so that clients can connect immediately and wait.
-        (List<Socket> listening, IReadOnlyList<string> socketPaths) = await ListenAsync(options, stopping);
+        (List<Socket> listening, IReadOnlyList<string> socketPaths) = await ListenAsync(options, host.Stopping);
         string endpointId = ListenerSocketFactory.GetEndpointId(listening, $"{options.Config.Entity}");
         try
         {
@@ -44,8 +36,8 @@ internal static class ServeCommand
             }
 
             // Report a missing key before anything waits for the cluster.
-            CheckIdentity(options, listening, logger);
-            await ConnectAndServeAsync(options, listening, endpointId, logging, logger, stopping);
+            CheckIdentity(options, listening, host.Logger);
+            await ConnectAndServeAsync(host, service, options, listening, endpointId);
         }
         finally
         {
@@ -72,16 +64,16 @@ internal static class ServeCommand
     /// runs the attach server, which provides volumes as block devices of this host.
     /// </summary>
     private static async Task ConnectAndServeAsync(
+        DaemonHost host,
+        HostedService service,
         NbdOptions options,
         List<Socket> listening,
-        string endpointId,
-        ILoggerFactory logging,
-        ILogger logger,
-        CancellationToken stopping
+        string endpointId
     )
     {
-        TimeProvider time = TimeProvider.System;
-        SystemdNotifier systemd = new();
+        TimeProvider time = host.Time;
+        ILogger logger = host.Logger;
+        CancellationToken stopping = host.Stopping;
         RequestBudget budget = new(BufferBytes);
         LocalWriterRegistry writers = new();
         TaskCompletionSource<IDeviceVolumeProvider> volumeProvider = new(
@@ -103,15 +95,18 @@ internal static class ServeCommand
             : null;
         if (attachServer is not null)
         {
-            systemd.Notify(ServiceState.Ready);
+            host.NotifyReady();
         }
 
         // The attach server has to stay available through an outage, so with it, connecting never gives up.
-        CairnClientOptions cluster = new(options.Config) { LoggerFactory = logging, Time = time };
+        CairnClientOptions cluster = new(options.Config) { LoggerFactory = host.Loggers, Time = time };
         bool retryForever = attachServer is not null;
         await using CairnClient client = await ConnectAsync(cluster, retryForever, logger, stopping);
-        systemd.Notify(ServiceState.Ready);
-        options.OnReady?.Invoke(listening.Select(static socket => $"{socket.LocalEndPoint}"));
+        host.NotifyReady();
+
+        string[] addresses = [.. listening.Select(static socket => $"{socket.LocalEndPoint}")];
+        options.OnReady?.Invoke(addresses);
+        service.Register(new ServiceDescription(ServiceKind.Nbd) { Addresses = addresses });
 
         ExportManager exportManager = new(
             client,
@@ -133,7 +128,6 @@ internal static class ServeCommand
         NbdServer server = new(exportManager, budget, client.Identity, options.Tls, logger);
         await server.RunAsync(listening, stopping);
 
-        systemd.Notify(ServiceState.Stopping);
         if (attachServer is not null)
         {
             await attachServer.WhenStoppedAsync();
@@ -206,14 +200,5 @@ internal static class ServeCommand
                 logger.WaitingForCluster(e.Message);
             }
         }
-    }
-
-    private static void AddLogging(ILoggingBuilder logging)
-    {
-        logging.SetMinimumLevel(LogLevel.Information);
-        logging.AddSystemdConsole(static options => options.TimestampFormat = "yyyy-MM-ddTHH:mm:ss.fff ");
-        logging.Services.Configure<ConsoleLoggerOptions>(static options =>
-            options.LogToStandardErrorThreshold = LogLevel.Trace
-        );
     }
 }

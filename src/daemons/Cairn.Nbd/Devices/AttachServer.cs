@@ -93,7 +93,7 @@ internal sealed class AttachServer : IAsyncDisposable
         string socketPath = Path.Combine(RunDirectory, "control");
         File.Delete(socketPath);
 
-        WebApplicationBuilder builder = DaemonHost.CreateLocalBuilder(socketPath, time);
+        WebApplicationBuilder builder = ServerBuilder.CreateLocalGrpc(socketPath, time);
         builder.Services.AddSingleton(devices);
         builder.Services.AddSingleton(time);
         WebApplication control = builder.Build();

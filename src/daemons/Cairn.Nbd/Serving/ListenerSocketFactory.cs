@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Configuration;
+using Cairn.Daemons;
 using Cairn.Linux;
 
 namespace Cairn.Nbd.Serving;
@@ -130,7 +131,9 @@ internal static class ListenerSocketFactory
     /// <exception cref="IOException">The address cannot be bound.</exception>
     public static async Task<Socket> ListenTcpAsync(HostPort address, CancellationToken cancellationToken)
     {
-        IPEndPoint endPoint = await address.ResolveAsync(cancellationToken).ConfigureAwait(false);
+        IPEndPoint endPoint = await ListenAddress
+            .ResolveAsync(address, "--listen", cancellationToken)
+            .ConfigureAwait(false);
         Socket socket = new(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
         return BindAndListen(socket, endPoint);

@@ -183,7 +183,8 @@ internal static class DiskCommands
     private static Guid GetFsidIfConfigured(ParseResult parsed, Option<string> conf)
     {
         string? file = parsed.GetValue(conf);
-        bool isExplicit = parsed.GetResult(conf) is { Implicit: false };
+        bool isExplicit =
+            parsed.GetResult(conf) is { Implicit: false } || ConfigFileLocator.EnvironmentPath is not null;
         if (!isExplicit && !File.Exists(file))
         {
             return Guid.Empty;

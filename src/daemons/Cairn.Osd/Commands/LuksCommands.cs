@@ -151,7 +151,7 @@ internal static class LuksCommands
             {
                 await WithMonitorsAsync(config, monitors => FetchKeysAndUnlockAsync(config, disks, monitors, stop));
             }
-            catch (Exception e) when (shouldRetry && OsdCommandLine.IsOperationalError(e))
+            catch (Exception e) when (shouldRetry && OsdCommandLine.Daemon.IsOperationalError(e))
             {
                 if (e.Message != lastError)
                 {

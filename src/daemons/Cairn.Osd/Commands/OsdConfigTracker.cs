@@ -1,6 +1,5 @@
 using Cairn.Common;
 using Cairn.Configuration;
-using Cairn.Daemons;
 using Cairn.Hosting.Options;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -21,6 +20,9 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
     private ulong _digest;
 
     public EffectiveConfig Options => _options;
+
+    /// <summary>Called while the start has to wait for the monitors.</summary>
+    public Action OnWaiting { get; init; } = static () => { };
 
     /// <summary>
     /// Fetches the central configuration at startup. It waits for a monitor quorum, without which the OSD could not
@@ -105,7 +107,7 @@ internal sealed class OsdConfigTracker(CairnConfig local, MonitorSession monitor
     private void ReportWaiting(string reason)
     {
         logger.WaitingForMonitors(reason);
-        SystemdIntegration.NotifyReady(); // The host's boot must not wait for a quorum.
+        OnWaiting();
     }
 
     private void WarnAboutOptions()

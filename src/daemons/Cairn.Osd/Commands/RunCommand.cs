@@ -1,4 +1,4 @@
-using Cairn.Common;
+using System.Net;
 using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Hosting;
@@ -26,78 +26,52 @@ internal static class RunCommand
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(4);
 
     /// <summary>
-    /// Runs the OSD and returns its exit code. If it fails, the reason is reported to the monitors, and a bug is also
-    /// recorded as a crash.
-    /// </summary>
-    public static async Task<int> RunAsync(CairnConfig config, int id, CancellationToken stopping)
-    {
-        using EntityIdentity identity = EntityIdentity.Load(
-            config.TlsDirectory,
-            EntityName.Osd(id),
-            config.GetText("osd_data")
-        );
-
-        try
-        {
-            return await RunDaemonAsync(config, id, identity, ReportExitReasonAsync, stopping);
-        }
-        catch (Exception e) when (ShouldReport(e))
-        {
-            await ReportExitReasonAsync(e.Message);
-            if (!OsdCommandLine.IsOperationalError(e))
-            {
-                CrashReporter.Write(config.GetText("osd_data"), identity.Name, e, identity.Time);
-            }
-
-            throw;
-        }
-
-        Task ReportExitReasonAsync(string reason) =>
-            ExitReasonReporter.ReportAsync(GetMonitorAddresses(config), identity, reason);
-    }
-
-    /// <summary>
-    /// Whether to report a failure to the monitors. Nothing is reported for a cancellation, if no monitor would receive
-    /// the reason, or if another process is already running this OSD.
-    /// </summary>
-    private static bool ShouldReport(Exception e) =>
-        e is not (OperationCanceledException or MonitorException or StoreInUseException);
-
-    /// <summary>
     /// Starts the OSD, serves until it is asked to stop, and shuts it down. After a fatal error, or if the OSD must
     /// restart, the process ends without returning from this method.
     /// </summary>
-    private static async Task<int> RunDaemonAsync(
-        CairnConfig config,
-        int id,
-        EntityIdentity identity,
-        Func<string, Task> reportExitReason,
-        CancellationToken stopping
-    )
+    public static async Task RunAsync(DaemonHost host, CairnConfig localConfig, int id)
     {
-        using ILoggerFactory startupLoggers = LoggerFactory.Create(logging =>
-            DaemonHost.AddLogging(logging, identity.Time)
+        CancellationToken stopping = host.Stopping;
+        EntityIdentity identity = host.StartClusterMember(localConfig, localConfig.GetText("osd_data"), () =>
+            GetMonitorAddresses(localConfig)
         );
-        MonitorSession monitors = CreateMonitorSession(config, identity, startupLoggers);
+        MonitorSession monitors = CreateMonitorSession(localConfig, identity, host.Loggers);
 
-        // The central configuration is fetched first, because it also applies to the store.
-        var configTracker = new OsdConfigTracker(config, monitors, startupLoggers.CreateLogger("Cairn.Osd"));
+        // The central configuration is fetched first, because it also applies to the store. The host's boot must not
+        // wait for a quorum, so systemd is notified if that takes long.
+        var configTracker = new OsdConfigTracker(localConfig, monitors, host.Logger) { OnWaiting = host.NotifyReady };
         await configTracker.StartAsync(stopping);
-        config = configTracker.Options.Config;
-        OsdOptions options = OsdOptions.From(config, id);
+        CairnConfig config = configTracker.Options.Config;
+        DaemonLogging.SetMinimumLevel(config);
+
+        IPEndPoint dataAddress = await ResolveOwnAddressAsync(config, "osd_addr", stopping);
+        IPEndPoint adminAddress = await ResolveOwnAddressAsync(config, "osd_admin_addr", stopping);
+        OsdOptions options = OsdOptions.From(config, id) with
+        {
+            DataAddress = HostPort.From(dataAddress),
+            AdminAddress = HostPort.From(adminAddress),
+        };
 
         ObjectStore store = await OpenStoreAsync(options, stopping);
         using CrashReporter crashes = CrashReporter.Start(options.DataDirectory, identity.Name, identity.Time);
 
-        // The host creates the daemon, so that the gRPC services receive it through dependency injection.
+        // The server creates the daemon, so that the gRPC services receive it through dependency injection.
         GrpcClientLimiter clientLimiter = new(config, identity.Time);
-        WebApplicationBuilder builder = CreateBuilder(config, options, identity, clientLimiter);
+        WebApplicationBuilder builder = ServerBuilder.CreateGrpc(
+            adminAddress,
+            identity,
+            clientLimiter,
+            CreateAuthInterceptor
+        );
+        builder.Services.Configure<HostOptions>(static o => o.ShutdownTimeout = StopTimeout);
         builder.Services.AddSingleton(CreateDaemon);
-        WebApplication host = builder.Build();
-        MapGrpcServices(host, host.Services.GetRequiredService<OsdDaemon>(), clientLimiter);
+        WebApplication server = builder.Build();
+        MapGrpcServices(server, server.Services.GetRequiredService<OsdDaemon>(), clientLimiter);
 
-        await RunHostAsync(host, options.DataDirectory, monitors, crashes, reportExitReason, startupLoggers, stopping);
-        return 0;
+        await RunServerAsync(host, server, options.DataDirectory, monitors, crashes, ReportExitReasonAsync);
+
+        Task ReportExitReasonAsync(string reason) =>
+            ExitReasonReporter.ReportAsync(GetMonitorAddresses(localConfig), identity, reason);
 
         OsdDaemon CreateDaemon(IServiceProvider services)
         {
@@ -115,10 +89,35 @@ internal static class RunCommand
                 identity,
                 monitors,
                 dataPlane,
-                reportExitReason,
+                ReportExitReasonAsync,
                 loggers
             );
         }
+    }
+
+    /// <summary>Resolves an address that the OSD listens on, and that it publishes in the map.</summary>
+    private static async Task<IPEndPoint> ResolveOwnAddressAsync(
+        CairnConfig config,
+        string option,
+        CancellationToken stopping
+    )
+    {
+        HostPort address = config.GetAddress(option);
+        IPEndPoint resolved = await ListenAddress.ResolveAsync(address, option, stopping);
+
+        // Debian maps a host's own name to 127.0.1.1, at which no other host could reach the OSD.
+        bool isUnintendedLoopback = IPAddress.IsLoopback(resolved.Address) && !ListenAddress.IsLoopback(address.Host);
+        bool isLocalCluster = config.MonitorHosts.All(m => m.Host == address.Host || ListenAddress.IsLoopback(m.Host));
+        if (isUnintendedLoopback && !isLocalCluster)
+        {
+            throw new OsdStartException(
+                ErrorCode.InvalidArgument,
+                $"cannot listen on {address} ({option}): '{address.Host}' resolves to {resolved.Address}, "
+                    + "which other hosts cannot reach; correct /etc/hosts, or use an IP address"
+            );
+        }
+
+        return resolved;
     }
 
     private static MonitorSession CreateMonitorSession(
@@ -145,33 +144,35 @@ internal static class RunCommand
     }
 
     /// <summary>
-    /// Starts the gRPC host and its OSD, waits until they are asked to stop, and stops both. Earlier crashes are
+    /// Starts the gRPC server and its OSD, waits until they are asked to stop, and stops both. Earlier crashes are
     /// reported to the monitors in the meantime.
     /// </summary>
-    private static async Task RunHostAsync(
-        WebApplication host,
+    private static async Task RunServerAsync(
+        DaemonHost host,
+        WebApplication server,
         string dataDirectory,
         MonitorSession monitors,
         CrashReporter crashes,
-        Func<string, Task> reportExitReason,
-        ILoggerFactory loggers,
-        CancellationToken stopping
+        Func<string, Task> reportExitReason
     )
     {
-        OsdDaemon daemon = host.Services.GetRequiredService<OsdDaemon>();
-        IHostApplicationLifetime lifetime = host.Services.GetRequiredService<IHostApplicationLifetime>();
-        using var shutdown = CancellationTokenSource.CreateLinkedTokenSource(stopping, lifetime.ApplicationStopping);
-        await host.StartAsync(stopping);
-        AdminAddressFile.Write(dataDirectory, host.GetBoundAddress());
+        OsdDaemon daemon = server.Services.GetRequiredService<OsdDaemon>();
+        using var shutdown = CancellationTokenSource.CreateLinkedTokenSource(
+            host.Stopping,
+            server.Lifetime.ApplicationStopping
+        );
+        await server.StartAsync(host.Stopping);
+        AdminAddressFile.Write(dataDirectory, server.GetBoundAddress());
+        host.NotifyReady();
 
-        Task serving = ServeAsync(daemon, host.GetBoundAddress(), shutdown.Token);
+        Task serving = ServeAsync(daemon, server.GetBoundAddress(), shutdown.Token);
         Task sendingCrashReports = SendCrashReportsAsync(crashes, monitors, shutdown.Token);
-        await WaitForShutdownOrExitAsync(serving, daemon, crashes, reportExitReason, loggers);
+        await WaitForShutdownOrExitAsync(serving, daemon, crashes, reportExitReason, host.Logger);
 
         // WhenAny waits for the task without throwing if it fails. Unsent crash reports are sent after the next start.
         await Task.WhenAny(sendingCrashReports);
         await daemon.DisposeAsync();
-        await host.StopAsync(CancellationToken.None);
+        await server.StopAsync(CancellationToken.None);
     }
 
     /// <summary>
@@ -183,14 +184,14 @@ internal static class RunCommand
         OsdDaemon daemon,
         CrashReporter crashes,
         Func<string, Task> reportExitReason,
-        ILoggerFactory loggers
+        ILogger logger
     )
     {
         Task completed = await Task.WhenAny(serving, daemon.FatalError, daemon.RestartRequired);
         if (completed == daemon.RestartRequired)
         {
             string reason = await daemon.RestartRequired;
-            loggers.CreateLogger("Cairn.Osd").Restarting(reason);
+            logger.Restarting(reason);
             crashes.Dispose(); // The restart must not be reported as a crash.
             CurrentProcess.Reexecute(); // This call returns only if it fails.
             await ExitImmediatelyAsync(reason, daemon, crashes, reportExitReason);
@@ -204,14 +205,14 @@ internal static class RunCommand
         await serving;
     }
 
-    private static void MapGrpcServices(WebApplication host, OsdDaemon daemon, GrpcClientLimiter clientLimiter)
+    private static void MapGrpcServices(WebApplication server, OsdDaemon daemon, GrpcClientLimiter clientLimiter)
     {
         clientLimiter.HasCapabilities = daemon.AccessPolicy.HasAnyAccess;
         clientLimiter.AllowsLargeRequests = daemon.AccessPolicy.CanWrite;
-        host.Use(clientLimiter.ServeAsync);
+        server.Use(clientLimiter.ServeAsync);
 
-        host.MapGrpcService<OsdAdminService>();
-        host.MapGrpcService<ObjectGateway>();
+        server.MapGrpcService<OsdAdminService>();
+        server.MapGrpcService<ObjectGateway>();
     }
 
     private static Task SendCrashReportsAsync(
@@ -246,26 +247,7 @@ internal static class RunCommand
         }
 
         crashes.Dispose();
-        Environment.Exit(1);
-    }
-
-    private static WebApplicationBuilder CreateBuilder(
-        CairnConfig config,
-        OsdOptions options,
-        EntityIdentity identity,
-        GrpcClientLimiter clientLimiter
-    )
-    {
-        WebApplicationBuilder builder = DaemonHost.CreateBuilder(
-            options.AdminAddress,
-            identity,
-            clientLimiter,
-            CreateAuthInterceptor
-        );
-        DaemonHost.SetMinimumLevel(config);
-        builder.Services.AddSystemdNotifications();
-        builder.Services.Configure<HostOptions>(static o => o.ShutdownTimeout = StopTimeout);
-        return builder;
+        Environment.Exit(DaemonExitCode.Failed);
     }
 
     /// <summary>

@@ -6,16 +6,19 @@ using Microsoft.Extensions.Logging;
 
 namespace Cairn.S3.Hosting;
 
-/// <summary>Shows the failures that need an administrator in the cluster's health, for as long as they recur.</summary>
+/// <summary>Collects the failures that need an administrator, for as long as they recur.</summary>
 /// <param name="interval">The time after which maintenance would fail again.</param>
 internal sealed class ProblemReporter(Func<ServiceClient> connect, TimeSpan interval, TimeProvider time, ILogger logger)
 {
     private const int MaxProblems = 6;
-    private const int MaxReportIntervalSeconds = 20;
+    private const int MaxCheckIntervalSeconds = 20;
     private const int MinLifetimeSeconds = 5;
 
     /// <summary>The latest failure of each activity.</summary>
     private readonly ConcurrentDictionary<string, Problem> _problems = new();
+
+    /// <summary>The lasting problems that the latest check has found.</summary>
+    private volatile string[] _lastingProblems = [];
 
     /// <summary>Records that an activity has failed, unless the failure is harmless.</summary>
     public void Add(string what, Exception failure)
@@ -31,40 +34,33 @@ internal sealed class ProblemReporter(Func<ServiceClient> connect, TimeSpan inte
         }
     }
 
-    /// <summary>
-    /// Periodically reports the gateway's problems to the monitors: those that the check finds, and the recent
-    /// failures.
-    /// </summary>
+    /// <summary>Lists the lasting problems that a check has found, followed by the recent failures.</summary>
+    public IEnumerable<string> ListProblems()
+    {
+        RemoveExpired();
+        IEnumerable<string> recurring = _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}");
+        return [.. _lastingProblems, .. recurring];
+    }
+
+    /// <summary>Periodically runs a check for lasting problems.</summary>
     /// <param name="check">
     /// Refreshes the gateway's view of the monitors, and returns a problem or null for each thing that it checks.
     /// </param>
     public async Task RunAsync(Func<ServiceClient, Task<string?[]>> check, CancellationToken stopping)
     {
-        TimeSpan period = TimeSpan.FromSeconds(Math.Min(interval.TotalSeconds, MaxReportIntervalSeconds));
+        TimeSpan period = TimeSpan.FromSeconds(Math.Min(interval.TotalSeconds, MaxCheckIntervalSeconds));
         using PeriodicTimer timer = new(period, time);
-        bool wasHealthy = true;
         while (await timer.WaitForNextTickAsync(stopping))
         {
-            RemoveExpired();
             try
             {
                 await using ServiceClient monitors = connect();
                 string?[] checkResults = await check(monitors);
-                string[] problems = ListProblems(checkResults);
-
-                // An empty list is sent once, to withdraw the previous report.
-                bool isHealthy = problems.Length == 0;
-                bool hasJustRecovered = isHealthy && !wasHealthy;
-                if (!isHealthy || hasJustRecovered)
-                {
-                    await monitors.ReportProblemsAsync(problems, stopping);
-                }
-
-                wasHealthy = isHealthy;
+                _lastingProblems = [.. checkResults.OfType<string>()];
             }
             catch (CairnException e) when (!stopping.IsCancellationRequested)
             {
-                logger.Deferred("report to the monitors", e.Message);
+                logger.Deferred("query the monitors", e.Message);
             }
         }
     }
@@ -81,14 +77,6 @@ internal sealed class ProblemReporter(Func<ServiceClient> connect, TimeSpan inte
             CairnException cause => cause.IsTransient || cause.MayBeApplied,
             _ => false,
         };
-
-    /// <summary>Lists the lasting problems that a check has found, followed by the recent failures.</summary>
-    private string[] ListProblems(string?[] checkResults)
-    {
-        IEnumerable<string> lasting = checkResults.OfType<string>();
-        IEnumerable<string> recurring = _problems.Select(static p => $"cannot {p.Key}: {p.Value.Reason}");
-        return [.. lasting, .. recurring];
-    }
 
     /// <summary>Removes the problems that have not recurred for two intervals.</summary>
     private void RemoveExpired()

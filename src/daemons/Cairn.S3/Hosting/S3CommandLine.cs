@@ -8,9 +8,10 @@ using Cairn.Configuration;
 using Cairn.Control;
 using Cairn.Daemons;
 using Cairn.Daemons.Certificates;
-using Cairn.Daemons.Metrics;
+using Cairn.Daemons.Services;
 using Cairn.Hosting;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Stats;
 using Cairn.Metrics;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
@@ -20,7 +21,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using static Cairn.Daemons.ServiceCommand;
+using static Cairn.Daemons.DaemonOptions;
 
 namespace Cairn.S3.Hosting;
 
@@ -31,13 +32,18 @@ internal static class S3CommandLine
     private const int MaxReadBufferBytes = 128 << 10;
     private const int MaxRequestLineBytes = 16 << 10;
 
-    private static readonly Option<string> Conf = CreateConfOption();
-    private static readonly Option<string> Tls = CreateTlsOption(ClientCaps.S3Gateway);
-    private static readonly Option<IPEndPoint[]> Http = CreateAddressOption(
+    private static readonly DaemonDescription Daemon = new("cairn-s3", "Cairn.S3")
+    {
+        IsService = true,
+        StopTimeout = TimeSpan.FromSeconds(10),
+        GetErrorCode = static e => AdminException.From(e).Reason,
+    };
+
+    private static readonly Option<HostPort[]> Http = CreateAddressOption(
         "--http",
         "Serve HTTP there. Default without --https: 127.0.0.1:7480."
     );
-    private static readonly Option<IPEndPoint[]> Https = CreateAddressOption("--https", "Serve HTTPS there.");
+    private static readonly Option<HostPort[]> Https = CreateAddressOption("--https", "Serve HTTPS there.");
     private static readonly Option<string> Certificate = new("--cert")
     {
         Description = "PEM file with the certificate and its chain. Changes apply without a restart.",
@@ -60,10 +66,6 @@ internal static class S3CommandLine
         System.Net.IPNetwork.Parse
     );
 
-    private static readonly Option<IPEndPoint[]> Metrics = CreateAddressOption(
-        "--metrics",
-        "Serve Prometheus metrics there."
-    );
     private static readonly Option<bool> Quiet = new("--no-access-log") { Description = "Do not log each request." };
     private static readonly Option<int> Connections = new("--max-connections")
     {
@@ -87,15 +89,16 @@ internal static class S3CommandLine
     {
         RootCommand root = new("Serve the cluster's buckets through the S3 API.")
         {
-            Conf,
-            Tls,
+            Daemon.Options.Conf,
+            Daemon.Options.TlsDirectory,
             Http,
             Https,
             Certificate,
             Key,
             Domains,
             Proxies,
-            Metrics,
+            Daemon.Options.Metrics,
+            Daemon.Options.StateDirectory,
             Quiet,
             Connections,
             GarbageDelay,
@@ -110,20 +113,24 @@ internal static class S3CommandLine
                 result.AddError("--https and --cert must be used together.");
             }
         });
-        return root.RunsService("cairn-s3", "Cairn.S3", RunAsync);
+        Daemon.RunsDaemon(root, RunAsync);
+        root.HelpName = Daemon.Program;
+        return root;
     }
 
     /// <summary>
     /// Connects to the cluster, and then serves requests and runs the background loops until the gateway is stopped.
     /// </summary>
-    private static async Task RunAsync(
-        ParseResult parsed,
-        ILogger logger,
-        TimeProvider time,
-        CancellationToken stopping
-    )
+    private static async Task RunAsync(DaemonHost host)
     {
-        CairnClientOptions cluster = LoadClientOptions(parsed);
+        ParseResult parsed = host.Arguments;
+        ILogger logger = host.Logger;
+        TimeProvider time = host.Time;
+        CancellationToken stopping = host.Stopping;
+
+        HostedService service = host.StartService(ClientCaps.S3Gateway);
+        HttpServerSettings serverSettings = await LoadServerSettingsAsync(parsed, service, stopping);
+        CairnClientOptions cluster = CreateClientOptions(service.Config);
 
         // Calls to the monitors are rare, so each gets a new connection. It starts from the keys, CAs and monitors
         // that the long-lived client below follows and records.
@@ -157,27 +164,20 @@ internal static class S3CommandLine
         using MasterKeys keys = new(Connect, store.Catalog);
         using S3Gateway gateway = new(store, keys, keyring, metrics, problems, domains, logsAccess, time, logger);
 
-        ServerCertificate? certificate = await LoadCertificateAsync(parsed, logger);
-        await using WebApplication server = CreateServer(parsed, certificate, time);
+        await using WebApplication server = CreateServer(parsed, serverSettings, time);
         await StartServerAsync(server, gateway, logger, stopping);
+        host.NotifyReady();
+        service.Register(Describe(server, problems, metrics));
 
         S3MaintenanceLoop maintenance = new(store, keyring, options, (long)day.TotalMilliseconds, time, logger);
-        List<Task> tasks =
-        [
+        await host.WaitUntilStoppedAsync(
             server.WaitForShutdownAsync(stopping),
             problems.RunAsync(
-                check: monitors => RefreshAndFindProblemsAsync(monitors, clock, keys, certificate, stopping),
+                check: monitors => RefreshAndFindProblemsAsync(monitors, clock, keys, stopping),
                 stopping
             ),
-            maintenance.RunAsync(stopping),
-            certificate?.RunAsync(time, stopping) ?? Task.CompletedTask,
-        ];
-        foreach (IPEndPoint address in parsed.GetValue(Metrics) ?? [])
-        {
-            tasks.Add(ServeMetricsAsync(address, metrics, time, logger, stopping));
-        }
-
-        await Task.WhenAll(tasks);
+            maintenance.RunAsync(stopping)
+        );
     }
 
     /// <summary>Counts, reports and logs a failure of background work that will be retried.</summary>
@@ -195,19 +195,18 @@ internal static class S3CommandLine
     }
 
     /// <summary>Refreshes the clock and the master keys from the monitors.</summary>
-    /// <returns>The problem of the clock and that of the certificate. Each is null if there is none.</returns>
+    /// <returns>The problem of the clock, which is null if there is none.</returns>
     private static async Task<string?[]> RefreshAndFindProblemsAsync(
         ServiceClient monitors,
         MajorityClock clock,
         MasterKeys keys,
-        ServerCertificate? certificate,
         CancellationToken stopping
     )
     {
         IReadOnlyList<DateTimeOffset> monitorTimes = await monitors.GetMonitorTimesAsync(stopping);
         clock.Update(monitorTimes);
         await keys.RefreshAsync(monitors.Secrets, stopping);
-        return [clock.Problem, certificate?.Problem];
+        return [clock.Problem];
     }
 
     /// <summary>
@@ -225,13 +224,13 @@ internal static class S3CommandLine
         }
     }
 
-    private static CairnClientOptions LoadClientOptions(ParseResult parsed)
+    private static CairnClientOptions CreateClientOptions(CairnConfig config)
     {
         // Without a timeout, requests would pile up during an outage. Clients retry a 503.
-        return CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), ClientCaps.S3Gateway) with
+        return CairnClientOptions.FromFile(config.Path!, ClientCaps.S3Gateway) with
         {
             OperationTimeout = TimeSpan.FromSeconds(30),
-            TlsDirectory = parsed.GetValue(Tls),
+            TlsDirectory = config.TlsDirectory,
         };
     }
 
@@ -272,37 +271,48 @@ internal static class S3CommandLine
         }
     }
 
-    /// <returns>Null if the gateway does not serve HTTPS.</returns>
-    private static async Task<ServerCertificate?> LoadCertificateAsync(ParseResult parsed, ILogger logger)
+    /// <summary>
+    /// Resolves the addresses, and loads the certificate. Without any address, the gateway serves HTTP on the loopback
+    /// address.
+    /// </summary>
+    private static async Task<HttpServerSettings> LoadServerSettingsAsync(
+        ParseResult parsed,
+        HostedService service,
+        CancellationToken stopping
+    )
     {
-        string? path = parsed.GetValue(Certificate);
-        if (path is null)
+        HostPort[] http = parsed.GetValue(Http) ?? [];
+        HostPort[] https = parsed.GetValue(Https) ?? [];
+        if (http.Length == 0 && https.Length == 0)
         {
-            return null;
+            http = [new HostPort("127.0.0.1", DefaultHttpPort)];
         }
 
-        string keyPath = parsed.GetValue(Key) ?? path;
-        return await ServerCertificate.LoadAsync(path, keyPath, logger);
+        ServerCertificate? certificate = null;
+        string? certificatePath = parsed.GetValue(Certificate);
+        if (certificatePath is not null)
+        {
+            certificate = await service.LoadCertificateAsync(certificatePath, parsed.GetValue(Key) ?? certificatePath);
+        }
+
+        return new HttpServerSettings
+        {
+            Http = await ListenAddress.ResolveAllAsync(http, Http.Name, stopping),
+            Https = await ListenAddress.ResolveAllAsync(https, Https.Name, stopping),
+            Certificate = certificate,
+            Protocols = HttpProtocols.Http1,
+            MaxConnections = Math.Max(1, parsed.GetValue(Connections)),
+            MaxReadBufferBytes = MaxReadBufferBytes,
+            StopTimeout = TimeSpan.FromSeconds(8),
+        };
     }
 
-    /// <summary>Builds the web server with the addresses, limits and trusted proxies from the command line.</summary>
-    private static WebApplication CreateServer(ParseResult parsed, ServerCertificate? certificate, TimeProvider time)
+    /// <summary>Builds the web server, with the trusted proxies from the command line.</summary>
+    private static WebApplication CreateServer(ParseResult parsed, HttpServerSettings settings, TimeProvider time)
     {
-        WebApplicationOptions options = new() { ApplicationName = "cairn" };
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(options);
-        DaemonHost.AddLogging(builder.Logging, time);
-        builder.Services.AddSystemdNotifications();
-        builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(8));
-
-        builder.WebHost.UseKestrelCore();
-        builder.WebHost.UseKestrelHttpsConfiguration();
-        builder.WebHost.UseSockets(static sockets => sockets.MaxReadBufferSize = MaxReadBufferBytes);
+        WebApplicationBuilder builder = ServerBuilder.CreateHttp(settings, time);
         builder.Services.AddSingleton<IMemoryPoolFactory<byte>>(new SocketBufferPool());
-        builder.WebHost.ConfigureKestrel(kestrel =>
-        {
-            ConfigureHttp(kestrel, parsed.GetValue(Connections));
-            ConfigureEndpoints(kestrel, parsed, certificate);
-        });
+        builder.WebHost.ConfigureKestrel(ConfigureHttp);
 
         WebApplication server = builder.Build();
         System.Net.IPNetwork[] proxies = parsed.GetValue(Proxies) ?? [];
@@ -314,47 +324,17 @@ internal static class S3CommandLine
         return server;
     }
 
-    private static void ConfigureHttp(KestrelServerOptions kestrel, int maxConnections)
+    private static void ConfigureHttp(KestrelServerOptions kestrel)
     {
-        kestrel.AddServerHeader = false;
         kestrel.ResponseHeaderEncodingSelector = static _ => Encoding.Latin1;
         kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
 
         kestrel.Limits.MaxRequestBodySize = null;
-        kestrel.Limits.MaxConcurrentConnections = Math.Max(1, maxConnections);
         kestrel.Limits.MaxRequestLineSize = MaxRequestLineBytes;
-        kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(10);
 
         MinDataRate minRate = new(bytesPerSecond: 1024, gracePeriod: TimeSpan.FromSeconds(20));
         kestrel.Limits.MinResponseDataRate = minRate;
         kestrel.Limits.MinRequestBodyDataRate = minRate;
-    }
-
-    /// <summary>Listens on the given addresses or, if there are none, serves HTTP on the loopback address.</summary>
-    private static void ConfigureEndpoints(
-        KestrelServerOptions kestrel,
-        ParseResult parsed,
-        ServerCertificate? certificate
-    )
-    {
-        kestrel.ConfigureEndpointDefaults(static listen => listen.Protocols = HttpProtocols.Http1);
-
-        IPEndPoint[] httpAddresses = parsed.GetValue(Http) ?? [];
-        if (httpAddresses.Length == 0 && certificate is null)
-        {
-            httpAddresses = [new IPEndPoint(IPAddress.Loopback, DefaultHttpPort)];
-        }
-
-        foreach (IPEndPoint address in httpAddresses)
-        {
-            kestrel.Listen(address);
-        }
-
-        foreach (IPEndPoint address in parsed.GetValue(Https) ?? [])
-        {
-            Invariant.Require(certificate is not null, "--https is accepted only together with a certificate");
-            kestrel.Listen(address, listen => listen.UseHttps(certificate.Tls));
-        }
     }
 
     /// <summary>Accepts the client's address and scheme from proxies in these networks, and from no others.</summary>
@@ -374,34 +354,25 @@ internal static class S3CommandLine
         server.UseForwardedHeaders(forwarded);
     }
 
-    /// <summary>
-    /// Serves Prometheus metrics at an address, with the labels of Ceph's RGW, until the gateway is stopped.
-    /// </summary>
-    private static Task ServeMetricsAsync(
-        IPEndPoint address,
-        S3Metrics metrics,
-        TimeProvider time,
-        ILogger logger,
-        CancellationToken stopping
-    )
+    /// <summary>Describes the gateway. Its metrics have the labels of Ceph's RGW.</summary>
+    private static ServiceDescription Describe(WebApplication server, ProblemReporter problems, S3Metrics metrics)
     {
-        HostPort listen = new($"{address.Address}", address.Port);
-        string host = Dns.GetHostName();
-
-        Dictionary<string, Func<CancellationToken, Task<MetricsReply>>> pages = new()
+        string hostName = Dns.GetHostName();
+        return new ServiceDescription(ServiceKind.S3)
         {
-            ["/metrics"] = _ => Task.FromResult(CollectMetrics(metrics, host)),
+            Addresses = [.. server.Urls],
+            GetProblems = problems.ListProblems,
+            CollectMetrics = () => CollectMetrics(metrics, hostName),
+            MetricsName = $"rgw.{hostName}",
         };
-        return new MetricsEndpoint(listen.Host, () => listen, pages, time, logger).RunAsync(stopping);
     }
 
-    private static MetricsReply CollectMetrics(S3Metrics metrics, string host)
+    private static MetricPage CollectMetrics(S3Metrics metrics, string host)
     {
         MetricPage page = new(("ceph_daemon", $"rgw.{host}"), ("instance_id", host));
         page.AddGauge("ceph_rgw_metadata", "Identifies the gateway.").Add(1, ("hostname", host));
         metrics.AddTo(page);
-        ProcessMetrics.AddTo(page, $"rgw.{host}");
-        return MetricsReply.FromPages(page);
+        return page;
     }
 
     private static Option<TimeSpan> CreateDuration(

@@ -1,34 +1,44 @@
 using System.CommandLine;
 using System.Net;
 using Cairn.Client;
+using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Daemons.Certificates;
+using Cairn.Daemons.Services;
+using Cairn.Maps.Stats;
 using Cairn.Web.Api;
 using Cairn.Web.Login;
 using Cairn.Web.Queries;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using static Cairn.Daemons.ServiceCommand;
+using static Cairn.Daemons.DaemonOptions;
 
 namespace Cairn.Web.Hosting;
 
 /// <summary>The command line of <c>cairn-web</c>.</summary>
 internal static class WebCommandLine
 {
+    /// <summary>This is high enough for a reverse proxy.</summary>
+    public const int MaxConnectionsPerAddress = 256;
+
     private const int MaxReadBufferBytes = 64 << 10;
     private const int MaxRequestBodyBytes = 64 << 10;
     private const int MaxConnections = 2048;
 
-    private static readonly Option<string> Conf = CreateConfOption();
-    private static readonly Option<string> Tls = CreateTlsOption(WebAdmin.Client);
-    private static readonly Option<IPEndPoint[]> Https = CreateAddressOption(
+    private static readonly DaemonDescription Daemon = new("cairn-web", "Cairn.Web")
+    {
+        IsService = true,
+        StopTimeout = TimeSpan.FromSeconds(10),
+        GetErrorCode = static e => AdminException.From(e).Reason,
+    };
+
+    private static readonly Option<HostPort[]> Https = CreateAddressOption(
         "--https",
         $"Serve HTTPS there. Default without --http: 127.0.0.1:{WebAdmin.DefaultPort}."
     );
-    private static readonly Option<IPEndPoint[]> Http = CreateAddressOption(
+    private static readonly Option<HostPort[]> Http = CreateAddressOption(
         "--http",
         "Serve HTTP at this loopback address."
     );
@@ -46,10 +56,6 @@ internal static class WebCommandLine
     {
         Description = "JSON file that configures OpenID Connect.",
     };
-    private static readonly Option<string> State = new("--state-dir")
-    {
-        Description = "Directory in which the history for the capacity forecast survives a restart.",
-    };
     private static readonly Option<bool> OpenApi = new("--openapi")
     {
         Description = "Print the description of the JSON API, and exit.",
@@ -59,29 +65,28 @@ internal static class WebCommandLine
     {
         RootCommand command = new("Serve the web console.")
         {
-            Conf,
-            Tls,
+            Daemon.Options.Conf,
+            Daemon.Options.TlsDirectory,
             Https,
             Http,
             Certificate,
             Key,
             Oidc,
-            State,
+            Daemon.Options.Metrics,
+            Daemon.Options.StateDirectory,
             OpenApi,
         };
-        return command.RunsService("cairn-web", "Cairn.Web", RunAsync);
+        Daemon.RunsDaemon(command, RunAsync);
+        command.HelpName = Daemon.Program;
+        return command;
     }
 
     /// <summary>
     /// Serves the console until it is stopped or fails. With --openapi, it only prints the API's description.
     /// </summary>
-    private static async Task RunAsync(
-        ParseResult parsed,
-        ILogger logger,
-        TimeProvider time,
-        CancellationToken stopping
-    )
+    private static async Task RunAsync(DaemonHost host)
     {
+        ParseResult parsed = host.Arguments;
         if (parsed.GetValue(OpenApi))
         {
             string description = await ApiDescription.GenerateAsync();
@@ -89,15 +94,21 @@ internal static class WebCommandLine
             return;
         }
 
-        await using CairnAdmin admin = new(LoadClientOptions(parsed));
+        ILogger logger = host.Logger;
+        TimeProvider time = host.Time;
+        CancellationToken stopping = host.Stopping;
+        HostedService service = host.StartService(WebAdmin.Client);
+
+        await using CairnAdmin admin = new(CreateClientOptions(service.Config));
         await using SessionRegistry sessions = new(admin, admin.Web.OpenGate(), time, logger);
         QueryCache cache = new(time);
-        ClusterSampler sampler = new(admin, cache, stateDirectory: parsed.GetValue(State), time, logger);
+        ClusterSampler sampler = new(admin, cache, service.StateDirectory, time, logger);
         string? oidcPath = parsed.GetValue(Oidc);
         OidcLogin? oidc = oidcPath is null ? null : new OidcLogin(oidcPath, sessions, time, logger);
         ApiHandler api = new(admin, sessions, cache, sampler, hasOidc: oidc is not null, time, logger);
 
-        await using WebApplication server = await CreateServerAsync(parsed, admin.Auth.TlsDirectory, api, oidc, time, logger);
+        HttpServerSettings serverSettings = await LoadServerSettingsAsync(parsed, service, stopping);
+        await using WebApplication server = CreateServer(serverSettings, api, oidc, time);
         AddMiddlewareAndRoutes(server, api, hasOidc: oidc is not null);
 
         await server.StartAsync(stopping);
@@ -106,16 +117,22 @@ internal static class WebCommandLine
             logger.Listening(url);
         }
 
-        await RunUntilStoppedAsync(server, sampler, sessions, stopping);
+        host.NotifyReady();
+        service.Register(new ServiceDescription(ServiceKind.Web) { Addresses = [.. server.Urls] });
+        await host.WaitUntilStoppedAsync(
+            server.WaitForShutdownAsync(stopping),
+            sampler.RunAsync(stopping),
+            sessions.RunAsync(stopping)
+        );
     }
 
-    private static CairnClientOptions LoadClientOptions(ParseResult parsed)
+    private static CairnClientOptions CreateClientOptions(CairnConfig config)
     {
         // Without a timeout, requests would pile up during an outage.
-        return CairnClientOptions.FromFile(parsed.GetRequiredValue(Conf), WebAdmin.Client) with
+        return CairnClientOptions.FromFile(config.Path!, WebAdmin.Client) with
         {
             OperationTimeout = TimeSpan.FromSeconds(30),
-            TlsDirectory = parsed.GetValue(Tls),
+            TlsDirectory = config.TlsDirectory,
         };
     }
 
@@ -133,129 +150,70 @@ internal static class WebCommandLine
     }
 
     /// <summary>
-    /// Runs the background loops next to the server. If any of the three fails, this method throws its exception, so
-    /// that the process exits and is restarted.
+    /// Resolves the addresses, and loads the certificate. Without any address, the console serves HTTPS on the loopback
+    /// address.
     /// </summary>
-    private static async Task RunUntilStoppedAsync(
-        WebApplication server,
-        ClusterSampler sampler,
-        SessionRegistry sessions,
+    private static async Task<HttpServerSettings> LoadServerSettingsAsync(
+        ParseResult parsed,
+        HostedService service,
         CancellationToken stopping
     )
     {
-        Task serving = server.WaitForShutdownAsync(stopping);
-        Task sampling = sampler.RunAsync(stopping);
-        Task checkingSessions = sessions.RunAsync(stopping);
-
-        Task firstEnded = await Task.WhenAny(serving, sampling, checkingSessions);
-        if (stopping.IsCancellationRequested)
-        {
-            // In an orderly stop, the loops are canceled, and the server gets time to finish its requests.
-            await serving;
-        }
-        else
-        {
-            await firstEnded;
-        }
-    }
-
-    /// <summary>Builds the web server. Without any address, it serves HTTPS on the loopback address.</summary>
-    private static async Task<WebApplication> CreateServerAsync(
-        ParseResult parsed,
-        string tlsDirectory,
-        ApiHandler api,
-        OidcLogin? oidc,
-        TimeProvider time,
-        ILogger logger
-    )
-    {
-        IPEndPoint[] http = parsed.GetValue(Http) ?? [];
-        IPEndPoint[] https = parsed.GetValue(Https) ?? [];
+        HostPort[] http = parsed.GetValue(Http) ?? [];
+        HostPort[] https = parsed.GetValue(Https) ?? [];
         if (http.Length == 0 && https.Length == 0)
         {
-            https = [new IPEndPoint(IPAddress.Loopback, WebAdmin.DefaultPort)];
+            https = [new HostPort("127.0.0.1", WebAdmin.DefaultPort)];
         }
 
-        if (!http.All(static address => IPAddress.IsLoopback(address.Address)))
+        IReadOnlyList<IPEndPoint> plainEndPoints = await ListenAddress.ResolveAllAsync(http, Http.Name, stopping);
+        if (!plainEndPoints.All(static endPoint => IPAddress.IsLoopback(endPoint.Address)))
         {
             throw new AdminException(ErrorCode.Usage, "--http accepts only loopback addresses; use --https");
         }
 
-        ServerCertificate? certificate = https.Length == 0 ? null : await LoadCertificateAsync(parsed, tlsDirectory, logger);
-
-        WebApplicationBuilder builder = CreateBuilderWithServices(api, oidc, time);
-
-        builder.WebHost.UseKestrelCore();
-        builder.WebHost.UseKestrelHttpsConfiguration();
-        builder.WebHost.UseSockets(static sockets => sockets.MaxReadBufferSize = MaxReadBufferBytes);
-        builder.WebHost.ConfigureKestrel(kestrel =>
+        return new HttpServerSettings
         {
-            kestrel.AddServerHeader = false;
-            SetLimits(kestrel);
-            Listen(kestrel, http, https, certificate);
-        });
-        WebApplication server = builder.Build();
-        _ = certificate?.RunAsync(time, server.Lifetime.ApplicationStopping);
-        return server;
-    }
-
-    private static WebApplicationBuilder CreateBuilderWithServices(ApiHandler api, OidcLogin? oidc, TimeProvider time)
-    {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
-            new WebApplicationOptions { ApplicationName = "cairn" }
-        );
-        DaemonHost.AddLogging(builder.Logging, time);
-        builder.Services.AddSystemdNotifications();
-        builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = TimeSpan.FromSeconds(3));
-        builder.Services.AddRoutingCore();
-        builder.Services.AddSingleton(api);
-        builder.Services.AddSingleton<AddressLimiter>();
-        oidc?.Register(builder);
-        return builder;
+            Http = plainEndPoints,
+            Https = await ListenAddress.ResolveAllAsync(https, Https.Name, stopping),
+            Certificate = https.Length == 0 ? null : await LoadCertificateAsync(parsed, service),
+            MaxConnections = MaxConnections,
+            MaxConnectionsPerAddress = MaxConnectionsPerAddress,
+            MaxReadBufferBytes = MaxReadBufferBytes,
+            StopTimeout = TimeSpan.FromSeconds(3),
+        };
     }
 
     /// <summary>Loads the certificate that was given with --cert, or else that of the console's own client.</summary>
-    private static Task<ServerCertificate> LoadCertificateAsync(ParseResult parsed, string tlsDirectory, ILogger logger)
+    private static Task<ServerCertificate> LoadCertificateAsync(ParseResult parsed, HostedService service)
     {
         string? path = parsed.GetValue(Certificate);
         if (path is not null)
         {
-            string keyPath = parsed.GetValue(Key) ?? path;
-            return ServerCertificate.LoadAsync(path, keyPath, logger);
+            return service.LoadCertificateAsync(path, keyPath: parsed.GetValue(Key) ?? path);
         }
 
-        string clientPath = Path.Combine(tlsDirectory, WebAdmin.Client);
-        return ServerCertificate.LoadAsync($"{clientPath}.crt", $"{clientPath}.key", logger);
+        string clientPath = Path.Combine(service.Config.TlsDirectory, WebAdmin.Client);
+        return service.LoadCertificateAsync($"{clientPath}.crt", $"{clientPath}.key");
     }
 
-    private static void SetLimits(KestrelServerOptions kestrel)
-    {
-        kestrel.Limits.MaxRequestBodySize = MaxRequestBodyBytes;
-        kestrel.Limits.MaxConcurrentConnections = MaxConnections;
-        kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(10);
-        kestrel.Limits.KeepAliveTimeout = TimeSpan.FromSeconds(20);
-
-        AddressLimiter limiter = kestrel.ApplicationServices.GetRequiredService<AddressLimiter>();
-        kestrel.ConfigureEndpointDefaults(listen =>
-            listen.Use(next => connection => limiter.ServeAsync(connection, next))
-        );
-    }
-
-    private static void Listen(
-        KestrelServerOptions kestrel,
-        IPEndPoint[] http,
-        IPEndPoint[] https,
-        ServerCertificate? certificate
+    private static WebApplication CreateServer(
+        HttpServerSettings settings,
+        ApiHandler api,
+        OidcLogin? oidc,
+        TimeProvider time
     )
     {
-        foreach (IPEndPoint address in http)
-        {
-            kestrel.Listen(address);
-        }
+        WebApplicationBuilder builder = ServerBuilder.CreateHttp(settings, time);
+        builder.Services.AddRoutingCore();
+        builder.Services.AddSingleton(api);
+        oidc?.Register(builder);
 
-        foreach (IPEndPoint address in https)
+        builder.WebHost.ConfigureKestrel(static kestrel =>
         {
-            kestrel.Listen(address, listen => listen.UseHttps(certificate!.Tls));
-        }
+            kestrel.Limits.MaxRequestBodySize = MaxRequestBodyBytes;
+            kestrel.Limits.KeepAliveTimeout = TimeSpan.FromSeconds(20);
+        });
+        return builder.Build();
     }
 }

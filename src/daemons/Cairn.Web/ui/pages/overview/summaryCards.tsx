@@ -116,7 +116,7 @@ function describeCopying({ recovery, io }: Api["ClusterStatus"]): string {
 }
 
 /** Shows how many OSDs are up, the state of each monitor, and the cluster flags that are set. */
-export function DaemonsCard({ osds, monitors: quorum }: Api["ClusterStatus"]) {
+export function DaemonsCard({ osds, monitors: quorum, services }: Api["ClusterStatus"]) {
   return (
     <Card title="Daemons">
       <Figure value={osds.up} caption={`of ${osds.total} OSDs up, ${osds.in} in`} />
@@ -124,12 +124,19 @@ export function DaemonsCard({ osds, monitors: quorum }: Api["ClusterStatus"]) {
         {quorum.monitors.map((monitor) => (
           <Badge tone={monitor.in_quorum ? "ok" : "bad"} text={describeMonitor(monitor, quorum)} />
         ))}
+        {services.map((service) => (
+          <Badge tone={service.down === 0 ? "ok" : "bad"} text={describeService(service)} />
+        ))}
         {osds.flags.map((flag) => (
           <Badge tone="warn" text={flag} />
         ))}
       </p>
     </Card>
   );
+}
+
+function describeService({ kind, running, down }: Api["ServiceCount"]): string {
+  return down === 0 ? `${kind}: ${running} running` : `${kind}: ${running} running, ${down} down`;
 }
 
 function describeMonitor(monitor: Api["MonitorStatus"], quorum: Api["QuorumStatus"]): string {

@@ -2,16 +2,13 @@ using System.Net;
 using System.Threading.RateLimiting;
 using Microsoft.AspNetCore.Connections;
 
-namespace Cairn.Web.Hosting;
+namespace Cairn.Daemons;
 
 /// <summary>Keeps one host from taking all connections, which it could do without logging in.</summary>
-internal sealed class AddressLimiter : IDisposable
+public sealed class AddressLimiter(int maxConnections) : IDisposable
 {
-    /// <summary>The limit for one address. It is high enough for a reverse proxy.</summary>
-    private const int MaxConnections = 256;
-
     private readonly PartitionedRateLimiter<IPAddress> _limiter = PartitionedRateLimiter.Create<IPAddress, IPAddress>(
-        GetPartition
+        address => RateLimitPartition.GetConcurrencyLimiter(address, _ => new() { PermitLimit = maxConnections })
     );
 
     /// <summary>Serves a connection, or closes it at once if its address has reached the limit.</summary>
@@ -26,7 +23,4 @@ internal sealed class AddressLimiter : IDisposable
     }
 
     public void Dispose() => _limiter.Dispose();
-
-    private static RateLimitPartition<IPAddress> GetPartition(IPAddress address) =>
-        RateLimitPartition.GetConcurrencyLimiter(address, static _ => new() { PermitLimit = MaxConnections });
 }

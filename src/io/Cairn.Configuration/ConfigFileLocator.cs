@@ -1,7 +1,7 @@
-namespace Cairn.Client;
+namespace Cairn.Configuration;
 
 /// <summary>The locations that are searched for a cluster's configuration.</summary>
-internal static class ConfigFileLocator
+public static class ConfigFileLocator
 {
     /// <summary>The configuration of the cluster that this host belongs to.</summary>
     public const string SystemPath = "/etc/cairn/cairn.conf";
@@ -19,7 +19,11 @@ internal static class ConfigFileLocator
     /// <summary>The path in <c>$CAIRN_CONF</c>, or null if that variable is unset or empty.</summary>
     public static string? EnvironmentPath => GetNonEmptyVariable("CAIRN_CONF");
 
+    /// <summary>Returns the file for a client or a command.</summary>
     public static string Find() => EnvironmentPath ?? FindDevClusterConfig() ?? SystemPath;
+
+    /// <summary>Returns the file for a daemon, which must not join a dev cluster merely because one exists.</summary>
+    public static string FindForDaemon() => EnvironmentPath ?? SystemPath;
 
     private static string GetStateHome() =>
         GetNonEmptyVariable("XDG_STATE_HOME")

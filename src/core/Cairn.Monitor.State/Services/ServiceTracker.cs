@@ -1,0 +1,79 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Services;
+
+/// <summary>
+/// The latest report of each registered service. Only the leader has these, in memory. Services repeat their reports,
+/// so a new leader starts without any, and measures silence from the time at which it first sees a registration.
+/// </summary>
+public sealed class ServiceTracker
+{
+    /// <summary>A service that has not reported for this long is considered dead.</summary>
+    public const long TimeoutMs = 60_000;
+
+    private readonly Dictionary<string, Contact> _contacts = new(StringComparer.Ordinal);
+
+    public void Clear() => _contacts.Clear();
+
+    /// <summary>Records the report of a registered instance.</summary>
+    public void Record(string id, ServiceCondition condition, long nowMs) =>
+        _contacts[id] = new Contact(nowMs, ServicePolicy.Sanitize(condition));
+
+    /// <summary>Lists the registered instances by kind and host, each with its condition if that is known.</summary>
+    public IReadOnlyList<ServiceReport> List(ServiceRegistry registry)
+    {
+        List<ServiceReport> reports = [];
+        foreach (ServiceInstance instance in registry.List())
+        {
+            bool isRunning = instance.DownSinceUnixMs == 0;
+            ServiceCondition? condition = isRunning ? _contacts.GetValueOrDefault(instance.Id)?.Condition : null;
+            reports.Add(new ServiceReport { Instance = instance, Condition = condition });
+        }
+
+        return reports;
+    }
+
+    /// <summary>Returns a change for each instance whose silence the registry does not reflect yet.</summary>
+    public IReadOnlyList<Change> FindSilent(ServiceRegistry registry, OsdMap map, long nowMs)
+    {
+        ForgetUnregistered(registry);
+
+        List<Change> changes = [];
+        foreach (ServiceInstance instance in registry.All)
+        {
+            _contacts.TryAdd(instance.Id, new Contact(nowMs, Condition: null));
+            if (NeedsChange(instance, map, nowMs))
+            {
+                changes.Add(new Change { ServiceSilent = instance.Id });
+            }
+        }
+
+        return changes;
+    }
+
+    private bool NeedsChange(ServiceInstance instance, OsdMap map, long nowMs)
+    {
+        // An instance that is already down remains registered for as long as its client exists.
+        if (instance.DownSinceUnixMs != 0)
+        {
+            return !ClientCaps.Exists(map, instance.Entity);
+        }
+
+        return nowMs - _contacts[instance.Id].AtMs > TimeoutMs;
+    }
+
+    private void ForgetUnregistered(ServiceRegistry registry)
+    {
+        string[] unregistered = [.. _contacts.Keys.Where(id => registry.Find(id) is null)];
+        foreach (string id in unregistered)
+        {
+            _contacts.Remove(id);
+        }
+    }
+
+    /// <param name="Condition">Null if the instance has not reported to this leader.</param>
+    private sealed record Contact(long AtMs, ServiceCondition? Condition);
+}
