@@ -24,6 +24,7 @@ public sealed class ClusterLogTests
         await cluster.DevAsync("start", "mon.a", "mon.b", "mon.c");
         await cluster.WaitForAsync("the flag", static s => s.Health.Checks.Any(static c => c.Code == "OSDMAP_FLAGS"));
         Assert.Equal(since, await GetCheckStartAsync(cluster));
+        await WaitForLogAsync(cluster, "MON_QUORUM_LOST", "ERR MON_QUORUM_LOST: ");
         await cluster.CairnAsync("osd", "unset", "noout");
         await WaitForLogAsync(cluster, "OSDMAP_FLAGS", "OK  OSDMAP_FLAGS cleared after ");
 

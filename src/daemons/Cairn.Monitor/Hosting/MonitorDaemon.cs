@@ -146,12 +146,14 @@ internal sealed class MonitorDaemon(
         // therefore gets a function that returns the handler, which is created later, before any request is served.
         MetricsEndpoint metrics = CreateMetricsEndpoint(() => _metricsHandler!);
         MonitorStatCollector statCollector = new(settings, identity, disk, metrics, clientLimiter.RejectionLog, issuer);
+        QuorumLossRecorder quorumLoss = new(core.Node, core.Proposer, core.Gateway, members, feed, core.Clock);
         MonStatRpcHandler monitors = new(
             core.Node,
             feed,
             settings,
             members,
             leaders,
+            quorumLoss,
             core.Clock,
             statCollector,
             core.HistoryGuard,
@@ -164,6 +166,7 @@ internal sealed class MonitorDaemon(
         MonitorJoinTask joins = new(core.Node, core.Proposer, members, core.Gateway, feed, settings, time, _logger);
         return new ObserverComponents(
             leaders,
+            quorumLoss,
             disk,
             metrics,
             statCollector,
@@ -340,6 +343,8 @@ internal sealed class MonitorDaemon(
             new DivergentLogHandler(core.Node, feed, core.Gateway, observers.Leaders, settings, time, _logger).RunAsync,
             core.FeatureLevels.RunAsync,
             observers.Clocks.RunAsync,
+            observers.QuorumLoss.SampleAsync,
+            observers.QuorumLoss.RecordAsync,
             core.Proposer.RunAsync,
             leaderWork.LeaderTasks.RunAsync,
             leaderWork.Balancer.RunAsync,
@@ -637,6 +642,7 @@ internal sealed class MonitorDaemon(
     /// <summary>The components that observe the monitors and the cluster.</summary>
     private sealed record ObserverComponents(
         LeaderTracker Leaders,
+        QuorumLossRecorder QuorumLoss,
         MonitorDiskWatchdog Disk,
         MetricsEndpoint Metrics,
         MonitorStatCollector StatCollector,

@@ -19,6 +19,7 @@ internal sealed class MonStatRpcHandler(
     MonitorSettings settings,
     MonitorMembership members,
     LeaderTracker leaders,
+    QuorumLossRecorder quorumLoss,
     ClusterClock clock,
     MonitorStatCollector statCollector,
     MapHistoryGuard historyGuard,
@@ -103,6 +104,7 @@ internal sealed class MonStatRpcHandler(
         reply.LastEntry = (ulong)index;
         reply.LastTerm = (ulong)term;
         reply.IsNew = node.IsNew;
+        reply.Leaderless = quorumLoss.GetLatestPeriod();
         reply.AdoptedCaVersion = identity.AdoptedCaVersion;
         reply.Stat.DivergedEpoch = node.HasDiverged ? reply.Epoch : 0;
         return reply;
