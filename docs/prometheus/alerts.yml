@@ -139,6 +139,13 @@ groups:
         annotations:
           summary: "An OSD is down"
           command: "cairn osd tree; journalctl -u cairn-osd@ID"
+      - alert: CairnOsdsNotReporting
+        expr: (ceph_health_detail{name="OSD_NOT_REPORTING"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "No OSD is reporting to the monitors"
+          command: "cairn health detail; cairn osd tree"
       - alert: CairnHostDown
         expr: (ceph_health_detail{name="OSD_HOST_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
         for: 5m

@@ -46,6 +46,7 @@ public static class HealthCodes
         "OSD_HOST_DOWN",
         "OSD_NEARFULL",
         "OSD_NOT_IN_CRUSH_MAP",
+        "OSD_NOT_REPORTING",
         "OSD_SLOW_DISK",
         "OSD_SLOW_PING_TIME_BACK",
         "OSD_SLOW_PING_TIME_FRONT",

@@ -45,6 +45,9 @@ public sealed record HealthInput(
     /// <summary>The time on the leader's wall clock, for certificate checks and for display.</summary>
     public long NowUnixMs { get; init; }
 
+    /// <summary>The present time by the clock that <see cref="Stats"/> uses.</summary>
+    public long StatsNowMs { get; init; }
+
     /// <summary>The statistics that each monitor reported, by name.</summary>
     public IReadOnlyDictionary<string, MonitorStat> MonitorStats { get; init; } =
         ImmutableSortedDictionary<string, MonitorStat>.Empty;

@@ -13,6 +13,12 @@ internal static class OsdHealth
     // Ceph's mon_osd_warn_num_repaired: a disk that often needs repair is about to fail.
     private const ulong ReadErrorWarningThreshold = 10;
 
+    /// <summary>The time that a report may take beyond its interval, for example to reach another monitor.</summary>
+    private const long ReportDelayMs = 2000;
+
+    /// <summary>A busy host can delay all of its daemons for a few seconds, however short their interval is.</summary>
+    private const long MinSilenceMs = 7000;
+
     private const OsdMapFlags WarningFlags =
         OsdMapFlags.NoOut
         | OsdMapFlags.NoDown
@@ -29,6 +35,7 @@ internal static class OsdHealth
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         CheckDownOsds(input.Map, checks);
+        CheckSilence(input, checks);
         CheckPlacement(input.Map, checks);
         CheckFullOsds(input, checks);
         CheckSlowOps(input, checks);
@@ -59,6 +66,41 @@ internal static class OsdHealth
         }
 
         checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, findings, count => $"{count} osds down");
+    }
+
+    /// <summary>
+    /// Warns if all OSDs that are up have missed a report. A failed OSD is normally reported by its peers within
+    /// seconds, but if none is left, only the much longer report timeout marks them down.
+    /// </summary>
+    private static void CheckSilence(HealthInput input, HealthCheckCollector checks)
+    {
+        IEnumerable<OsdId> allOsds = Enumerable.Range(0, input.Map.Osds.Length).Select(static id => new OsdId(id));
+        OsdId[] upOsds = [.. allOsds.Where(input.Map.IsUp)];
+        if (upOsds.Length == 0 || !upOsds.All(osd => HasMissedReport(input, osd)))
+        {
+            return;
+        }
+
+        checks.Add(
+            "OSD_NOT_REPORTING",
+            HealthSeverity.HealthWarn,
+            $"{upOsds.Length} OSD(s) are marked up, but none is reporting to the monitors",
+            (ulong)upOsds.Length,
+            ["check that the OSDs' hosts are running, and that they can reach the monitors"]
+        );
+    }
+
+    /// <summary>Whether an OSD's present process has reported to this leader, and its next report is overdue.</summary>
+    private static bool HasMissedReport(HealthInput input, OsdId osd)
+    {
+        OsdStat? stat = input.Stats.GetOsdStat(osd);
+        if (stat is null || stat.ReportIntervalMs == 0 || stat.UpFrom != input.Map.GetOsd(osd)!.UpFrom.Value)
+        {
+            return false;
+        }
+
+        long silentForMs = input.StatsNowMs - input.Stats.GetLastReportMs(osd)!.Value;
+        return silentForMs > Math.Max((long)stat.ReportIntervalMs + ReportDelayMs, MinSilenceMs);
     }
 
     private static string DescribeDownOsd(OsdMap map, int id, OsdState osd)

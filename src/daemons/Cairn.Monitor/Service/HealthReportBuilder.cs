@@ -45,9 +45,9 @@ internal sealed class HealthReportBuilder(
         long now = time.GetUtcNow().ToUnixTimeMilliseconds();
         bool hasCertificateExpiry = caller.EndsUnixMs > 0;
         HealthReport report = leaderState.ReadStats(
-            (stats, _) =>
+            (stats, statsNowMs) =>
             {
-                HealthInput input = BuildHealthInput(state, map, pgs, stats, now);
+                HealthInput input = BuildHealthInput(state, map, pgs, stats, statsNowMs, now);
                 return HealthEvaluator.Evaluate(input with { Caller = hasCertificateExpiry ? caller : null });
             }
         );
@@ -70,7 +70,7 @@ internal sealed class HealthReportBuilder(
     )
     {
         long nowUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
-        HealthInput input = BuildHealthInput(state, map, pgs, stats, nowUnixMs);
+        HealthInput input = BuildHealthInput(state, map, pgs, stats, statsNowMs, nowUnixMs);
         HealthInput inputWithLoads = input with { VolumeLoads = volumes.GetLoads(state) };
         HealthReport report = HealthEvaluator.Evaluate(input);
         return ClusterMetrics.Collect(inputWithLoads, report, settings.Current.Name, statsNowMs);
@@ -84,6 +84,7 @@ internal sealed class HealthReportBuilder(
         OsdMap map,
         IReadOnlyList<PgView> pgs,
         ClusterStats stats,
+        long statsNowMs,
         long nowUnixMs
     )
     {
@@ -101,6 +102,7 @@ internal sealed class HealthReportBuilder(
         )
         {
             NowUnixMs = nowUnixMs,
+            StatsNowMs = statsNowMs,
             ConfiguredMode = settings.Current.Mode,
             MaxPgsPerOsd = settings.Current.MaxPgsPerOsd,
             MonitorClockSkewMs = clocks.SkewMs,

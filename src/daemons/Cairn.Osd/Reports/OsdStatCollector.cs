@@ -53,6 +53,7 @@ internal sealed class OsdStatCollector(
             SlowestHeartbeatMs = (ulong)network.Heartbeats.GetAndResetMaxResponseMs(),
             ScrubIntervalMs = (ulong)options.Current.Pg.ScrubTimeOptions.IntervalMs,
             DeepScrubIntervalMs = (ulong)options.Current.Pg.ScrubTimeOptions.DeepIntervalMs,
+            ReportIntervalMs = (ulong)options.Current.ReportInterval.TotalMilliseconds,
             Version = ReleaseVersion.Text,
             FeatureLevel = FeatureLevel.Latest,
             RejectionReasons = { network.RejectionLog.Reasons },
