@@ -12,6 +12,8 @@ public sealed class UpgradeTests
 
     private const string NewReleaseOption = "mon_debug_test_feature_level=true";
 
+    private static readonly string NewLevelMessage = $"{FeatureLevel.TestOnly} is now active";
+
     [Fact]
     [Soak]
     public async Task An_older_monitor_never_receives_entries_it_cannot_apply_regardless_of_the_leader()
@@ -44,7 +46,7 @@ public sealed class UpgradeTests
         Assert.Contains(leaders, name => name != "c");
         Assert.Equal(6, (await quorum.WaitForMapAsync("c", atLeast: lastEpoch)).Osds.Length);
         Assert.All(quorum.Names, name =>
-            Assert.DoesNotContain("is now active", quorum.GetProcess(name).Errors, StringComparison.Ordinal)
+            Assert.DoesNotContain(NewLevelMessage, quorum.GetProcess(name).Errors, StringComparison.Ordinal)
         );
     }
 
@@ -66,7 +68,7 @@ public sealed class UpgradeTests
             quorum.Start(name, null, NewReleaseOption);
         }
 
-        await Task.WhenAll(quorum.Names.Select(name => quorum.GetProcess(name).WaitForLogAsync("is now active")))
+        await Task.WhenAll(quorum.Names.Select(name => quorum.GetProcess(name).WaitForLogAsync(NewLevelMessage)))
             .WaitAsync(Hang.Limit);
         quorum.Kill("c");
         await AssertExitsAsTooOldAsync(quorum);

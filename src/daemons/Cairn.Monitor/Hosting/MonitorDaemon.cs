@@ -544,7 +544,8 @@ internal sealed class MonitorDaemon(
     {
         // The feed still has the state from before this entry.
         uint previousLevel = Math.Max(feed.State.ActiveFeatureLevel, FeatureLevel.Oldest);
-        if (_isRaftStarted && applied.State.ActiveFeatureLevel > previousLevel)
+        bool isUpgrade = feed.State.Map is not null && applied.State.ActiveFeatureLevel > previousLevel;
+        if (_isRaftStarted && isUpgrade)
         {
             MonitorLog.FeatureLevelRaised(_logger, applied.State.ActiveFeatureLevel);
         }
