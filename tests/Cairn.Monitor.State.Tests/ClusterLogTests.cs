@@ -104,8 +104,8 @@ public sealed class ClusterLogTests
         ClusterRecord[] records = [.. log.GetRecords()];
         Assert.InRange(
             records.Sum(static r => r.CalculateSize()),
-            (int)World.Limits.LogBytesMax * 9 / 10,
-            (int)World.Limits.LogBytesMax
+            (int)_world.Limits.LogBytesMax * 9 / 10,
+            (int)_world.Limits.LogBytesMax
         );
         Assert.Single(records, static r => r.Command?.CommandLine == "osd out 1");
         Assert.Single(Health);
@@ -123,7 +123,7 @@ public sealed class ClusterLogTests
         _world.Apply(CreateHealthChange("OSD_DOWN"));
         _world.Apply(CreateHealthChange("MON_DOWN"));
         _world.Apply(CreateHealthChange("MON_DOWN", HealthSeverity.HealthOk));
-        _world.NowMs += (long)World.Limits.LogAgeMaxMs + 1;
+        _world.NowMs += (long)_world.Limits.LogAgeMaxMs + 1;
         _world.Command(new Command { OsdIn = new OsdIn { Osds = { 1 } } });
         Assert.Equal(
             ["OSD_DOWN", "osd in 1"],

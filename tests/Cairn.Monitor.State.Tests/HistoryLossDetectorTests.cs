@@ -26,17 +26,9 @@ public sealed class HistoryLossDetectorTests
         Assert.Contains($"osd.1 has map epoch {newer.Epoch}", lost.RefusalReason, StringComparison.Ordinal);
 
         // This changes nothing, because the cluster already exists.
-        MonitorState other = backup.Apply(_world.Log[0]).State;
-        other = other
-            .Apply(
-                new Wire.LogEntry
-                {
-                    StampUnixMs = _world.NowMs,
-                    FeatureLevel = FeatureLevel.Latest,
-                    Changes = { _world.Change(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } }) },
-                }
-            )
-            .State;
+        _world.State = backup.Apply(_world.Log[0]).State;
+        _world.Command(new Command { ChangeFlags = new ChangeFlags { Set = { "noout" } } });
+        MonitorState other = _world.State;
         Assert.Equal(newer.Epoch, other.Epoch);
         Assert.True(HistoryLossDetector.IsUnknownMap(other, newer));
         Assert.False(HistoryLossDetector.IsUnknownMap(other, backup.Map!.Version));

@@ -176,18 +176,6 @@ public sealed class LogEntryTests
     }
 
     [Fact]
-    public void Only_the_newest_command_results_are_cached()
-    {
-        World world = new();
-        for (int i = 0; i < CommandResultCache.MaxCommands + 10; i++)
-        {
-            world.Apply(world.Change(new Command { OsdIn = new OsdIn() }));
-        }
-
-        Assert.Equal(CommandResultCache.MaxCommands, world.State.Commands.Count);
-    }
-
-    [Fact]
     public void The_same_log_produces_the_same_state_with_or_without_intermediate_snapshots() =>
         AssertSnapshotsChangeNothing(iterations: 15);
 

@@ -127,6 +127,11 @@ public sealed class ReplayTests
         MonitorSnapshot rest = MonitorSnapshot.Parser.ParseFrom(MonitorStateCodec.Encode(state));
         rest.Commands.Clear();
         rest.Deltas.Clear();
+        foreach (SessionRecord session in rest.Sessions?.Entities.SelectMany(static e => e.Sessions) ?? [])
+        {
+            session.Result = null;
+        }
+
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{state.Epoch.Value} {Hash(state.Map!.Encode())} {Hash(rest.ToByteArray())}"

@@ -21,7 +21,7 @@ internal sealed class World
         Apply(new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Fsid) } });
     }
 
-    public static Limits Limits { get; } =
+    public Limits Limits { get; } =
         new()
         {
             PgsPerOsdMax = 250,
@@ -110,6 +110,8 @@ internal sealed class World
             _ids++;
             copy.Id = WireGuid.Write(new Guid((int)_ids, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0));
         }
+
+        copy.Session ??= new CommandSession { Id = copy.Id, Stamp = State.Sessions.Stamp };
 
         Sender sender = new() { Entity = "client.admin", CommandLine = CommandFormatter.Format(copy, State) };
         return new Change { Command = copy, Sender = sender };

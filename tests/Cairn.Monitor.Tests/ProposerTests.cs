@@ -26,6 +26,7 @@ public sealed class ProposerTests
         // The changes are batched into one entry, because the proposer is not running yet.
         Change broken = new() { OsdBooted = new OsdBooted { Uuid = ByteString.CopyFrom(1, 2, 3) } };
         Change valid = new() { Command = TestQuorum.WithId(TestQuorum.CreateOsd(Guid.NewGuid())) };
+        valid.Command.Session = State.Sessions.CommandSessionTable.CreateImplicitSession(valid.Command.Id);
         Task<ChangeResult>[] results =
         [
             .. new[] { valid, broken, valid.Clone() }.Select(change =>

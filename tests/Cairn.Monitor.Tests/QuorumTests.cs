@@ -172,7 +172,15 @@ public sealed class QuorumTests
 
         CommandResult again = await quorum.SubmitAsync(command);
 
-        Assert.Equal(first, again);
+        Assert.Equal(first, new CommandResult(again) { Stamp = first.Stamp });
+
+        // A command without a stamp is not applied, and the reply has the stamp that the client needs.
+        Command unstamped = TestQuorum.WithId(new Command { ChangeFlags = command.ChangeFlags });
+        unstamped.Session = new CommandSession { Id = unstamped.Id };
+        CommandResult refusal = await quorum.SubmitAsync(unstamped);
+        Assert.Equal(CommandStatus.StampRequired, refusal.Status);
+        Assert.NotNull(refusal.Stamp);
+
         string leader = await quorum.WaitForLeaderAsync();
         Assert.Equal(OsdMapFlags.None, (await quorum.WaitForMapAsync(leader)).Flags);
     }

@@ -22,11 +22,13 @@ internal static class ScenarioGenerator
     private const ulong LateActivationSalt = 0x1a7e;
     private const ulong AuthFaultsSalt = 0x2e70ced;
     private const ulong SnapshotsSalt = 0x54a95407;
+    private const ulong DuplicateCommandsSalt = 0xd0b1e;
 
     private const double ErasureShare = 0.15;
     private const double DisasterShare = 0.06;
     private const double BusyShare = 0.15;
     private const double ShortLogShare = 0.15;
+    private const double DuplicateCommandsShare = 0.25;
 
     /// <summary>The erasure code profiles. Those that are listed twice are picked twice as often.</summary>
     private static readonly ErasureProfile[] ErasureProfiles =
@@ -58,6 +60,11 @@ internal static class ScenarioGenerator
         if (library is null)
         {
             return CreateObjectScenario(seed, limits);
+        }
+
+        if (!limits.Leases)
+        {
+            library = WithDuplicateCommands(library, seed, limits);
         }
 
         return UsesErasureCoding(seed, limits) ? WithErasureCoding(library, seed, limits) : library;
@@ -140,6 +147,21 @@ internal static class ScenarioGenerator
         IReadOnlyList<IFault> authFaults = FaultGenerator.CreateAuthFaults(authRandom, limits.Faults);
         SnapshotWorkload? snapshots = CreateSnapshotWorkload(seed, limits);
         return scenario with { Faults = [.. scenario.Faults, .. authFaults], Snapshots = snapshots };
+    }
+
+    /// <summary>Adds duplicate commands to some volume scenarios, whose clients send the most commands.</summary>
+    private static Scenario WithDuplicateCommands(Scenario scenario, ulong seed, ScenarioOverrides limits)
+    {
+        var random = new SeededRandom(seed ^ DuplicateCommandsSalt);
+        bool isDrawn = random.NextBool(DuplicateCommandsShare);
+        bool isWanted = limits.Faults.Count > 0 ? limits.Faults.Contains(nameof(DuplicateCommandFault)) : isDrawn;
+        if (!isWanted)
+        {
+            return scenario;
+        }
+
+        var fault = new DuplicateCommandFault(meanGapUs: 300_000, sessionsPerEntity: (uint)random.NextInRange(1, 6));
+        return scenario with { Faults = [.. scenario.Faults, fault] };
     }
 
     /// <summary>Creates a scenario with the object workload on a replicated pool, and no optional features.</summary>

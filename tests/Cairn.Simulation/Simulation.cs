@@ -210,7 +210,13 @@ public sealed class Simulation
     /// </summary>
     private List<Violation> CheckInvariants()
     {
-        List<IChecker> checkers = [_simCluster.Peering, _simCluster.Durability, _simCluster.Scrubs];
+        List<IChecker> checkers =
+        [
+            _simCluster.Peering,
+            _simCluster.Durability,
+            _simCluster.Scrubs,
+            _simCluster.Monitor.Commands,
+        ];
         if (!_scenario.IsDisaster)
         {
             checkers.Add(_simCluster.Activations);

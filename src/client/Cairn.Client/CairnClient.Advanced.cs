@@ -46,14 +46,20 @@ public sealed partial class CairnClient
     /// <exception cref="CairnException">The monitors could not be reached.</exception>
     public Task RefreshMapAsync(CancellationToken cancellationToken = default) => RefreshAsync(cancellationToken);
 
-    /// <summary>Sends a command to the monitors, retrying with the same ID until there is a response.</summary>
-    /// <param name="command">A serialized <c>cairn.commands.Command</c>; see commands.proto.</param>
+    /// <summary>Sends a command to the monitors until there is a response. It is applied at most once.</summary>
+    /// <param name="command">
+    /// A serialized <c>cairn.commands.Command</c>; see commands.proto. The client sets its ID and session. If it has an
+    /// ID already, another call with that ID gets the same result while the monitors have it, for at most an hour.
+    /// </param>
     /// <param name="cancellationToken">Cancels the wait. The command may still be applied.</param>
     /// <returns>
     /// A serialized <c>cairn.commands.CommandResult</c>, which may be a refusal. The client has the map of its epoch.
     /// </returns>
     /// <exception cref="OperationTimeoutException">
     /// The monitors had no quorum within <c>rados_mon_op_timeout</c>.
+    /// </exception>
+    /// <exception cref="CairnException">
+    /// <see cref="CairnStatus.OutcomeUnknown"/>: the monitors no longer know whether they have applied the command.
     /// </exception>
     /// <remarks>Source: librados, <c>rados_mon_command</c>.</remarks>
     public async Task<byte[]> SendCommandAsync(

@@ -7,6 +7,7 @@ using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Services;
+using Cairn.Monitor.State.Sessions;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State;
@@ -35,8 +36,10 @@ public sealed record MonitorState
     public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; init; } =
         ImmutableSortedDictionary<OsdId, OsdRecord>.Empty;
 
-    /// <summary>The results of recent commands, so that a resent command is not applied twice.</summary>
-    public CommandResultCache Commands { get; init; } = CommandResultCache.Empty;
+    /// <summary>The clients' sessions, by which a resent command is not applied twice.</summary>
+    public CommandSessionTable Sessions { get; init; } = CommandSessionTable.Empty;
+
+    internal Conversion.LegacyResultCache LegacyResults { get; init; } = Conversion.LegacyResultCache.Empty;
 
     public ImmutableSortedDictionary<ConfigKey, string> Config { get; init; } =
         ImmutableSortedDictionary<ConfigKey, string>.Empty;
@@ -85,6 +88,14 @@ public sealed record MonitorState
 
     /// <summary>Applies a log entry, which creates at most one new epoch.</summary>
     public AppliedEntry Apply(LogEntry entry) => EntryApplier.Apply(this, entry);
+
+    /// <summary>Returns the state without the results of commands, which are useless in a backup.</summary>
+    public MonitorState WithoutCommandResults() =>
+        this with
+        {
+            Sessions = CommandSessionTable.Empty,
+            LegacyResults = Conversion.LegacyResultCache.Empty,
+        };
 
     /// <summary>
     /// The highest <see cref="FeatureLevel"/> that all OSDs, including down ones, support. If there are no OSDs, it is

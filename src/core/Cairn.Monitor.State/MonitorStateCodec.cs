@@ -9,6 +9,7 @@ using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Services;
+using Cairn.Monitor.State.Sessions;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
 
@@ -26,11 +27,12 @@ public static class MonitorStateCodec
             ClockMs = state.ClockMs,
             FeatureLevel = state.ActiveFeatureLevel,
             OldestFull = UnsafeByteOperations.UnsafeWrap(state.History.OldestFull),
+            Sessions = state.Sessions.ToWire(),
         };
 
         WriteDigestsAndDeltas(state, snapshot);
         WriteOsdRecords(state, snapshot);
-        WriteCommandResults(state, snapshot);
+        WriteLegacyResults(state, snapshot);
         WriteConfig(state, snapshot);
         WriteMutes(state, snapshot);
         snapshot.Log.AddRange(state.Log.GetRecords());
@@ -45,9 +47,9 @@ public static class MonitorStateCodec
         return snapshot.ToByteArray();
     }
 
-    private static void WriteCommandResults(MonitorState state, MonitorSnapshot snapshot)
+    private static void WriteLegacyResults(MonitorState state, MonitorSnapshot snapshot)
     {
-        foreach ((Guid id, CommandResult result) in state.Commands.GetEntries())
+        foreach ((Guid id, CommandResult result) in state.LegacyResults.GetEntries())
         {
             snapshot.Commands.Add(new RememberedCommand { Id = WireGuid.Write(id), Result = result });
         }
@@ -114,7 +116,8 @@ public static class MonitorStateCodec
         {
             Digests = MapDigestHistory.Restore(digestBlocks),
             Osds = state.Osds.SetItems(osds),
-            Commands = DecodeCommandResults(snapshot.Commands),
+            Sessions = CommandSessionTable.FromWire(snapshot.Sessions),
+            LegacyResults = DecodeLegacyResults(snapshot.Commands),
             Config = state.Config.SetItems(options),
             Mutes = state.Mutes.SetItems(mutes),
             Certificates = Keys.CertificateRegistry.Restore(snapshot.Certificates),
@@ -174,9 +177,9 @@ public static class MonitorStateCodec
         return state;
     }
 
-    private static CommandResultCache DecodeCommandResults(IEnumerable<RememberedCommand> commands)
+    private static LegacyResultCache DecodeLegacyResults(IEnumerable<RememberedCommand> commands)
     {
-        CommandResultCache cache = CommandResultCache.Empty;
+        LegacyResultCache cache = LegacyResultCache.Empty;
         foreach (RememberedCommand command in commands)
         {
             cache = cache.Add(WireGuid.Read(command.Id), command.Result);

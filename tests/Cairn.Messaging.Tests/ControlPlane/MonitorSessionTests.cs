@@ -232,6 +232,27 @@ public sealed class MonitorSessionTests : IMapSink, IDisposable
     }
 
     [Fact]
+    public async Task A_command_gets_a_stamp_once_and_an_unknown_outcome_is_an_error()
+    {
+        await using FakeMonitor monitor = Monitor();
+        await using MonitorSession session = Session(monitor);
+        monitor.CreateResult = () =>
+            new CommandResult
+            {
+                Status = monitor.Commands.Count == 1 ? CommandStatus.StampRequired : CommandStatus.OutcomeUnknown,
+                Message = "check it",
+                Stamp = new SessionStamp { Count = (ulong)monitor.Commands.Count },
+            };
+
+        MonitorException e = await Assert.ThrowsAsync<MonitorException>(() =>
+            session.SubmitCommandAsync(new Command(), CancellationToken.None).WaitAsync(WaitTimeout)
+        );
+
+        ErrorAssert.Is(ErrorCode.OutcomeUnknown, e, "check it");
+        Assert.Equal([null, 1ul], monitor.Commands.Select(static sent => sent.Item2.Session.Stamp?.Count));
+    }
+
+    [Fact]
     public async Task A_command_that_is_submitted_twice_gets_two_IDs()
     {
         await using FakeMonitor monitor = Monitor();

@@ -175,11 +175,6 @@ public sealed class ExportManagerTests : IAsyncLifetime
     public async Task Volumes_of_different_pools_with_the_same_ID_are_different_exports()
     {
         VolumeInfo victim = await Pool.GetAsync("v");
-        for (int i = 0; i < Monitor.State.CommandResultCache.MaxCommands; i++)
-        {
-            _world.Execute(new Command { ChangeFlags = new ChangeFlags() });
-        }
-
         Maps.Volumes.VolumeCommand create = new()
         {
             Volumes =
@@ -190,7 +185,12 @@ public sealed class ExportManagerTests : IAsyncLifetime
             Create = new() { Size = Size },
         };
         _world.Execute(
-            new Command { Id = Google.Protobuf.ByteString.CopyFrom(Convert.FromHexString(victim.Id)), Volume = create }
+            new Command
+            {
+                Id = Google.Protobuf.ByteString.CopyFrom(Convert.FromHexString(victim.Id)),
+                Session = new() { Id = Google.Protobuf.ByteString.CopyFrom(new byte[16]), Stamp = new() },
+                Volume = create,
+            }
         );
 
         Assert.Equal(7, await ReadLastByteAsync(await OpenAsync("data/v")));

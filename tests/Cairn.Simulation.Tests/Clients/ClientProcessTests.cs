@@ -65,10 +65,16 @@ public sealed class ClientProcessTests
     {
         SimCluster cluster = StartCluster();
         ClientProcess process = cluster.AddClient();
-        cluster.Network.Block(Address.Monitor, process.Address);
 
-        // With a new ID, the name would be in use.
-        process.Start(() => process.Client.CreatePoolAsync("other", copies: 3, pgNum: 1));
+        // The first command fetches the stamp, without which the second would not be executed.
+        process.Start(async () =>
+        {
+            await process.Client.CreatePoolAsync("first", copies: 3, pgNum: 1);
+            cluster.Network.Block(Address.Monitor, process.Address);
+
+            // With a new ID, the name would be in use.
+            await process.Client.CreatePoolAsync("other", copies: 3, pgNum: 1);
+        });
         Run(cluster, seconds: 5);
         Assert.NotNull(cluster.Monitor.Map.FindPool("other"));
         Assert.Equal(1, process.UnfinishedTasks);

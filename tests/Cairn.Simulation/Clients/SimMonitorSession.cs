@@ -27,6 +27,7 @@ internal sealed class SimMonitorSession(
 
     private OsdMap _map = simCluster.Monitor.Map;
     private IMapSink? _sink;
+    private CommandSubmitter? _commands;
 
     public MonitorException? Fault => null;
 
@@ -40,21 +41,11 @@ internal sealed class SimMonitorSession(
 
     public async Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken)
     {
-        Command sent = command.Clone();
-        if (sent.Id.IsEmpty)
-        {
-            sent.Id = CreateCommandId();
-        }
-
-        CommandResult result = await CallAsync<CommandResult>(
-            reply => simCluster.Monitor.Serve(sent.Clone(), reply, process),
-            cancellationToken
-        );
-        simCluster.Trace($"{process.Address}: {sent.ActionCase}: {result.Status} in e{result.Epoch}");
-
+        _commands ??= new CommandSubmitter(process.Time, CreateCommandId);
+        CommandResult result = await _commands.SubmitAsync(command, sent => SendCommandAsync(sent, cancellationToken));
         if (process.HoldResult is not null)
         {
-            await process.HoldResult(sent);
+            await process.HoldResult(command);
         }
 
         return result;
@@ -108,6 +99,16 @@ internal sealed class SimMonitorSession(
 
     private static NotSupportedException CreateNoGrpcError() =>
         new("the simulated monitors serve only commands and maps");
+
+    private async Task<CommandResult> SendCommandAsync(Command command, CancellationToken cancellationToken)
+    {
+        CommandResult result = await CallAsync<CommandResult>(
+            reply => simCluster.Monitor.Serve(command.Clone(), reply, process),
+            cancellationToken
+        );
+        simCluster.Trace($"{process.Address}: {command.ActionCase}: {result.Status} in e{result.Epoch}");
+        return result;
+    }
 
     private ByteString CreateCommandId()
     {

@@ -13,6 +13,7 @@ using Cairn.Monitor.State.Rescue;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using Cairn.Pg.Info;
+using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
@@ -51,14 +52,6 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
 
     private readonly Dictionary<Change, Action<ChangeResult>> _callbacks = new(ReferenceEqualityComparer.Instance);
 
-    // Boots are delayed only briefly, not for minutes as in a real cluster, because a run lasts one minute.
-    private readonly Limits _limits = new()
-    {
-        FlapDownsMax = 5,
-        FlapPeriodMs = 30_000,
-        FlapDelayMs = 500,
-    };
-
     private bool _isCommitScheduled;
     private int _lastCommandNumber;
 
@@ -77,7 +70,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
 
     /// <summary>
     /// Reports each change in log order, before its sender has the result. The function computes the state right after
-    /// that change. A command that was resent is reported again, with its first result.
+    /// that change. A command that was resent may be reported again, with its first result or an unknown outcome.
     /// </summary>
     public event Action<Change, ChangeResult, Func<MonitorState>>? Committed;
 
@@ -116,6 +109,20 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     /// <summary>The wall clock error of the current leader.</summary>
     public long WallClockOffsetMs { get; set; }
 
+    public CommandChecker Commands { get; } = new();
+
+    /// <summary>
+    /// The limits in each log entry. Boots are delayed only briefly, not for minutes as in a real cluster, because a
+    /// run lasts one minute.
+    /// </summary>
+    internal Limits Limits { get; } =
+        new()
+        {
+            FlapDownsMax = 5,
+            FlapPeriodMs = 30_000,
+            FlapDelayMs = 500,
+        };
+
     /// <summary>The monitors that answer in place of the real ones during a rollback, and otherwise null.</summary>
     internal RolledBackMonitors? RolledBack { get; private set; }
 
@@ -153,11 +160,17 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     {
         if (command.Volume is null)
         {
-            Submit(command, result => reply(result.ToWire()), sender);
+            Submit(command, result => ReplyWithStamp(result.ToWire()), sender);
         }
         else
         {
-            _volumes.Serve(command, reply, sender);
+            _volumes.Serve(command, ReplyWithStamp, sender);
+        }
+
+        void ReplyWithStamp(CommandResult result)
+        {
+            result.Stamp = State.Sessions.Stamp;
+            reply(result);
         }
     }
 
@@ -165,7 +178,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     public void Submit(Command command) => Propose(ToChange(command));
 
     /// <summary>
-    /// Submits a command and reports its result. A resubmitted command gets the result of the first submission.
+    /// Submits a command and reports its result. The leader answers a retry or a request for a stamp by itself.
     /// </summary>
     /// <param name="sender">The client that sent it, if any. Its monitor capabilities are not checked.</param>
     public void Submit(Command command, Action<ChangeResult> onResult, ClientProcess? sender = null)
@@ -174,6 +187,12 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
         if (sender is not null)
         {
             change.Sender = new Sender { Entity = sender.Entity, Address = sender.HostName };
+            ChangeResult? reply = HasLeader ? State.Sessions.FindReply(sender.Entity, command.Session) : null;
+            if (reply is not null)
+            {
+                onResult(reply);
+                return;
+            }
         }
 
         Propose(change, onResult);
@@ -316,11 +335,9 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
         MonitorState recovered = plan.BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
         _simCluster.Trace($"mon: recovered from a backup of e{backup.Epoch.Value}");
 
-        // A real recovery outlasts the clients' timeouts, so no command is resent across it. Keeping the cached results
-        // of commands has the same effect.
         _pendingChanges.Clear();
         _callbacks.Clear();
-        ReplaceState(recovered with { Commands = State.Commands });
+        ReplaceState(recovered);
         Recovered?.Invoke();
     }
 
@@ -470,7 +487,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
             StampUnixMs = WallClockMs,
             ClockMs = ClockMs,
             Changes = { changes },
-            Limits = _limits,
+            Limits = Limits,
             FeatureLevel = FeatureLevel.Latest,
         };
 
@@ -478,6 +495,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     {
         AppliedEntry applied = State.Apply(CreateLogEntry(changes));
         StateInvariants.Check(State, applied.State);
+        Commands.OnApplied(State, changes, applied);
         State = applied.State;
         if (_backups.Count == 0 || State.Epoch > _backups[^1].Epoch)
         {

@@ -132,6 +132,8 @@ public static class ExpectedPaths
         Common("fault", "key revoked"),
         Common("fault", "capability withdrawn"),
         Common("fault", "monitors recovered"),
+        Common("fault", "command repeated"),
+        Common("fault", "forgotten command repeated"),
         Rare("fault", "unfound reverted"),
         Rare("fault", "unfound deleted"),
     ];

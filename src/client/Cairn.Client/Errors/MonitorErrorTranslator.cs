@@ -14,6 +14,7 @@ internal static class MonitorErrorTranslator
             StatusCode.PermissionDenied or StatusCode.Unauthenticated => CairnStatus.PermissionDenied,
             StatusCode.Unimplemented => CairnStatus.NotSupported,
             StatusCode.FailedPrecondition => CairnStatus.Refused,
+            StatusCode.Aborted => CairnStatus.OutcomeUnknown,
             _ => CairnStatus.InvalidArgument,
         };
         return new CairnException(status, error.Message, error);

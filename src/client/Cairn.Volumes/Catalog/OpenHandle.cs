@@ -150,7 +150,7 @@ internal sealed class OpenHandle
         {
             isChecked = await _catalog.CheckAsync([this], confirm: true).NoContext();
         }
-        catch (OperationTimeoutException e)
+        catch (CairnException e) when (e.Status is CairnStatus.TimedOut or CairnStatus.OutcomeUnknown)
         {
             throw new VolumeException(ErrorCode.Unavailable, e.Message, e);
         }

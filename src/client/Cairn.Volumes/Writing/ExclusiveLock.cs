@@ -874,9 +874,10 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         {
             return await catalog.SubmitAsync(command, CancellationToken.None).NoContext();
         }
-        catch (OperationTimeoutException e)
+        catch (CairnException e) when (e.Status is CairnStatus.TimedOut or CairnStatus.OutcomeUnknown)
         {
             // The retry policy retries this error, so a guest's write waits until the monitors have a quorum again.
+            // If the command was applied after all, the next attempt finds the lock changed, and acquires it again.
             throw new VolumeException(ErrorCode.Unavailable, e.Message, e);
         }
     }

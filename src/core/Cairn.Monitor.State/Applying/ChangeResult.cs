@@ -7,6 +7,9 @@ namespace Cairn.Monitor.State.Applying;
 /// <summary>The result of one change in a log entry.</summary>
 public sealed record ChangeResult(CommandStatus Status, string Message)
 {
+    /// <summary>Stored messages are truncated to this length, because a refusal may quote megabytes of input.</summary>
+    private const int MaxStoredMessageLength = 1000;
+
     /// <summary>The reason for a failure, or null on success.</summary>
     public ErrorCode? Code { get; init; }
 
@@ -87,6 +90,18 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
             ErrorNumber = (uint)(Code ?? 0),
             Volume = Volume,
         };
+
+    /// <summary>Returns the form in which the result is kept for retries of its command.</summary>
+    internal CommandResult ToStored()
+    {
+        CommandResult stored = ToWire();
+        if (Message.Length > MaxStoredMessageLength)
+        {
+            stored.Message = Message[..MaxStoredMessageLength];
+        }
+
+        return stored;
+    }
 
     public static ChangeResult FromWire(CommandResult result) =>
         new(result.Status, result.Message)

@@ -18,6 +18,7 @@ using Cairn.Monitor.State.Quotas;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Services;
+using Cairn.Monitor.State.Sessions;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
@@ -42,8 +43,11 @@ internal sealed class EntryApplier
     /// <summary>The result of each change, filled in as the changes are applied.</summary>
     private readonly ChangeResult[] _results;
 
-    /// <summary>The commands of this entry that are not duplicates, and whose results will be cached.</summary>
+    /// <summary>The commands of this entry that are not duplicates.</summary>
     private readonly List<NewCommand> _newCommands = [];
+
+    /// <summary>The sessions, including the commands of this entry that have been executed so far.</summary>
+    private CommandSessionTable _sessions;
 
     private EntryApplier(MonitorState state, OsdMap map, LogEntry entry, uint featureLevel)
     {
@@ -51,6 +55,7 @@ internal sealed class EntryApplier
         _draft = new Draft(state, map, entry.Limits ?? new Limits(), featureLevel);
         _isProvisional = featureLevel == ProvisionalLevel.Level;
         _results = new ChangeResult[entry.Changes.Count];
+        _sessions = state.Sessions;
     }
 
     /// <summary>
@@ -174,14 +179,14 @@ internal sealed class EntryApplier
 
         RemoveExpired(_draft);
 
-        // The results are cached and logged only now, because they include the epoch that the entry has produced.
+        // The results are completed and logged only now, because they include the epoch that the entry has produced.
         MonitorState state = CreateEpochIfMapChanged();
         OsdMap map = state.Map!;
         SetResultEpochs(map.Epoch);
-        CommandResultCache resultCache = CacheAndLogNewCommands();
+        CompleteAndLogNewCommands();
         ClusterLogRecorder.RecordOsdChanges(_draft, _draft.PreviousMap, map);
 
-        state = WithDraftRecords(state, resultCache);
+        state = WithDraftRecords(state);
         if (_isProvisional)
         {
             state = ProvisionalLevel.RemoveNewerRecords(state);
@@ -191,12 +196,13 @@ internal sealed class EntryApplier
     }
 
     /// <summary>Returns the state with the draft's records other than the map, and with trimmed histories.</summary>
-    private MonitorState WithDraftRecords(MonitorState state, CommandResultCache resultCache) =>
+    private MonitorState WithDraftRecords(MonitorState state) =>
         state with
         {
             History = TrimHistory(_draft, state.History),
             Osds = _draft.Osds,
-            Commands = resultCache,
+            Sessions = _sessions,
+            LegacyResults = BuildLegacyResults(),
             Config = _draft.Config,
             Mutes = _draft.Mutes,
             Certificates = _draft.Certificates,
@@ -301,7 +307,7 @@ internal sealed class EntryApplier
         );
     }
 
-    /// <summary>Sets the epoch of each result that has none. A cached result keeps its original epoch.</summary>
+    /// <summary>Sets the epoch of each result that has none. An earlier result keeps its original epoch.</summary>
     private void SetResultEpochs(Epoch epoch)
     {
         for (int i = 0; i < _results.Length; i++)
@@ -313,25 +319,42 @@ internal sealed class EntryApplier
         }
     }
 
-    /// <summary>Records the new commands in the cluster log, and returns a cache that includes their results.</summary>
-    private CommandResultCache CacheAndLogNewCommands()
+    /// <summary>Stores the epochs of the new commands in their sessions, and records them in the cluster log.</summary>
+    private void CompleteAndLogNewCommands()
     {
-        CommandResultCache resultCache = _draft.PreviousState.Commands;
         foreach (NewCommand command in _newCommands)
         {
             ChangeResult result = _results[command.Index];
-            resultCache = resultCache.Add(command.Id, result.ToWire());
+            if (command.Session is not null)
+            {
+                _sessions = _sessions.SetResultEpoch(command.Entity, command.Session, result.Epoch);
+            }
+
             ClusterLogRecorder.RecordCommand(_draft, _entry.Changes[command.Index], result);
         }
+    }
 
-        return resultCache;
+    private LegacyResultCache BuildLegacyResults()
+    {
+        if (_draft.FeatureLevel >= FeatureLevel.Release02)
+        {
+            return LegacyResultCache.Empty;
+        }
+
+        LegacyResultCache cache = _draft.PreviousState.LegacyResults;
+        foreach (NewCommand command in _newCommands.Where(static command => command.Session is null))
+        {
+            cache = cache.Add(command.Id, _results[command.Index].ToStored());
+        }
+
+        return cache;
     }
 
     private ChangeResult ApplyChange(Change change, int index) =>
         change.KindCase switch
         {
-            Change.KindOneofCase.Command => ApplyCommand(change, index),
-            Change.KindOneofCase.Refused => ApplyRefusedCommand(change.Refused, index),
+            Change.KindOneofCase.Command => ApplyOnce(change, index, change.Command.Id, change.Command.Session),
+            Change.KindOneofCase.Refused => ApplyOnce(change, index, change.Refused.Id, change.Refused.Session),
             _ => ApplyInternalChange(_draft, change),
         };
 
@@ -377,15 +400,44 @@ internal sealed class EntryApplier
             ),
         };
 
-    private ChangeResult ApplyCommand(Change change, int index)
+    /// <summary>Executes a command and records its result, unless it has or may have been executed before.</summary>
+    /// <param name="session">
+    /// Null in the log of release 0.1, and for the leader's own commands, which it proposes only once.
+    /// </param>
+    private ChangeResult ApplyOnce(Change change, int index, ByteString commandId, CommandSession? session)
     {
-        Command command = change.Command;
-        ChangeResult? earlierResult = RegisterCommand(command.Id, index);
-        if (earlierResult is not null)
+        if (commandId.Length != CommandIdBytes)
         {
-            return earlierResult;
+            return ChangeResult.Invalid("the command ID is missing or is not 16 bytes long");
         }
 
+        Guid id = WireGuid.Read(commandId);
+        string entity = change.Sender?.Entity ?? "";
+        ChangeResult? reply = session is null ? FindLegacyResult(id) : _sessions.Admit(entity, session);
+        if (reply is not null)
+        {
+            return reply;
+        }
+
+        ChangeResult result = Execute(change);
+        _newCommands.Add(new NewCommand(id, index, entity, session));
+        if (session is not null)
+        {
+            _sessions = _sessions.Record(entity, session, result, _draft.Limits, _draft.ClockMs);
+        }
+
+        return result;
+    }
+
+    private ChangeResult Execute(Change change)
+    {
+        // The leader has logged this result instead of the command. See ExpensiveCommandFilter.
+        if (change.Refused is not null)
+        {
+            return ChangeResult.FromWire(change.Refused.Result);
+        }
+
+        Command command = change.Command;
         if (ProvisionalLevel.IsInEffect(_draft))
         {
             return ProvisionalLevel.ApplyCommand(_draft, command, reduced => Dispatch(_draft, reduced, change.Sender));
@@ -394,40 +446,15 @@ internal sealed class EntryApplier
         return Dispatch(_draft, command, change.Sender);
     }
 
-    /// <summary>
-    /// Returns the result that the leader logged instead of a command. See <see cref="ExpensiveCommandFilter"/>.
-    /// </summary>
-    private ChangeResult ApplyRefusedCommand(RememberedCommand refused, int index)
+    /// <summary>Returns the result with which release 0.1 answered a retry, or null if the command was new.</summary>
+    private ChangeResult? FindLegacyResult(Guid id)
     {
-        ChangeResult? earlierResult = RegisterCommand(refused.Id, index);
-        return earlierResult ?? ChangeResult.FromWire(refused.Result);
-    }
-
-    /// <summary>Registers a command as new, so that its result will be cached, unless it is a duplicate.</summary>
-    /// <returns>
-    /// Null if the command is new. Otherwise the earlier result of the duplicate, or an error if it has no valid ID.
-    /// </returns>
-    private ChangeResult? RegisterCommand(ByteString commandId, int index)
-    {
-        if (commandId.Length != CommandIdBytes)
+        if (_draft.FeatureLevel >= FeatureLevel.Release02)
         {
-            return ChangeResult.Invalid("the command ID is missing or is not 16 bytes long");
+            return null;
         }
 
-        Guid id = WireGuid.Read(commandId);
-        ChangeResult? earlierResult = FindEarlierResult(id);
-        if (earlierResult is null)
-        {
-            _newCommands.Add(new NewCommand(id, index));
-        }
-
-        return earlierResult;
-    }
-
-    /// <summary>Returns the result of an earlier command with the same ID, or null if there was none.</summary>
-    private ChangeResult? FindEarlierResult(Guid id)
-    {
-        CommandResult? cached = _draft.PreviousState.Commands.Find(id);
+        CommandResult? cached = _draft.PreviousState.LegacyResults.Find(id);
         if (cached is not null)
         {
             return ChangeResult.FromWire(cached);
@@ -542,6 +569,6 @@ internal sealed class EntryApplier
         }
     }
 
-    /// <summary>The ID of a command, and its index among the changes of the entry.</summary>
-    private readonly record struct NewCommand(Guid Id, int Index);
+    /// <summary>A command that was executed, and its index among the changes of the entry.</summary>
+    private readonly record struct NewCommand(Guid Id, int Index, string Entity, CommandSession? Session);
 }

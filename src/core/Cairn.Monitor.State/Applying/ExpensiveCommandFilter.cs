@@ -31,8 +31,14 @@ public static class ExpensiveCommandFilter
 
             if (result.WasExpensive || command.CrushSetMap is not null)
             {
-                RememberedCommand refused = new() { Id = command.Id, Result = result.ToWire() };
-                entry.Changes[i] = new Change { Refused = refused };
+                RememberedCommand refused = new()
+                {
+                    Id = command.Id,
+                    Result = result.ToWire(),
+                    Session = command.Session,
+                };
+                Sender owner = new() { Entity = entry.Changes[i].Sender?.Entity ?? "" };
+                entry.Changes[i] = new Change { Refused = refused, Sender = owner };
                 hasReplaced = true;
             }
         }

@@ -7,6 +7,7 @@ using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Secrets;
+using Cairn.Monitor.State.Sessions;
 using Cairn.Monitor.State.Volumes;
 using Google.Protobuf;
 
@@ -139,6 +140,9 @@ public sealed class MonitorRecoveryPlan
             Secrets = BuildSecrets(next.Epoch, recoveryKeys ?? []),
             Volumes = savedCatalog.Unload(map),
             Operations = isSavedCurrent ? _saved.Operations : CancelOperations(map),
+
+            // The maps may contain the effects of commands whose results are lost, so no earlier stamp stays valid.
+            Sessions = CommandSessionTable.CreateGeneration(next.Digest),
             StampUnixMs = map.ModifiedUnixMs,
             ClockMs = clockMs,
             ActiveFeatureLevel = Math.Max(_saved.ActiveFeatureLevel, map.RequiredOsdLevel),

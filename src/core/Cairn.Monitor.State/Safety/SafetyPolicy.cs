@@ -82,12 +82,6 @@ public static class SafetyPolicy
             return null;
         }
 
-        // A retried command that already has a result is not applied again.
-        if (state.Commands.Find(WireGuid.Read(command.Id)) is not null)
-        {
-            return null;
-        }
-
         change.CheckedRevision = state.SafetyRevision;
 
         // A verdict on a successor with the same name would say nothing about what the command is meant for.

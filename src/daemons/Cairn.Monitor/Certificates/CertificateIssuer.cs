@@ -14,6 +14,7 @@ using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Sessions;
 using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
@@ -111,8 +112,7 @@ internal sealed class CertificateIssuer(
     /// <summary>Requires that the claim's token was redeemed, and returns the holder of the new certificate.</summary>
     private static Credential RequireRedeemed(CommandResult result, Claim claim)
     {
-        // A client may have used the command's ID for another command. Only the result of redeeming a token names
-        // an entity.
+        // Only the result of redeeming a token names an entity.
         bool isRedeemed = result.Status == CommandStatus.Ok && result.RedeemedEntity == claim.Entity;
         if (!isRedeemed || !EntityName.TryParse(claim.Entity, out EntityName name))
         {
@@ -266,10 +266,10 @@ internal sealed class CertificateIssuer(
 
             ByteString tokenHash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
             ByteString commandId = GetRedeemCommandId(tokenHash, request.PublicKey);
-            CommandResult? cachedResult = state.Commands.Find(WireGuid.Read(commandId));
-            if (cachedResult is not null)
+            ChangeResult? earlier = state.Sessions.FindResult(CommandSessionTable.Monitors, new() { Id = commandId });
+            if (earlier is not null)
             {
-                return cachedResult;
+                return earlier.ToWire();
             }
 
             // The token is checked before the command is submitted, because unauthenticated peers must not be able to

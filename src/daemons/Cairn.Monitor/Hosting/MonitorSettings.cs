@@ -52,6 +52,7 @@ internal sealed record MonitorSettings(
             FlapDelayMs = (ulong)Liveness.FlapDelayMs,
             LogBytesMax = (ulong)MaxLogBytes,
             LogAgeMaxMs = (ulong)MaxLogAgeMs,
+            SessionsPerEntityMax = State.Sessions.CommandSessionTable.DefaultSessionsPerEntity,
         };
 
     /// <exception cref="ConfigException">

@@ -35,10 +35,9 @@ internal static class BackupFile
     public static byte[] Encode(MonitorState state, DateTimeOffset createdAt)
     {
         OsdMap map = state.Map ?? throw new ArgumentException("the state has no map", nameof(state));
-        MonitorState saved = state with
+        MonitorState saved = state.WithoutCommandResults() with
         {
             History = MapHistory.Create(map),
-            Commands = CommandResultCache.Empty,
             Secrets = SealSecrets(state.Secrets, map),
         };
         byte[] snapshot = MonitorStateCodec.Encode(saved);

@@ -14,6 +14,7 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Sessions;
 using Cairn.Monitor.State.Wire;
 using Cairn.Monitor.Volumes;
 using Cairn.Security;
@@ -25,8 +26,8 @@ namespace Cairn.Monitor.Service;
 /// <summary>Handles administrative commands on the leader.</summary>
 /// <remarks>
 /// The leader first runs the checks that the state machine cannot run, such as those that need the option table, the
-/// statistics or the other monitors. It then proposes the command. The state keeps the results of commands by their
-/// IDs, so a client can retry a command without applying it twice.
+/// statistics or the other monitors. It then proposes the command. The <see cref="CommandSessionTable"/>
+/// ensures that a client can retry a command without applying it twice.
 /// </remarks>
 internal sealed class CommandRpcHandler(
     Proposer proposer,
@@ -60,17 +61,15 @@ internal sealed class CommandRpcHandler(
         // The first leader creates the cluster immediately, so a command that arrives before that waits for it.
         await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
 
-        ChangeResult? invalid = ValidateArguments(command);
-        if (invalid is not null)
-        {
-            return invalid.ToWire();
-        }
-
         // The command is rewritten for the log. Its ID is combined with the caller's name, so that the IDs of different
         // callers cannot collide.
         NormalizeOptionName(command);
         RecordCaller(command, caller.Name, caller.Via, address);
-        command = new Command(command) { Id = GetScopedId(caller.Name, command.Id) };
+        command = new Command(command)
+        {
+            Id = GetScopedId(caller.Name, command.Id),
+            Session = command.Session ?? CommandSessionTable.CreateImplicitSession(command.Id),
+        };
 
         Sender sender = new()
         {
@@ -78,14 +77,21 @@ internal sealed class CommandRpcHandler(
             Via = caller.Via,
             Address = address,
         };
+
+        CommandResult result;
         if (command.Volume is not null)
         {
             // The random salt keeps the client from influencing the ID of a new volume.
             sender.Salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
-            return await volumes.SubmitAsync(command, sender, cancellationToken);
+            result = await volumes.SubmitAsync(command, sender, cancellationToken);
+        }
+        else
+        {
+            result = await CheckAndCommitAsync(command, caller, sender, cancellationToken);
         }
 
-        return await CheckAndCommitAsync(command, caller, sender, cancellationToken);
+        result.Stamp = feed.State.Sessions.Stamp;
+        return result;
     }
 
     /// <summary>Checks a command's preconditions and safety, commits it, and logs its success.</summary>
@@ -96,15 +102,13 @@ internal sealed class CommandRpcHandler(
         CancellationToken cancellationToken
     )
     {
-        // A retried command skips the checks and gets its earlier result again.
-        bool isRetry = HasValidId(command) && HasCachedResult(command);
-        if (!isRetry)
+        // A retry skips the checks, because they may fail now that the command has taken effect.
+        ChangeResult? reply = feed.State.Sessions.FindReply(sender.Entity, command.Session);
+        reply ??= ValidateArguments(command);
+        reply ??= await CheckPreconditionsAsync(command, cancellationToken);
+        if (reply is not null)
         {
-            ChangeResult? refusal = await CheckPreconditionsAsync(command, cancellationToken);
-            if (refusal is not null)
-            {
-                return refusal.ToWire();
-            }
+            return reply.ToWire();
         }
 
         Change change = new() { Command = settings.Current.Pools.ApplyTo(command), Sender = sender };
@@ -117,7 +121,7 @@ internal sealed class CommandRpcHandler(
             result = await CheckSafetyAndProposeAsync(command, change, cancellationToken);
         } while (SafetyPolicy.MustCheckAgain(result));
 
-        if (result.Status == CommandStatus.Ok && !isRetry)
+        if (result.Status == CommandStatus.Ok)
         {
             MonitorLog.CommandCompleted(logger, caller, command.ActionCase, result.Message);
         }
@@ -126,8 +130,6 @@ internal sealed class CommandRpcHandler(
     }
 
     private static bool HasValidId(Command command) => command.Id.Length == CommandIdBytes;
-
-    private bool HasCachedResult(Command command) => feed.State.Commands.Find(WireGuid.Read(command.Id)) is not null;
 
     /// <summary>
     /// Validates the arguments that the state machine cannot: a configuration option, or a recovery key.
@@ -280,10 +282,11 @@ internal sealed class CommandRpcHandler(
                 return inFlight.Result;
             }
 
-            // If another copy has been applied in the meantime, proposing this one returns that copy's result.
-            if (refusal is not null && !HasCachedResult(change.Command))
+            if (refusal is not null)
             {
-                return Task.FromResult(refusal);
+                // The check may have failed only because another copy has been applied in the meantime.
+                ChangeResult? reply = feed.State.Sessions.FindReply(change.Sender.Entity, change.Command.Session);
+                return Task.FromResult(reply ?? refusal);
             }
 
             // Other copies may wait for this proposal, so it is not canceled with this caller's request.
@@ -296,12 +299,11 @@ internal sealed class CommandRpcHandler(
 
     /// <summary>
     /// Returns the ID under which a command is logged. A caller chooses its own IDs, so they are made unique to it.
-    /// Otherwise it could obtain another caller's result, or create a volume with another volume's ID.
+    /// Otherwise it could create a pool or volume with the identity of another.
     /// </summary>
     private static ByteString GetScopedId(EntityName caller, ByteString id)
     {
-        // A monitor's command keeps its ID, because it may be retried through another monitor.
-        if (caller.Type == EntityType.Monitor || id.Length != CommandIdBytes)
+        if (id.Length != CommandIdBytes)
         {
             return id;
         }

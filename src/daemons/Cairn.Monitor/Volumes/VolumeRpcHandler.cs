@@ -65,7 +65,8 @@ internal sealed class VolumeRpcHandler(
     {
         VolumeCommand command = envelope.Volume;
         Change change = new() { Command = envelope, Sender = sender };
-        ChangeResult result = await proposer.ProposeAsync(change, cancellationToken);
+        ChangeResult? result = feed.State.Sessions.FindReply(sender.Entity, envelope.Session);
+        result ??= await proposer.ProposeAsync(change, cancellationToken);
 
         // The result is completed with the descriptions of its volumes, which the log does not store.
         CommandResult reply = VolumeService.Complete(feed.State, sender.Entity, command, result.ToWire());

@@ -28,6 +28,7 @@ public sealed class MonitorSession : IMonitorSession
     private readonly MonitorAddressCache? _addressCache;
     private readonly IdentityMaintainer _identityMaintainer;
     private readonly MonitorCaller _caller;
+    private readonly CommandSubmitter _commands;
     private readonly MapHistoryVerifier _historyVerifier;
     private readonly MapSubscription _subscription;
     private readonly CancellationTokenSource _stopping = new();
@@ -88,6 +89,7 @@ public sealed class MonitorSession : IMonitorSession
         _monitors = new MonitorSelector(monitors, identity, user);
         _identityMaintainer = new IdentityMaintainer(identity, _monitors, logger);
         _caller = new MonitorCaller(_monitors, _identityMaintainer, callTimeout, Time);
+        _commands = new CommandSubmitter(Time, static () => ByteString.CopyFrom(Guid.NewGuid().ToByteArray()));
         _historyVerifier = new MapHistoryVerifier(_caller, Time, logger);
         _subscription = new MapSubscription(
             _monitors,
@@ -141,27 +143,24 @@ public sealed class MonitorSession : IMonitorSession
         _identityMaintainer.RenewCertificateAsync(cancellationToken);
 
     /// <summary>
-    /// Submits a command, assigning it an ID if it has none. The command is applied only once even if it is retried.
+    /// Submits a command, which is applied at most once however often it has to be resent. See
+    /// <see cref="ClientSessions.Begin"/> for a command that already has an ID.
     /// </summary>
     /// <returns>The result, which may be a rejection.</returns>
+    /// <exception cref="MonitorException">
+    /// The request was rejected, no monitor replied in time, or the monitors no longer know whether they have applied
+    /// the command (<see cref="ErrorCode.OutcomeUnknown"/>).
+    /// </exception>
     public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
         SubmitCommandAsync(command, user: null, cancellationToken);
 
     /// <summary>Submits a command on behalf of a user, unless that is null.</summary>
     public Task<CommandResult> SubmitCommandAsync(Command command, string? user, CancellationToken cancellationToken)
     {
-        Command sent = command;
-        if (command.Id.IsEmpty)
-        {
-            // Set the ID on a copy. If the caller submits the same object again, that is a new command and not a retry.
-            sent = command.Clone();
-            sent.Id = ByteString.CopyFrom(Guid.NewGuid().ToByteArray(bigEndian: true));
-        }
+        return _commands.SubmitAsync(command, SendAsync);
 
-        return CallAsync(
-            (client, options) => client.SubmitCommandAsync(sent, options.ForUser(user)),
-            cancellationToken
-        );
+        Task<CommandResult> SendAsync(Command sent) =>
+            CallAsync((client, options) => client.SubmitCommandAsync(sent, options.ForUser(user)), cancellationToken);
     }
 
     /// <summary>Makes an idempotent call.</summary>
