@@ -21,8 +21,18 @@ public sealed class FeatureLevelTests
             FeatureLevel.Latest,
             FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, FeatureLevel.Latest])
         );
-        Assert.Equal(FeatureLevel.Oldest, FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, 0]));
+        Assert.Equal(FeatureLevel.Release02, FeatureLevel.Negotiate(current: 0, [FeatureLevel.TestOnly, 0]));
         Assert.Equal(FeatureLevel.TestOnly, FeatureLevel.Negotiate(FeatureLevel.TestOnly, [FeatureLevel.TestOnly, 0]));
+    }
+
+    [Theory]
+    [InlineData(0u)]
+    [InlineData(FeatureLevel.Oldest)]
+    public void No_entry_is_written_at_the_level_of_the_first_release(uint otherMonitor)
+    {
+        uint level = FeatureLevel.Negotiate(FeatureLevel.Oldest, [FeatureLevel.Latest, otherMonitor]);
+
+        Assert.Equal(FeatureLevel.Release02, level);
     }
 
     [Fact]

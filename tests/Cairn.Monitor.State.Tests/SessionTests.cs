@@ -23,12 +23,9 @@ public sealed class SessionTests
     private World _world = CreateWorld(FeatureLevel.Latest);
     private int _lastId;
 
-    [Theory]
-    [InlineData(FeatureLevel.Oldest)]
-    [InlineData(FeatureLevel.Latest)]
-    public void A_retry_gets_its_result_however_many_commands_another_entity_sends(uint level)
+    [Fact]
+    public void A_retry_gets_its_result_however_many_commands_another_entity_sends()
     {
-        _world = CreateWorld(level);
         Change change = CreateChange(Admin);
         ChangeResult first = AssertExecuted(change);
 
@@ -38,12 +35,9 @@ public sealed class SessionTests
         Assert.Equal(1 + Limit, _world.State.Sessions.Count);
     }
 
-    [Theory]
-    [InlineData(FeatureLevel.Oldest)]
-    [InlineData(FeatureLevel.Latest)]
-    public void The_outcome_is_unknown_once_the_same_entity_has_displaced_the_session(uint level)
+    [Fact]
+    public void The_outcome_is_unknown_once_the_same_entity_has_displaced_the_session()
     {
-        _world = CreateWorld(level);
         Change change = CreateChange(Admin);
         ChangeResult first = AssertExecuted(change);
 
@@ -198,6 +192,34 @@ public sealed class SessionTests
         _world.LogFeatureLevel = FeatureLevel.Release02;
         _world.Apply(new Change { Expire = new Expire() });
         Assert.Empty(MonitorSnapshot.Parser.ParseFrom(MonitorStateCodec.Encode(_world.State)).Commands);
+    }
+
+    [Fact]
+    public void A_session_in_the_log_of_the_first_release_is_ignored()
+    {
+        _world = CreateWorld(FeatureLevel.Oldest);
+        Change change = CreateChange(Admin);
+        change.Command.Session.Stamp = null;
+
+        ChangeResult first = AssertExecuted(change);
+
+        Assert.Equal(first, AssertNotExecuted(change));
+        Assert.Equal(0, _world.State.Sessions.Count);
+    }
+
+    [Fact]
+    public void A_retry_in_the_log_of_the_first_release_is_executed_again_after_4096_other_commands()
+    {
+        _world = CreateWorld(FeatureLevel.Oldest);
+        Change change = CreateChange(Admin);
+        ChangeResult first = AssertExecuted(change);
+
+        // AssertExecuted has sent one other command, which removed the target from the blocklist.
+        Flood(Viewer, 4094);
+        Assert.Equal(first, AssertNotExecuted(change));
+
+        Flood(Viewer, 1);
+        AssertExecuted(change);
     }
 
     [Fact]

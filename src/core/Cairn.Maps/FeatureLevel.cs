@@ -18,8 +18,8 @@ public static class FeatureLevel
     public const uint Oldest = 18;
 
     /// <summary>
-    /// The level of release 0.2. This release still writes entries at <see cref="Oldest"/> until the leader has heard
-    /// from every monitor. That happens after an upgrade, and in a cluster that is created while a monitor is down.
+    /// The level of release 0.2, and the lowest at which this release writes entries. The upgrade from 0.1 is a full
+    /// stop, so a monitor of 0.1 that is still running exits at the first such entry instead of misapplying it.
     /// </summary>
     public const uint Release02 = 19;
 
@@ -32,7 +32,8 @@ public static class FeatureLevel
     public const uint TestOnly = 1000;
 
     /// <summary>
-    /// Chooses the level for the next log entry. Every monitor must support it, or it could not apply the entry.
+    /// Chooses the level for the next log entry: the highest that all monitors support, but at least
+    /// <see cref="Release02"/>.
     /// </summary>
     /// <param name="current">The highest level in the log. The cluster cannot return to a lower one.</param>
     /// <param name="supported">
@@ -40,7 +41,7 @@ public static class FeatureLevel
     /// </param>
     public static uint Negotiate(uint current, IEnumerable<uint> supported)
     {
-        uint supportedByAll = Math.Max(supported.Min(), Oldest);
+        uint supportedByAll = Math.Max(supported.Min(), Release02);
         return Math.Max(current, supportedByAll);
     }
 }

@@ -84,8 +84,7 @@ internal static partial class MonitorLog
     [LoggerMessage(
         2013,
         LogLevel.Information,
-        "feature level {FeatureLevel} is now active because all monitors support it; "
-            + "the monitors can no longer be downgraded to an older release"
+        "feature level {FeatureLevel} is now active; the monitors can no longer be downgraded to an older release"
     )]
     public static partial void FeatureLevelRaised(ILogger logger, uint featureLevel);
 

@@ -342,7 +342,7 @@ internal sealed class EntryApplier
         }
 
         LegacyResultCache cache = _draft.PreviousState.LegacyResults;
-        foreach (NewCommand command in _newCommands.Where(static command => command.Session is null))
+        foreach (NewCommand command in _newCommands)
         {
             cache = cache.Add(command.Id, _results[command.Index].ToStored());
         }
@@ -401,14 +401,18 @@ internal sealed class EntryApplier
         };
 
     /// <summary>Executes a command and records its result, unless it has or may have been executed before.</summary>
-    /// <param name="session">
-    /// Null in the log of release 0.1, and for the leader's own commands, which it proposes only once.
-    /// </param>
+    /// <param name="session">Null for the leader's own commands, which it proposes only once.</param>
     private ChangeResult ApplyOnce(Change change, int index, ByteString commandId, CommandSession? session)
     {
         if (commandId.Length != CommandIdBytes)
         {
             return ChangeResult.Invalid("the command ID is missing or is not 16 bytes long");
+        }
+
+        // Release 0.1 ignored the session of a newer client's command, but kept it in the log as an unknown field.
+        if (_draft.FeatureLevel < FeatureLevel.Release02)
+        {
+            session = null;
         }
 
         Guid id = WireGuid.Read(commandId);

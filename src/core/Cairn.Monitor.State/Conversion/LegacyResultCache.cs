@@ -6,8 +6,7 @@ namespace Cairn.Monitor.State.Conversion;
 
 /// <summary>
 /// The results of the latest commands by ID, with which release 0.1 recognized retries. Its log contains those retries,
-/// which must not be applied when it is replayed. The cache is used only for commands without a session, and only below
-/// <see cref="FeatureLevel.Release02"/>.
+/// which must not be applied when it is replayed. The cache is used only below <see cref="FeatureLevel.Release02"/>.
 /// </summary>
 internal sealed record LegacyResultCache
 {
