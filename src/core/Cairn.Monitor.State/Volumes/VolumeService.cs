@@ -63,7 +63,7 @@ public sealed class VolumeService
 
     /// <summary>
     /// Returns the result of a command with the descriptions of its volumes added, as far as the caller may read them.
-    /// The log's result cache does not store descriptions.
+    /// The session table does not store descriptions.
     /// </summary>
     public static CommandResult Complete(MonitorState state, string entity, VolumeCommand command, CommandResult result)
     {
@@ -78,8 +78,8 @@ public sealed class VolumeService
         long bytes = 0;
         foreach (VolumeKey key in GetVolumesToDescribe(command, reply))
         {
-            // The result may be the cached one of another command with the same ID, so it does not prove access to
-            // these targets.
+            // The result may be that of another command with the same session and sequence number, so it does not
+            // prove access to these targets.
             CatalogVolume? volume = state.Volumes.Find(key);
             if (volume is null || !CanRead(view, volume))
             {
