@@ -111,6 +111,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     /// <param name="issueRevoking">Obtains the second certificate for the key, which revokes the others.</param>
     private async Task RevokePreviousAsync(string directory, ECDsa key, Func<Task<X509Certificate2>> issueRevoking)
     {
+        // With --if-needed, another run would find the stored certificate valid, and do nothing.
+        string again = options.IfNeeded ? "again without --if-needed" : "again";
+
         X509Certificate2 certificate;
         try
         {
@@ -121,7 +124,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             throw new AdminException(
                 AdminException.From(e).Reason,
                 $"the new key of {request.Entity} is in {directory}, but the previous ones may still be valid: "
-                    + $"{e.Message}. Run this command again to revoke them",
+                    + $"{e.Message}. Run this command {again} to revoke them",
                 e
             );
         }
@@ -135,7 +138,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             throw new AdminException(
                 ErrorCode.IoError,
                 $"the previous keys of {request.Entity} were revoked, and the new one is in {directory}, "
-                    + $"but its certificate cannot be updated: {e.Message}. Fix that, and run this command again",
+                    + $"but its certificate cannot be updated: {e.Message}. Fix that, and run this command {again}",
                 e
             );
         }
@@ -240,13 +243,13 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         CancellationToken cancellationToken
     )
     {
-        Registration? registration = await TryRegisterAsync(adminConnection, signer, cancellationToken);
-        if (registration is null)
+        uint? generation = await TryRegisterAsync(adminConnection, signer, cancellationToken);
+        if (generation is null)
         {
             return null;
         }
 
-        signer.Store(outputDirectory, registration.Generation);
+        signer.Store(outputDirectory, generation.Value);
         if (!request.KeepOld)
         {
             await RevokePreviousAsync(outputDirectory, signer.Key, IssueRevokingAsync);
@@ -256,9 +259,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
 
         async Task<X509Certificate2> IssueRevokingAsync()
         {
+            // The command expects no identity. Otherwise a thief could defeat it by raising the generation repeatedly.
             AuthIssue issue = new() { Certificate = signer.Describe(), Confirm = request.Confirm };
             Command command = new() { AuthIssue = issue };
-            command.Expect(ResourceKind.Entity, registration.Entity);
             CommandResult result = await adminConnection.ExecuteCommandAsync(command, cancellationToken);
             return signer.Sign(result.Generation);
         }
@@ -285,8 +288,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     /// Registers the new certificate without revoking any. Unless the previous ones are kept, the monitors also check
     /// that they can be revoked.
     /// </summary>
-    /// <returns>Null if the cluster now uses another CA.</returns>
-    private async Task<Registration?> TryRegisterAsync(
+    /// <returns>The generation of the certificate, or null if the cluster now uses another CA.</returns>
+    private async Task<uint?> TryRegisterAsync(
         MonitorConnection adminConnection,
         LocalSigner signer,
         CancellationToken cancellationToken
@@ -295,7 +298,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         try
         {
             // Fetching the map updates the trusted CAs of the connection's identity.
-            OsdMap map = await adminConnection.GetMapAsync(cancellationToken);
+            await adminConnection.GetMapAsync(cancellationToken);
             bool isCurrentCa = adminConnection.Identity.TrustedCas.Current.Subject == signer.Ca.Certificate.Subject;
             if (!isCurrentCa)
             {
@@ -313,8 +316,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
                 new() { AuthIssue = issue },
                 cancellationToken
             );
-            ResourceReference entity = ResourceIdentity.Resolve(map, ResourceKind.Entity, $"{request.Entity}");
-            return new Registration(entity, result.Generation);
+            return result.Generation;
         }
         catch (AdminException e) when (e.Reason == ErrorCode.MonitorUnreachable && !request.KeepOld)
         {
@@ -424,9 +426,6 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             return 0;
         }
     }
-
-    /// <summary>The entity for which a certificate was registered, and the generation of that certificate.</summary>
-    private sealed record Registration(ResourceReference Entity, uint Generation);
 
     /// <summary>Signs certificates for one new key with the CA key of this host.</summary>
     private sealed record LocalSigner(ClusterCa Ca, ECDsa Key, IssuanceRequest Request, TimeProvider Time)
