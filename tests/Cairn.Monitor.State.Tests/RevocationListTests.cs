@@ -120,6 +120,37 @@ public sealed class RevocationListTests
         Assert.False(_world.Map.Revocations.IsRevoked("osd.1", generation: 0));
     }
 
+    [Fact]
+    public void A_full_list_of_certificates_does_not_prevent_preparing_their_revocation()
+    {
+        const int MaxValid = 1000;
+        for (ulong keyId = 1; keyId <= MaxValid; keyId++)
+        {
+            Issue(Web, keyId, keepsExisting: true);
+        }
+
+        CertificateRecord certificate = new() { Entity = Web, KeyId = MaxValid + 1 };
+        AuthIssue issue = new() { Certificate = certificate, KeepExisting = true };
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Command(new Command { AuthIssue = issue }));
+        issue.PreparesRevocation = true;
+        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { AuthIssue = issue }).Status);
+
+        CreateToken(keepsOld: true);
+        AuthRedeemToken redeem = new()
+        {
+            TokenHash = Hash,
+            Entity = Web,
+            Certificate = certificate,
+        };
+        ResultAssert.Is(ErrorCode.LimitExceeded, _world.Command(new Command { AuthRedeemToken = redeem }));
+
+        JoinTokenEntry revoking = new() { TokenHash = ByteString.CopyFromUtf8(new string('r', 32)), Entity = Web };
+        AuthCreateToken create = new() { Token = revoking, DurationMs = 1000 };
+        _world.Command(new Command { AuthCreateToken = create });
+        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { AuthRedeemToken = redeem }).Status);
+        Assert.Null(_world.State.Certificates.Find(Web, certificate.KeyId));
+    }
+
     /// <summary>Registers a certificate, and returns its generation.</summary>
     private uint Issue(string entity, ulong keyId, bool keepsExisting)
     {

@@ -29,10 +29,7 @@ internal static class CertificateHandler
             return refusal;
         }
 
-        // A thief who has filled the entity's list of certificates must not be able to prevent their revocation. The
-        // certificate that prepares it is then not listed.
-        bool canList = draft.Certificates.HasRoom(entity, command.KeepExisting, draft.Map.Revocations);
-        uint generation = Register(draft, entity, command.KeepExisting, canList ? command.Certificate : null);
+        uint generation = Register(draft, entity, command.KeepExisting, command.Certificate);
         return ChangeResult.Ok($"issued a certificate for {entity}") with { Generation = generation };
     }
 
@@ -40,6 +37,10 @@ internal static class CertificateHandler
     /// <returns>The generation of the new certificate.</returns>
     public static uint Register(Draft draft, string entity, bool keepsExisting, CertificateRecord? certificate)
     {
+        // A thief who has filled the entity's list of certificates must not be able to prevent their revocation. The
+        // certificate that prepares it is then not listed.
+        bool canList = draft.Certificates.HasRoom(entity, keepsExisting, draft.Map.Revocations);
+
         uint generation;
         if (keepsExisting)
         {
@@ -51,7 +52,7 @@ internal static class CertificateHandler
             SpareKey(draft, entity, certificate?.KeyId ?? 0);
         }
 
-        if (certificate is not null)
+        if (certificate is not null && canList)
         {
             CertificateRecord record = new(certificate) { Entity = entity, Generation = generation };
             draft.Certificates = draft.Certificates.With(record, draft.Map.Revocations);

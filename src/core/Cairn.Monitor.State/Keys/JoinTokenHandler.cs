@@ -94,7 +94,8 @@ internal static class JoinTokenHandler
             );
         }
 
-        ChangeResult? refusal = CertificateHandler.CheckRoom(draft, token.Entity, token.KeepExisting);
+        bool leadsToRevocation = !token.KeepExisting || PreparesRevocation(draft, token);
+        ChangeResult? refusal = CertificateHandler.CheckRoom(draft, token.Entity, keepsExisting: !leadsToRevocation);
         if (refusal is not null)
         {
             return refusal;
@@ -171,6 +172,24 @@ internal static class JoinTokenHandler
             && token.Hosts.Equals(command.Hosts)
             && token.UntilMs > draft.ClockMs
         );
+
+    /// <summary>
+    /// Whether the token's creator also has a token that revokes the entity's certificates, as <c>auth issue</c> does.
+    /// </summary>
+    private static bool PreparesRevocation(Draft draft, JoinTokenEntry token)
+    {
+        if (draft.FeatureLevel < FeatureLevel.Release02)
+        {
+            return false;
+        }
+
+        return draft.Map.Revocations.JoinTokens.Any(other =>
+            !other.KeepExisting
+            && other.Entity == token.Entity
+            && other.CreatedBy == token.CreatedBy
+            && other.UntilMs > draft.ClockMs
+        );
+    }
 
     /// <summary>Whether the token would revoke certificates in use, which its creator has not confirmed.</summary>
     private static bool NeedsConfirmation(Draft draft, JoinTokenEntry token)
