@@ -249,6 +249,44 @@ public sealed class EntityIdentity : IDisposable
         return hasSwitched;
     }
 
+    /// <summary>
+    /// Switches to the certificate in a client's files if it is for the current key and has a newer generation. The
+    /// command <c>auth issue</c> writes two certificates for one key, and a running client may have read the first.
+    /// </summary>
+    public void ReloadGeneration()
+    {
+        if (_files is null || Name.Type != EntityType.Client)
+        {
+            return;
+        }
+
+        X509Certificate2? certificateToDispose = null;
+        try
+        {
+            (X509Certificate2 stored, TrustedCas trustedCas) = _files.Read();
+            certificateToDispose = stored;
+            lock (_gate)
+            {
+                TrustedCas mergedCas = _trustedCas.Merge(trustedCas);
+                Credential holder = Validate(Name, stored, mergedCas, _files.CertificatePath, Time);
+                if (PemFile.HaveSameKey(stored, Certificate) && holder.Generation > Credential.Generation)
+                {
+                    _certificateState = new CertificateState(holder, stored);
+                    _trustedCas = mergedCas;
+                    certificateToDispose = null; // The identity now owns the certificate.
+                }
+            }
+        }
+        catch (IdentityException)
+        {
+            // The files may be in the middle of being replaced. The current certificate remains usable.
+        }
+        finally
+        {
+            certificateToDispose?.Dispose();
+        }
+    }
+
     /// <summary>Switches to the key in the files. Returns false if it is unreadable, invalid or not new.</summary>
     private bool TrySwitchToKeyInFiles(IdentityFiles files)
     {

@@ -76,7 +76,8 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
 
         PemFile.WriteTrustedCas(tlsDirectory, trustedCas);
 
-        // Another process may have renewed the certificate again, or the client may have been given another key.
+        // Another process may have renewed the certificate again, or the client may have been given another key. It may
+        // also have been given a newer generation for the same key, which is part of the subject.
         using X509Certificate2 existing = PemFile.Read(CertificatePath, X509CertificateLoader.LoadCertificateFromFile);
         if (IsRenewalOf(certificate, existing))
         {
@@ -86,6 +87,7 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
 
     private static bool IsRenewalOf(X509Certificate2 certificate, X509Certificate2 existing) =>
         PemFile.HaveSameKey(existing, certificate)
+        && existing.Subject == certificate.Subject
         && !existing.Equals(certificate)
         && existing.NotBefore <= certificate.NotBefore;
 

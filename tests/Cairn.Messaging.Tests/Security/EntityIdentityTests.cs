@@ -37,6 +37,25 @@ public sealed class EntityIdentityTests : IDisposable
     }
 
     [Fact]
+    public void A_client_adopts_a_newer_generation_for_its_key_and_never_overwrites_it_with_an_older_one()
+    {
+        EntityName name = EntityName.Client("web");
+        using EntityIdentity running = _cluster.IssueIdentity(name);
+        using ClusterCa ca = ClusterCa.Open(_cluster.Directory);
+        Credential holder = new(name, Generation: 5);
+        using X509Certificate2 second = ca.Sign(holder, running.Certificate.PublicKey, [], TimeProvider.System);
+        string path = Path.Combine(_cluster.Directory, $"{name}.crt");
+        File.WriteAllText(path, second.ExportCertificatePem());
+
+        using X509Certificate2 stale = ca.Reissue(running.Certificate, new OneYearAheadClock());
+        running.Update(stale, running.TrustedCas);
+        Assert.Equal(second.ExportCertificatePem(), File.ReadAllText(path));
+
+        running.ReloadGeneration();
+        Assert.Equal(holder.Generation, running.Credential.Generation);
+    }
+
+    [Fact]
     public void A_renewal_that_arrives_after_the_rotation_was_aborted_is_discarded()
     {
         using EntityIdentity osd = _cluster.IssueIdentity(EntityName.Osd(7));

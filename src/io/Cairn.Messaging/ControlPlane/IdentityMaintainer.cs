@@ -38,8 +38,12 @@ internal sealed class IdentityMaintainer
     public bool IsInCaRotation => _identity.TrustedCas.All.Count != 1;
 
     /// <inheritdoc cref="MonitorSession.RenewCertificateAsync"/>
-    public Task RenewCertificateAsync(CancellationToken cancellationToken) =>
-        CertificateClient.RenewAsync(_identity, _monitors.All.Select(static m => m.Address), cancellationToken);
+    public Task RenewCertificateAsync(CancellationToken cancellationToken)
+    {
+        // A renewal keeps the generation, and is saved only if the file has the same one.
+        _identity.ReloadGeneration();
+        return CertificateClient.RenewAsync(_identity, _monitors.All.Select(static m => m.Address), cancellationToken);
+    }
 
     /// <summary>
     /// Starts to renew the certificate in the background. From now on, calls wait for a renewal only if the certificate
