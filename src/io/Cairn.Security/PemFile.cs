@@ -27,8 +27,10 @@ public static class PemFile
         stagedKey.Write(key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
         stagedCertificate.Write(certificate.ExportCertificatePem() + "\n", isSecret: false);
 
-        stagedKey.Commit();
-        stagedCertificate.Commit();
+        // The files do not match between the two renames, so the slow sync comes after both.
+        stagedKey.Rename();
+        stagedCertificate.Rename();
+        DirectorySync.SyncParent(certificatePath);
     }
 
     /// <summary>Writes ca.crt to the directory, unless the existing file is at least as up to date.</summary>
@@ -54,7 +56,8 @@ public static class PemFile
     {
         using StagedFile staged = new(path);
         staged.Write(text, isSecret);
-        staged.Commit();
+        staged.Rename();
+        DirectorySync.SyncParent(path);
     }
 
     /// <summary>Writes a file, and flushes it and its name to disk.</summary>
@@ -105,7 +108,7 @@ public static class PemFile
     internal static bool HaveSameKey(X509Certificate2 a, X509Certificate2 b) =>
         a.GetPublicKey().AsSpan().SequenceEqual(b.GetPublicKey());
 
-    /// <summary>The new contents of a file, under a temporary name. Disposal deletes them unless committed.</summary>
+    /// <summary>The new contents of a file, under a temporary name. Disposal deletes them unless renamed.</summary>
     private sealed class StagedFile(string path) : IDisposable
     {
         private readonly string _temporaryPath = $"{path}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
@@ -119,11 +122,7 @@ public static class PemFile
             }
         }
 
-        public void Commit()
-        {
-            File.Move(_temporaryPath, path, overwrite: true);
-            DirectorySync.SyncParent(path);
-        }
+        public void Rename() => File.Move(_temporaryPath, path, overwrite: true);
 
         public void Dispose()
         {
