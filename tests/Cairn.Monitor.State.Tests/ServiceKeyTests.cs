@@ -106,10 +106,29 @@ public sealed class ServiceKeyTests
         Recover(MonitorState.Empty);
         _world.Command(CreateKey('b'));
         ClearLoss();
+        MonitorState successorBackup = _world.State;
 
         Assert.Equal([S3.Name], Recover(backup));
         Assert.Equal(GetKey('a'), StoredKey);
         Assert.Equal(["SERVICE_KEY_LOST"], GetChecks());
+
+        // From now on, the first backup has the right key, and the later one has the wrong one.
+        ClearLoss();
+        Assert.Empty(Recover(backup));
+        Assert.Equal([S3.Name], Recover(successorBackup));
+    }
+
+    [Fact]
+    public void A_backup_brings_back_a_key_whose_loss_was_cleared()
+    {
+        _world.Command(CreateKey('a'));
+        MonitorState backup = _world.State;
+        Recover(MonitorState.Empty);
+        ClearLoss();
+
+        Assert.Empty(Recover(backup));
+        Assert.Equal(GetKey('a'), StoredKey);
+        Assert.Equal([S3.Name], Recover(MonitorState.Empty));
     }
 
     [Theory]

@@ -119,6 +119,15 @@ public sealed class SecretKeyTests : IAsyncLifetime
         Assert.False(await IsLossReportedAsync());
     }
 
+    [Fact]
+    public async Task A_missing_pool_is_not_taken_for_one_without_secrets()
+    {
+        await _cluster.CairnAsync("pool", "rename", "s3", "other");
+
+        CliResult check = await _cluster.TryCairnAsync("secret", "check");
+        ErrorAssert.Printed(ErrorCode.PoolNotFound, check.Error, "cairn pool rename NAME s3");
+    }
+
     private static Task WriteKeyAsync(BucketStore store, string id, AccessKeyRecord key) =>
         store.Pool.SetOmapAsync("catalog", [new(S3Catalog.Keys + id, key.ToByteArray())]);
 

@@ -132,8 +132,15 @@ public sealed class EncryptionAdmin
     /// mon capability <c>allow *</c>.
     /// </summary>
     /// <returns>The secrets that have to be entered again.</returns>
+    /// <exception cref="AdminException">A service has been set up, but its pool is missing.</exception>
     public async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken cancellationToken = default)
     {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        foreach (ServiceKeyOwner owner in ServiceKeyOwner.All)
+        {
+            ThrowIfPoolIsMissing(map, owner);
+        }
+
         IReadOnlyList<LostSecret> accessKeys = await new S3Admin(_monitors).CheckSecretsAsync(cancellationToken);
         if (accessKeys.Count == 0)
         {
@@ -147,6 +154,21 @@ public sealed class EncryptionAdmin
         }
 
         return [.. accessKeys, .. targets];
+    }
+
+    /// <summary>A pool that was renamed still has its secrets, so its absence does not prove them readable.</summary>
+    private static void ThrowIfPoolIsMissing(OsdMap map, ServiceKeyOwner owner)
+    {
+        bool hasPool = map.Pools.Values.Any(pool => pool.Name == owner.Pool);
+        if (!hasPool && map.Auth.ContainsKey(owner.Client))
+        {
+            throw new AdminException(
+                ErrorCode.PoolNotFound,
+                $"{owner.Client} exists, but the pool {owner.Pool} with {owner.Secrets} does not; if it was renamed, "
+                    + $"run 'cairn pool rename NAME {owner.Pool}', and if the service is not needed anymore, "
+                    + $"run 'cairn auth rm {owner.Client}'"
+            );
+        }
     }
 
     private async Task ClearLossAsync(ServiceKeyOwner owner, CancellationToken token)

@@ -188,6 +188,24 @@ public sealed class MonitorRecoveryPlan
     private bool LacksServiceKey(ServiceKeyOwner owner) =>
         Map.Encryption.SecretUpdates.ContainsKey(owner.Name) && _saved.Secrets.FindServiceKey(owner) is null;
 
+    /// <summary>
+    /// Makes the map refer to the service keys that this recovery keeps. The next recovery compares those epochs to
+    /// find out whether its backup has the same keys.
+    /// </summary>
+    private OsdMap RecordKeptServiceKeys(OsdMap map)
+    {
+        foreach (ServiceKeyOwner owner in ServiceKeyOwner.All)
+        {
+            if (_saved.Secrets.FindServiceKey(owner) is not null)
+            {
+                uint createdIn = _saved.Map!.Encryption.SecretUpdates.GetValueOrDefault(owner.Name);
+                map = map.WithEncryption(policy => policy.SecretUpdates[owner.Name] = createdIn);
+            }
+        }
+
+        return map;
+    }
+
     /// <summary>Records in the map which service keys are lost, so that health reports them.</summary>
     private OsdMap MarkLostServiceKeys(OsdMap map)
     {
@@ -205,7 +223,8 @@ public sealed class MonitorRecoveryPlan
         // both.
         uint keyEpoch = HasDiskKeys ? Math.Max(map.Epoch.Value, _saved.Epoch.Value) + 1 : map.Encryption.KeyEpoch;
         OsdMap rotated = map.WithEncryption(policy => policy.KeyEpoch = keyEpoch);
-        OsdMap next = MarkLostServiceKeys(rotated) with
+        OsdMap marked = MarkLostServiceKeys(rotated);
+        OsdMap next = RecordKeptServiceKeys(marked) with
         {
             Monitors = MonitorMap.Create([monitor], map.Monitors.Version + MaxMembershipChanges),
             NewestSnapshot = map.NewestSnapshot + MaxUnknownSnapshots,
@@ -338,6 +357,12 @@ public sealed class MonitorRecoveryPlan
         if (secret.Owner == SecretStore.Monitors)
         {
             return HasDiskKeys;
+        }
+
+        // The name of a service is never given to another owner.
+        if (ServiceKeyOwner.Find(secret.Owner) is not null)
+        {
+            return true;
         }
 
         if (!SecretHandler.HasOwner(Map, secret))
