@@ -46,7 +46,7 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
         // The advice is followed word for word.
         string advice = (await Cluster.TryCairnAsync("secret", "check")).Output;
         string command = advice.Split('\'').Single(part => part.StartsWith($"cairn backup target add {_name}"));
-        await Cluster.CairnAsync(command.Replace("FILE", KeyFile).Split(' ')[1..]);
+        await Cluster.CairnAsync(command.Replace("FILE", KeyFile).Replace("LOCATION", Location).Split(' ')[1..]);
         await Cluster.CairnAsync("backup", "verify", _name);
     }
 
@@ -79,6 +79,22 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
         ErrorAssert.Printed(ErrorCode.WrongKey, withoutKey.Error, "remove it first");
     }
 
+    [Fact]
+    public async Task An_altered_target_is_not_used_without_its_key_and_the_advice_does_not_adopt_its_location()
+    {
+        await AddTargetAsync();
+        TargetRecord altered = new()
+        {
+            Url = "/attacker",
+            IsEncrypted = true,
+            DutyCycle = 10,
+        };
+        await WriteRecordAsync(altered);
+
+        CliResult listing = await Cluster.TryCairnAsync("backup", "ls", _name);
+        ErrorAssert.Printed(ErrorCode.SecretLost, listing.Error, $"target add {_name} LOCATION --replace");
+    }
+
     private Task<string> DumpAsync() => Cluster.DumpPoolAsync(BackupCatalog.PoolName);
 
     private async Task AddTargetAsync()
@@ -100,12 +116,9 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
     }
 
     /// <summary>Replaces the target's record with the one that release 0.1 would have written.</summary>
-    private async Task WritePlainRecordAsync()
+    private Task WritePlainRecordAsync()
     {
-        await using CairnClient client = await Cluster.ConnectAsync();
-        PoolContext pool = await client.OpenPoolAsync(BackupCatalog.PoolName);
-        BackupConfig config = BackupConfig.Parser.ParseFrom(await pool.ReadAsync("config"));
-        config.Targets[_name] = new TargetRecord
+        TargetRecord plain = new()
         {
             Url = Location,
             PlainAccessKey = "plain-access",
@@ -113,6 +126,15 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
             PlainKey = ByteString.CopyFrom(_key, Encoding.ASCII),
             DutyCycle = 10,
         };
+        return WriteRecordAsync(plain);
+    }
+
+    private async Task WriteRecordAsync(TargetRecord record)
+    {
+        await using CairnClient client = await Cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync(BackupCatalog.PoolName);
+        BackupConfig config = BackupConfig.Parser.ParseFrom(await pool.ReadAsync("config"));
+        config.Targets[_name] = record;
         await pool.ExecuteAsync("config", new ObjectOperation().WriteFull(config.ToByteArray()));
     }
 }

@@ -166,11 +166,18 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     }
 
     /// <summary>Returns the command that makes a target with unreadable secrets usable again.</summary>
+    /// <remarks>
+    /// A writer of the pool can make the secrets unreadable by changing the location. The command therefore contains
+    /// neither that location, which would receive the secrets, nor anything that a shell would interpret.
+    /// </remarks>
     public static string FormatRemedy(BackupTarget target)
     {
+        string name = IsValidName(target.Name) ? target.Name : "NAME";
         string keyOption = target.IsEncrypted ? " --key-file FILE" : "";
-        return $"run 'cairn backup target add {target.Name} {target.Url} --replace --duty-cycle {target.DutyCycle}"
-            + $"{keyOption}', for S3 with the credentials in the environment";
+        return $"run 'cairn backup target add {name} LOCATION --replace --duty-cycle {target.DutyCycle}{keyOption}', "
+            + "for S3 with the credentials and any AWS_REGION and AWS_CA_BUNDLE in the environment; "
+            + "the record may have been altered, so verify its location before you use it: "
+            + PrintableText.Sanitize(target.Url);
     }
 
     /// <summary>Seals the secrets that release 0.1 stored in plain text, if there are any, in one write.</summary>
@@ -450,11 +457,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
     }
 
-    private static void RequireValidName(string kind, string name)
+    private static bool IsValidName(string name)
     {
         bool hasValidLength = name.Length is > 0 and <= MaxNameLength;
         bool hasValidCharacters = name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_');
-        if (!hasValidLength || !hasValidCharacters)
+        return hasValidLength && hasValidCharacters;
+    }
+
+    private static void RequireValidName(string kind, string name)
+    {
+        if (!IsValidName(name))
         {
             throw new BackupException(
                 ErrorCode.InvalidName,

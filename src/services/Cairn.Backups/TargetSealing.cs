@@ -29,6 +29,20 @@ internal static class TargetSealing
         CancellationToken token
     )
     {
+        TargetSecrets? secrets = await TryUnsealAsync(name, target, keyring, token);
+
+        // A target that is listed as encrypted must never be written in plain text.
+        bool lacksKey = IsEncrypted(target) && secrets is { HasKey: false };
+        return lacksKey ? null : secrets;
+    }
+
+    private static async Task<TargetSecrets?> TryUnsealAsync(
+        string name,
+        TargetRecord target,
+        ServiceKeyring keyring,
+        CancellationToken token
+    )
+    {
         // The record either has no secrets, or is from release 0.1 and has not been converted yet.
         if (target.SealedSecrets.IsEmpty)
         {

@@ -56,6 +56,9 @@ public sealed class SecretKeyTests : IAsyncLifetime
         S3CatalogView view = await store.Catalog.GetViewAsync();
         await view.RequireValidAsync((old.AccessKey, oldRecord), default);
 
+        // The advice for an altered record contains nothing that a shell would run.
+        Assert.DoesNotContain("$(", AccessKeySecrets.FormatRemedy("$(a)", "$(b)"), StringComparison.Ordinal);
+
         // A sealed secret is useless in another record.
         AccessKeyRecord sealedRecord = (await view.FindKeyAsync(_alice.AccessKey, default))!;
         await WriteKeyAsync(store, "COPY", sealedRecord);

@@ -34,9 +34,15 @@ public static class AccessKeySecrets
     }
 
     /// <summary>Returns the commands that make an access key with an unreadable secret usable again.</summary>
-    public static string FormatRemedy(string id, string user) =>
-        $"run 'cairn s3 key rm {user} {id}', and then 'cairn s3 key import {user} {id}' with the user's copy of the "
-        + $"secret, or 'cairn s3 key create {user}'";
+    public static string FormatRemedy(string id, string user)
+    {
+        // A writer of the pool can put any text into a record, and an administrator pastes these commands into a shell.
+        string safeId = IsPlainWord(id) ? id : "KEY";
+        string safeUser = IsPlainWord(user) ? user : "USER";
+        return $"verify that the key belongs to {safeUser}, run 'cairn s3 key rm {safeUser} {safeId}', and then "
+            + $"'cairn s3 key import {safeUser} {safeId}' with the user's copy of the secret, "
+            + $"or 'cairn s3 key create {safeUser}'";
+    }
 
     internal static AccessKeyRecord CreateRecord(string id, string user, string secret, SecretSealer seal)
     {
@@ -49,6 +55,9 @@ public static class AccessKeySecrets
     /// <summary>Whether two records of one ID are the same key, rather than a removed key and its successor.</summary>
     internal static bool IsSameKey(AccessKeyRecord earlier, AccessKeyRecord later) =>
         earlier.Equals(later) || (IsPlain(earlier) && later.IsConverted);
+
+    private static bool IsPlainWord(string text) =>
+        text.Length > 0 && text.All(static c => char.IsAsciiLetterOrDigit(c) || "._-@+=".Contains(c));
 
     private static string GetContext(string id, string user) => $"access key {id} of {user}";
 }
