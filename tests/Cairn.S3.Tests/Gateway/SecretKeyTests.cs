@@ -90,6 +90,7 @@ public sealed class SecretKeyTests : IAsyncLifetime
 
         string backup = Path.Combine(_cluster.DataDirectory, "backup");
         CliResult backedUp = await _cluster.TryCairnAsync("mon", "backup", backup, "--id", "app");
+        Assert.Equal(1, backedUp.ExitCode);
         Assert.Contains("service.s3", backedUp.Error, StringComparison.Ordinal);
         await Assert.ThrowsAsync<InvalidOperationException>(() => _cluster.RecoverMonitorAsync("restore", backup));
     }
@@ -117,7 +118,7 @@ public sealed class SecretKeyTests : IAsyncLifetime
         await _admin.S3.RemoveKeyAsync("alice", later.AccessKey);
         await _admin.S3.RemoveKeyAsync("alice", _alice.AccessKey);
         await _admin.S3.AddKeyAsync("alice", (_alice.AccessKey, _alice.SecretKey));
-        await _cluster.CairnAsync("secret", "check");
+        Assert.Equal("[]", (await _cluster.CairnAsync("secret", "check", "--format", "json")).Trim());
         Assert.Equal(HttpStatusCode.OK, await SendAsync(gateway, _alice));
         Assert.False(await IsLossReportedAsync());
     }

@@ -120,7 +120,7 @@ public sealed class MonitorAdmin
             );
         }
 
-        return new MonitorBackup(reply.Epoch, reply.File.Memory);
+        return new MonitorBackup(reply.Epoch, reply.File.Memory, IsComplete: reply.OmittedServiceKeys.Count == 0);
     }
 
     /// <summary>Converts both "mon.a" and "a" to "a".</summary>

@@ -48,4 +48,5 @@ public sealed record MonitorStatus(
 );
 
 /// <summary>A backup of the monitors' state, which <c>cairn-mon restore</c> accepts.</summary>
-public sealed record MonitorBackup(uint Epoch, ReadOnlyMemory<byte> Content);
+/// <param name="IsComplete">False if it lacks a service key that the caller may not read.</param>
+public sealed record MonitorBackup(uint Epoch, ReadOnlyMemory<byte> Content, bool IsComplete);

@@ -117,6 +117,7 @@ internal static class MonitorCommands
         }
 
         MonitorBackup backup = await cli.Admin.Monitors.BackUpAsync(file, cli.Token);
+        cli.HasFailed = !backup.IsComplete;
         string size = FormatBytes(backup.Content.Length);
         await cli.Output.WriteLineAsync($"backed up the monitor state at epoch {backup.Epoch} to {file} ({size})");
     }
@@ -125,6 +126,7 @@ internal static class MonitorCommands
     {
         await using Stream output = new StandardOutput();
         MonitorBackup backup = await cli.Admin.Monitors.BackUpAsync(path: null, cli.Token);
+        cli.HasFailed = !backup.IsComplete;
         await output.WriteAsync(backup.Content, cli.Token);
     }
 
