@@ -1,7 +1,9 @@
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Stats;
@@ -178,6 +180,15 @@ public sealed class ServiceHealthTests
     [InlineData("", ServiceKind.Nbd, false)]
     public void A_service_can_register_with_its_usual_capabilities(string caps, ServiceKind kind, bool isAllowed) =>
         Assert.Equal(isAllowed, ServicePolicy.CanRegister(MonCaps.Parse(caps), kind));
+
+    [Fact]
+    public void A_crash_report_loses_its_unknown_fields()
+    {
+        byte[] field15 = [0x7a, 3, 1, 2, 3];
+        CrashReport report = CrashReport.Parser.ParseFrom(field15);
+
+        Assert.Equal(0, CrashReportStore.ApplyLimits(report).CalculateSize());
+    }
 
     private void AddClient(string entity)
     {

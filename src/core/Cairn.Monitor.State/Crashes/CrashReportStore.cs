@@ -24,15 +24,21 @@ public sealed record CrashReportStore
     /// <summary>Returns a copy of the report, truncated to the size limits.</summary>
     public static CrashReport ApplyLimits(CrashReport report)
     {
-        CrashReport limited = report.Clone();
-        limited.Id = Truncate(report.Id, MaxReasonLength);
-        limited.Version = Truncate(report.Version, MaxReasonLength);
-        limited.Reason = Truncate(report.Reason, MaxReasonLength);
-        limited.Stack = Truncate(report.Stack, MaxStackLength);
-        limited.Program = ServicePolicy.SanitizeName(report.Program);
-        limited.Host = ServicePolicy.SanitizeName(report.Host);
+        // A clone would keep the unknown fields, which have no limit.
+        CrashReport limited = new()
+        {
+            Id = Truncate(report.Id, MaxReasonLength),
+            Daemon = Truncate(report.Daemon, MaxReasonLength),
+            UnixMs = report.UnixMs,
+            Version = Truncate(report.Version, MaxReasonLength),
+            Reason = Truncate(report.Reason, MaxReasonLength),
+            Stack = Truncate(report.Stack, MaxStackLength),
+            CrashCount = report.CrashCount,
+            Archived = report.Archived,
+            Program = ServicePolicy.SanitizeName(report.Program),
+            Host = ServicePolicy.SanitizeName(report.Host),
+        };
 
-        limited.Log.Clear();
         foreach (string line in report.Log.TakeLast(MaxLines))
         {
             limited.Log.Add(Truncate(line, MaxLineLength));
