@@ -172,7 +172,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A gateway, console, backup service or NBD server is down"
+          summary: "A gateway, console or backup service is down"
           command: "cairn health detail; cairn service ls"
       - alert: CairnGatewayError
         expr: (ceph_health_detail{name="GATEWAY_ERROR"} == 1) unless on (cluster, name) cairn_health_muted

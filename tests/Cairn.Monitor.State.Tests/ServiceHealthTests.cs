@@ -23,6 +23,7 @@ public sealed class ServiceHealthTests
         "BACKUP_SERVICE_DOWN",
         "DAEMON_METRICS_UNAVAILABLE",
         "GATEWAY_ERROR",
+        "RECENT_CRASH",
         "SERVICE_CERTIFICATE_EXPIRING",
         "SERVICE_DOWN",
     ];
@@ -190,12 +191,37 @@ public sealed class ServiceHealthTests
         Assert.Equal(0, CrashReportStore.ApplyLimits(report).CalculateSize());
     }
 
-    private void AddClient(string entity)
+    [Fact]
+    public void An_nbd_unit_is_not_expected_to_return()
+    {
+        Register("client.s3", new() { Kind = ServiceKind.Nbd, IsPermanent = true }, new());
+        Advance(PastTimeoutMs);
+
+        Assert.Empty(Services);
+    }
+
+    [Theory]
+    [InlineData("allow r", false)]
+    [InlineData("profile viewer", false)]
+    [InlineData("allow rx", true)]
+    public void Only_a_trusted_client_can_raise_warnings(string caps, bool isTrusted)
+    {
+        AddClient("client.a", caps);
+        Report("client.a", ServiceKind.Nbd, new() { ClientCertificateExpiryUnixMs = 1, MetricsProblem = "run this" });
+        CrashReport crash = new() { Id = "1", Daemon = "client.a" };
+        _world.Apply(new Change { Crash = crash });
+
+        string[] warnings = ["DAEMON_METRICS_UNAVAILABLE", "RECENT_CRASH", "SERVICE_CERTIFICATE_EXPIRING"];
+        string[] expected = isTrusted ? warnings : [];
+        Assert.Equal(expected, Evaluate());
+    }
+
+    private void AddClient(string entity, string caps = "allow rx")
     {
         AuthAdd add = new()
         {
             Entity = entity,
-            Caps = new() { Mon = "allow rx" },
+            Caps = new() { Mon = caps },
         };
         _world.Command(new() { AuthAdd = add });
     }

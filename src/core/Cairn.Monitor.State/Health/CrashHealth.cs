@@ -1,6 +1,7 @@
 using Cairn.Common;
 using Cairn.Maps.Records;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Services;
 
 namespace Cairn.Monitor.State.Health;
 
@@ -20,7 +21,8 @@ internal static class CrashHealth
         SortedSet<string> daemons = new(StringComparer.Ordinal);
         foreach (CrashReport report in input.State.Crashes.Reports)
         {
-            if (!report.Archived && input.NowUnixMs - report.UnixMs < RecentMs)
+            bool isRecent = !report.Archived && input.NowUnixMs - report.UnixMs < RecentMs;
+            if (isRecent && IsTrusted(input, report))
             {
                 detail.Add(FormatCrashDetail(report));
                 daemons.Add(report.Daemon);
@@ -30,6 +32,12 @@ internal static class CrashHealth
         checks.AddIfAny("RECENT_CRASH", HealthSeverity.HealthWarn, detail, _ =>
             $"{string.Join(", ", daemons)} crashed recently"
         );
+    }
+
+    private static bool IsTrusted(HealthInput input, CrashReport report)
+    {
+        bool isFromClient = report.Daemon.StartsWith("client.", StringComparison.Ordinal);
+        return !isFromClient || ServicePolicy.CanAffectHealth(input.Map, report.Daemon);
     }
 
     private static string FormatCrashDetail(CrashReport report)

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
@@ -87,4 +88,11 @@ public sealed record HealthInput(
 
     /// <summary>Returns the latest reports of the OSDs that are up, in order of OSD ID.</summary>
     internal IEnumerable<OsdStat> GetUpOsdStats() => Stats.Osds.Where(stat => Map.IsUp(new OsdId(stat.Osd)));
+
+    /// <summary>Returns the services whose condition is known, and can raise health warnings.</summary>
+    internal IEnumerable<ServiceReport> GetTrustedServiceReports()
+    {
+        IReadOnlyList<ServiceReport> services = Stats.Services.List(State.Services);
+        return services.Where(s => s.Condition is not null && ServicePolicy.CanAffectHealth(Map, s.Instance.Entity));
+    }
 }

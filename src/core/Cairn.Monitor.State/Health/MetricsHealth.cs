@@ -27,9 +27,9 @@ internal static class MetricsHealth
             }
         }
 
-        foreach (ServiceReport service in input.Stats.Services.List(input.State.Services))
+        foreach (ServiceReport service in input.GetTrustedServiceReports())
         {
-            if (service.Condition is not null && service.Condition.MetricsProblem.Length > 0)
+            if (service.Condition.MetricsProblem.Length > 0)
             {
                 findings.Add(Describe(service));
             }

@@ -22,7 +22,7 @@ internal static class ServiceHealth
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         IReadOnlyList<ServiceReport> services = input.Stats.Services.List(input.State.Services);
-        ServiceReport[] reporting = [.. services.Where(static service => service.Condition is not null)];
+        ServiceReport[] reporting = [.. input.GetTrustedServiceReports()];
 
         CheckDown(services, checks);
         CheckCertificates(reporting, input.NowUnixMs, checks);

@@ -1,5 +1,6 @@
 using System.IO.Hashing;
 using System.Text;
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Stats;
 
@@ -40,7 +41,7 @@ public static class ServicePolicy
             Host = SanitizeName(claimed.Host),
             Addresses = { claimed.Addresses.Take(MaxAddresses).Select(SanitizeName) },
             Version = SanitizeName(claimed.Version),
-            IsPermanent = claimed.IsPermanent,
+            IsPermanent = claimed.IsPermanent && StartsAtBoot(claimed.Kind),
         };
 
         string location = string.Join('\n', [instance.Host, .. instance.Addresses]);
@@ -64,7 +65,21 @@ public static class ServicePolicy
         $"{entity} already has {ServiceRegistry.MaxInstancesPerClient} registered services; "
         + "give each host a client of its own, or run 'cairn service rm --down'";
 
+    /// <summary>
+    /// Whether what a client reports can raise a health warning. It can if the client is an administrator, a service
+    /// or a host of volumes. Tenants and viewers can register services too, but must not affect the cluster's health.
+    /// </summary>
+    internal static bool CanAffectHealth(OsdMap map, string client)
+    {
+        MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, client).Mon);
+        return caps.IsService || caps.Has(Role.Gateway | Role.VolumeHost | Role.VolumeHostIssuer);
+    }
+
     internal static string SanitizeName(string text) => Sanitize(text, MaxNameLength);
+
+    /// <summary>The unit of an NBD server is started on demand, so it does not return after a power failure.</summary>
+    private static bool StartsAtBoot(ServiceKind kind) =>
+        kind is ServiceKind.S3 or ServiceKind.Web or ServiceKind.Backup;
 
     private static string SanitizeSentence(string text) => Sanitize(text, MaxSentenceLength);
 
