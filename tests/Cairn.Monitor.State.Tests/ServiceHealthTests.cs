@@ -216,6 +216,36 @@ public sealed class ServiceHealthTests
         Assert.Equal(expected, Evaluate());
     }
 
+    [Fact]
+    public void A_backup_service_has_a_minute_to_restart()
+    {
+        AddClient(ClientCaps.BackupService);
+        string id = Report(ClientCaps.BackupService, ServiceKind.Backup, new());
+        Advance(1);
+
+        _world.Apply(new Change { ServiceStopped = id });
+        Advance(1);
+        Assert.Empty(Evaluate());
+
+        Advance(ServiceTracker.TimeoutMs);
+        Assert.Equal(["BACKUP_SERVICE_DOWN"], Evaluate());
+    }
+
+    [Fact]
+    public void The_changes_of_each_client_are_limited_after_a_burst()
+    {
+        ServiceTracker tracker = _stats.Services;
+        for (int i = 0; i < ServiceTracker.MaxChangeBurst; i++)
+        {
+            Assert.True(tracker.TryAdmitChange("client.a", 0));
+        }
+
+        Assert.False(tracker.TryAdmitChange("client.a", 0));
+        Assert.True(tracker.TryAdmitChange("client.b", 0));
+        Assert.True(tracker.TryAdmitChange("client.a", ServiceTracker.ChangeIntervalMs));
+        Assert.False(tracker.TryAdmitChange("client.a", ServiceTracker.ChangeIntervalMs));
+    }
+
     private void AddClient(string entity, string caps = "allow rx")
     {
         AuthAdd add = new()
@@ -260,7 +290,10 @@ public sealed class ServiceHealthTests
 
     private string[] Evaluate(long leaderForMs = PastTimeoutMs)
     {
-        HealthInput input = new(_world.State, _world.Map, [], _stats, ["a"], ["a"], 3, leaderForMs);
+        HealthInput input = new(_world.State, _world.Map, [], _stats, ["a"], ["a"], 3, leaderForMs)
+        {
+            StatsNowMs = _nowMs,
+        };
         return [.. HealthEvaluator.Evaluate(input).Checks.Select(static check => check.Code).Intersect(Codes).Order()];
     }
 }

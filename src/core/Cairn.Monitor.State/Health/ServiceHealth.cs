@@ -105,7 +105,7 @@ internal static class ServiceHealth
     private static void CheckBackups(ServiceReport[] services, HealthCheckCollector checks)
     {
         // Every process of the backup service reports on all policies, so the same problem can appear several times.
-        IEnumerable<ServiceReport> backupServices = services.Where(static s => IsBackupService(s.Instance));
+        var backupServices = services.Where(static s => ServicePolicy.IsRunningBackupService(s.Instance));
         string[] problems = [.. backupServices.SelectMany(static service => service.Condition.Problems).Distinct()];
 
         checks.AddIfAny("BACKUP_FAILING", HealthSeverity.HealthWarn, problems, static _ =>
@@ -118,8 +118,10 @@ internal static class ServiceHealth
     {
         bool isSetUp = input.Map.Auth.ContainsKey(ClientCaps.BackupService);
         bool hasHadTimeToReport = input.LeaderForMs > ServiceTracker.TimeoutMs;
-        bool isRunning = input.State.Services.All.Any(static i => IsBackupService(i) && i.DownSinceUnixMs == 0);
-        if (!isSetUp || !hasHadTimeToReport || isRunning)
+        bool isRunning = input.State.Services.All.Any(ServicePolicy.IsRunningBackupService);
+        bool mayBeRestarting = input.Stats.Services.HasRecentBackupReport(input.StatsNowMs);
+        bool isMissing = !isRunning && !mayBeRestarting;
+        if (!isSetUp || !hasHadTimeToReport || !isMissing)
         {
             return;
         }
@@ -135,7 +137,4 @@ internal static class ServiceHealth
             [advice]
         );
     }
-
-    private static bool IsBackupService(ServiceInstance instance) =>
-        instance.Kind == ServiceKind.Backup && instance.Entity == ClientCaps.BackupService;
 }

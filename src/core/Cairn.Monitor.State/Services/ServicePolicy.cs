@@ -75,6 +75,9 @@ public static class ServicePolicy
         return caps.IsService || caps.Has(Role.Gateway | Role.VolumeHost | Role.VolumeHostIssuer);
     }
 
+    internal static bool IsRunningBackupService(ServiceInstance instance) =>
+        instance is { Kind: ServiceKind.Backup, DownSinceUnixMs: 0 } && instance.Entity == ClientCaps.BackupService;
+
     internal static string SanitizeName(string text) => Sanitize(text, MaxNameLength);
 
     /// <summary>The unit of an NBD server is started on demand, so it does not return after a power failure.</summary>

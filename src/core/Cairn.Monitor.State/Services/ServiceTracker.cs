@@ -14,9 +14,43 @@ public sealed class ServiceTracker
     /// <summary>A service that has not reported for this long is considered dead.</summary>
     public const long TimeoutMs = 60_000;
 
+    /// <summary>A client can make this many changes at once, which lets all of its services stop and start.</summary>
+    public const int MaxChangeBurst = 2 * ServiceRegistry.MaxInstancesPerClient;
+
+    /// <summary>After a burst, a client can make one change in this time.</summary>
+    public const long ChangeIntervalMs = 1000;
+
     private readonly Dictionary<string, Contact> _contacts = new(StringComparer.Ordinal);
 
-    public void Clear() => _contacts.Clear();
+    /// <summary>The time at which each client that has made changes can make a whole burst again.</summary>
+    private readonly Dictionary<string, long> _burstRefilledAtMs = new(StringComparer.Ordinal);
+
+    /// <summary>The time of the last report of any backup service, which outlasts its registration.</summary>
+    private long? _backupReportedAtMs;
+
+    public void Clear()
+    {
+        _contacts.Clear();
+        _burstRefilledAtMs.Clear();
+        _backupReportedAtMs = null;
+    }
+
+    /// <summary>Counts a client's change of the registry, unless the client has made too many recently.</summary>
+    public bool TryAdmitChange(string client, long nowMs)
+    {
+        long refilledAtMs = Math.Max(nowMs, _burstRefilledAtMs.GetValueOrDefault(client)) + ChangeIntervalMs;
+        if (refilledAtMs - nowMs > MaxChangeBurst * ChangeIntervalMs)
+        {
+            return false;
+        }
+
+        _burstRefilledAtMs[client] = refilledAtMs;
+        return true;
+    }
+
+    /// <summary>Whether a backup service has reported within the timeout, even if it has stopped since.</summary>
+    public bool HasRecentBackupReport(long nowMs) =>
+        _backupReportedAtMs is not null && nowMs - _backupReportedAtMs.Value <= TimeoutMs;
 
     /// <summary>Records the report of a registered instance.</summary>
     public void Record(string id, ServiceCondition condition, long nowMs) =>
@@ -40,11 +74,17 @@ public sealed class ServiceTracker
     public IReadOnlyList<Change> FindSilent(ServiceRegistry registry, OsdMap map, long nowMs)
     {
         ForgetUnregistered(registry);
+        ForgetRefilledBursts(nowMs);
 
         List<Change> changes = [];
         foreach (ServiceInstance instance in registry.All)
         {
             _contacts.TryAdd(instance.Id, new Contact(nowMs, Condition: null));
+            if (ServicePolicy.IsRunningBackupService(instance))
+            {
+                _backupReportedAtMs = Math.Max(_backupReportedAtMs ?? 0, _contacts[instance.Id].AtMs);
+            }
+
             if (NeedsChange(instance, map, nowMs))
             {
                 changes.Add(new Change { ServiceSilent = instance.Id });
@@ -63,6 +103,15 @@ public sealed class ServiceTracker
         }
 
         return nowMs - _contacts[instance.Id].AtMs > TimeoutMs;
+    }
+
+    private void ForgetRefilledBursts(long nowMs)
+    {
+        string[] refilled = [.. _burstRefilledAtMs.Keys.Where(client => _burstRefilledAtMs[client] <= nowMs)];
+        foreach (string client in refilled)
+        {
+            _burstRefilledAtMs.Remove(client);
+        }
     }
 
     private void ForgetUnregistered(ServiceRegistry registry)

@@ -105,6 +105,15 @@ internal sealed class LeaderState(TimeProvider time)
         }
     }
 
+    /// <inheritdoc cref="ServiceTracker.TryAdmitChange"/>
+    public bool TryAdmitServiceChange(string client)
+    {
+        lock (_gate)
+        {
+            return _stats.Services.TryAdmitChange(client, SampleClockMs());
+        }
+    }
+
     /// <inheritdoc cref="ServiceTracker.FindSilent"/>
     public IReadOnlyList<Change> FindSilentServices(ServiceRegistry registry, OsdMap map)
     {

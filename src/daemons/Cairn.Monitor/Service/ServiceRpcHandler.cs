@@ -21,7 +21,7 @@ internal sealed class ServiceRpcHandler(
 )
 {
     /// <summary>Records a report. It enters the Raft log only if the registration is missing or outdated.</summary>
-    /// <exception cref="RpcException">FailedPrecondition if the client has too many services.</exception>
+    /// <exception cref="RpcException">FailedPrecondition if the client has too many services or changes.</exception>
     public async Task<ServiceReply> RegisterAsync(
         EntityName client,
         ServiceReport report,
@@ -40,7 +40,7 @@ internal sealed class ServiceRpcHandler(
         {
             // An instance that was down must not look silent again while this change is being committed.
             leaderState.RecordServiceReport(instance.Id, condition);
-            await ProposeAsync(new Change { ServiceStarted = instance }, cancellationToken);
+            await ProposeAsync(client, new Change { ServiceStarted = instance }, cancellationToken);
         }
 
         leaderState.RecordServiceReport(instance.Id, condition);
@@ -57,7 +57,7 @@ internal sealed class ServiceRpcHandler(
     )
     {
         ServiceInstance instance = ServicePolicy.Identify(client.ToString(), claimed);
-        await ProposeAsync(new Change { ServiceStopped = instance.Id }, cancellationToken);
+        await ProposeAsync(client, new Change { ServiceStopped = instance.Id }, cancellationToken);
         return new ServiceReply();
     }
 
@@ -71,8 +71,13 @@ internal sealed class ServiceRpcHandler(
 
     private static RpcException CreateRefusal(string reason) => new(new Status(StatusCode.FailedPrecondition, reason));
 
-    private async Task ProposeAsync(Change change, CancellationToken cancellationToken)
+    private async Task ProposeAsync(EntityName client, Change change, CancellationToken cancellationToken)
     {
+        if (!leaderState.TryAdmitServiceChange(client.ToString()))
+        {
+            throw CreateRefusal($"the services of {client} have started and stopped too often; try again later");
+        }
+
         ChangeResult result = await proposer.ProposeAsync(change, cancellationToken);
         if (result.Status != CommandStatus.Ok)
         {
