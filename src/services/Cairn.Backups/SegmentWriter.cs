@@ -33,6 +33,9 @@ internal sealed class SegmentWriter(
 
     public bool IsOrdered => false;
 
+    /// <summary>A pack that no index refers to is only garbage.</summary>
+    public bool CanAbandonWrites => true;
+
     /// <param name="listDrafts">Lists the segments in ascending order.</param>
     public Task<CopyTotals> CopyAsync(
         Volume snapshot,

@@ -81,6 +81,26 @@ public sealed class CopyEngineTests
         );
 
     [Fact]
+    public void A_failure_ends_a_blocked_read_and_a_blocked_write_that_can_be_abandoned() =>
+        Simulate(async world =>
+        {
+            TimeProvider time = world.Process.Time;
+            TimeSpan outage = TimeSpan.FromMinutes(1);
+            BatchReader blockedRead = (_, token) => Task.Delay(outage, time, token);
+            ExtentBatch unread = new([new VolumeExtent(0, Block, IsData: true)]) { Read = blockedRead };
+            ExtentBatch unwritten = ExtentBatch.FromZeros(Block, Block);
+            ExtentBatch failing = ExtentBatch.FromZeros(2 * Block, Block);
+            ExtentBatch[] batches = [unread, unwritten, failing];
+            ExtentSource source = new(3 * Block, Window: 3, _ => batches.ToAsyncEnumerable());
+            FailingSink sink = new(failing.Offset, outage, time);
+            long start = time.GetTimestamp();
+
+            await Assert.ThrowsAsync<IOException>(() => new CopyEngine().RunAsync(source, sink, default));
+
+            Assert.True(time.GetElapsedTime(start) < outage);
+        });
+
+    [Fact]
     public void Overlapping_batches_are_applied_in_order_and_no_offset_is_complete_before_the_end() =>
         Simulate(async world =>
         {
@@ -236,6 +256,19 @@ public sealed class CopyEngineTests
 
     private static void AssertSucceeded(Task copying) =>
         Assert.True(copying.IsCompletedSuccessfully, $"{copying.Exception}");
+
+    /// <summary>Fails the write at one offset, and delays all others.</summary>
+    private sealed class FailingSink(long failingOffset, TimeSpan delay, TimeProvider time) : IExtentSink
+    {
+        public bool IsOrdered => false;
+
+        public bool CanAbandonWrites => true;
+
+        public Task WriteAsync(ExtentBatch batch, CancellationToken token) =>
+            batch.Offset == failingOffset ? throw new IOException("full") : Task.Delay(delay, time, token);
+
+        public Task CompleteAsync(long size, CancellationToken token) => Task.CompletedTask;
+    }
 
     private sealed class Recorder : List<CopyProgress>, IProgress<CopyProgress>
     {

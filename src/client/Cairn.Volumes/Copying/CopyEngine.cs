@@ -44,8 +44,8 @@ internal sealed class CopyEngine(IProgress<CopyProgress>? progress = null, Pacer
 
     /// <summary>The state of one copy.</summary>
     /// <param name="stopping">
-    /// Is canceled by the first failure and by the caller. It ends the listing and the pacer's pauses. Reads and writes
-    /// get only the caller's token, so that a failure abandons no request.
+    /// Is canceled by the first failure and by the caller. It ends the listing, the pacer's pauses and the reads. It
+    /// ends writes only if the sink allows that; see <see cref="IExtentSink.CanAbandonWrites"/>.
     /// </param>
     private sealed class Run(
         CopyEngine engine,
@@ -139,7 +139,7 @@ internal sealed class CopyEngine(IProgress<CopyProgress>? progress = null, Pacer
             byte[] buffer = ArrayPool<byte>.Shared.Rent(length);
             Memory<byte> data = buffer.AsMemory(0, length);
 
-            await engine.Pacer.RunAsync(() => read(data, token), stopping.Token).NoContext();
+            await engine.Pacer.RunAsync(() => read(data, stopping.Token), stopping.Token).NoContext();
             await WriteAsync(batch with { Data = data }, predecessor).NoContext();
 
             // The buffer is not returned in a finally block, because a failed or canceled request may still use it.
@@ -151,7 +151,8 @@ internal sealed class CopyEngine(IProgress<CopyProgress>? progress = null, Pacer
             // A predecessor that has failed has stopped the copy, so an ordered sink never skips a batch.
             await predecessor.NoContext();
             stopping.Token.ThrowIfCancellationRequested();
-            await sink.WriteAsync(batch, token).NoContext();
+            CancellationToken writeToken = sink.CanAbandonWrites ? stopping.Token : token;
+            await sink.WriteAsync(batch, writeToken).NoContext();
         }
 
         private LinkedListNode<long> AddUnfinished(ExtentBatch batch)

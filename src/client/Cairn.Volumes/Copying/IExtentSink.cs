@@ -9,6 +9,12 @@ internal interface IExtentSink
     /// </summary>
     bool IsOrdered { get; }
 
+    /// <summary>
+    /// Whether the failure of another batch cancels the writes in progress. That is wrong if the caller undoes a failed
+    /// copy, and an abandoned write could take effect after that.
+    /// </summary>
+    bool CanAbandonWrites => false;
+
     /// <summary>Stores a batch. If the task succeeds, the sink must no longer use the batch's data.</summary>
     Task WriteAsync(ExtentBatch batch, CancellationToken token);
 

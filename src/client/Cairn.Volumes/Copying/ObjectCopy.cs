@@ -43,6 +43,9 @@ internal sealed class ObjectCopy(
     {
         public bool IsOrdered => false;
 
+        /// <summary>Only the wait for the pacer is canceled. A step that has begun runs to its end.</summary>
+        public bool CanAbandonWrites => true;
+
         public Task WriteAsync(ExtentBatch batch, CancellationToken token) =>
             pacer.RunAsync(() => copyObject(layout.GetObjectNumber(batch.Offset)), token);
 

@@ -111,7 +111,7 @@ internal static class SnapshotSource
         }
     }
 
-    private static Task ReadAsync(
+    private static async Task ReadAsync(
         Volume snapshot,
         IReadOnlyList<VolumeExtent> extents,
         Memory<byte> buffer,
@@ -129,24 +129,34 @@ internal static class SnapshotSource
         }
 
         // Each reader takes the next extent when it is free, so one slow read does not hold up the others.
+        using CancellationTokenSource stopping = CancellationTokenSource.CreateLinkedTokenSource(token);
         Task[] readers = new Task[Math.Min(concurrency, pending.Count)];
         for (int i = 0; i < readers.Length; i++)
         {
-            readers[i] = ReadPendingAsync(snapshot, pending, token);
+            readers[i] = ReadPendingAsync(snapshot, pending, stopping);
         }
 
-        return Task.WhenAll(readers);
+        await Task.WhenAll(readers).NoContext();
     }
 
+    /// <param name="stopping">Is canceled if a read fails, which ends the other readers of the batch.</param>
     private static async Task ReadPendingAsync(
         Volume snapshot,
         ConcurrentQueue<PendingRead> pending,
-        CancellationToken token
+        CancellationTokenSource stopping
     )
     {
-        while (pending.TryDequeue(out PendingRead read))
+        try
         {
-            await ReadExactlyAsync(snapshot, read.Offset, read.Buffer, token).NoContext();
+            while (pending.TryDequeue(out PendingRead read))
+            {
+                await ReadExactlyAsync(snapshot, read.Offset, read.Buffer, stopping.Token).NoContext();
+            }
+        }
+        catch
+        {
+            await stopping.CancelNoContext();
+            throw;
         }
     }
 
