@@ -178,7 +178,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
             confirmations++;
             if (long.IsPow2(confirmations))
             {
-                await QueryObjectAsync(number, isRetry: true).NoContext();
+                await QueryObjectAsync(number, isRetry: true).WaitAsync(cancellationToken).NoContext();
             }
         }
     }
