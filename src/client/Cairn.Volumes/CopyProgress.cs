@@ -4,7 +4,10 @@ namespace Cairn.Volumes;
 /// The progress of an operation that copies a volume's content. Its reports are not concurrent, and the receiver must
 /// not block.
 /// </summary>
-/// <param name="DataBytes">The bytes of data that the operation has copied so far. Holes do not count.</param>
+/// <param name="DataBytes">
+/// The bytes of data that the operation has copied so far. Holes count only if they are written as zeros, as to a pipe
+/// or a device. The import of a raw image counts all of its input, including the zeros that it does not store.
+/// </param>
 /// <param name="CompletedOffset">
 /// The offset below which everything has been copied, from 0 to <paramref name="Size"/>. It starts again for each pass
 /// over the volume, such as a round of a move. While a diff is imported, it stays 0 until the end.
