@@ -231,6 +231,11 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
         (await admin.GetAsync("volumes")).Expect(OK, "vms/db");
         Assert.Equal("team/mine", (string)(await owner.GetAsync("volumes")).Body.AsArray().Single()!["path"]!);
         Assert.Equal(0, (long)(await owner.GetAsync("volume-usage")).Body.AsArray().Single()!["used_bytes"]!);
+
+        // An administrator's queries are usually shared, and the console itself has no access to the OSDs.
+        var usage = (await admin.GetAsync("volume-usage")).Body.AsArray();
+        Assert.Equal(0, (long)usage.Single(static row => (string)row!["path"]! == "team/mine")!["used_bytes"]!);
+        Assert.Equal(0, (long)(await admin.GetAsync("volume-space?path=team/mine")).Body["used_bytes"]!);
     }
 
     [Fact]

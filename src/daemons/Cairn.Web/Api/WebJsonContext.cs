@@ -44,6 +44,7 @@ namespace Cairn.Web.Api;
 [JsonSerializable(typeof(SessionInfo))]
 [JsonSerializable(typeof(TroubledPgs))]
 [JsonSerializable(typeof(VolumeDetail))]
+[JsonSerializable(typeof(VolumeSpaceDetail))]
 internal sealed partial class WebJsonContext : JsonSerializerContext;
 
 /// <param name="Code">A code from docs/errors.md.</param>

@@ -54,7 +54,8 @@ internal static class QueryCatalog
         Define("options", "List the options", ListOptionsAsync),
         Define("log text type", "Search the cluster log; the type is command, health or osd", SearchLogAsync),
         Define("volumes", "List the volumes", ListVolumesAsync),
-        Define("volume-usage", "List the space that each volume uses, with its snapshots", ListVolumeUsageAsync),
+        Define("volume-usage", "List the space that each volume uses", ListVolumeUsageAsync, isShared: false),
+        Define("volume-space path", "Show the space of a volume and its snapshots", GetSpaceAsync, isShared: false),
         Define("volume path", "Show a volume with its users and snapshots", GetVolumeAsync),
         Define("trash", "List the volumes in the trash", ListTrashAsync),
         Define("backups", "List the backup targets and policies, and their status", GetBackupsAsync, isShared: false),
@@ -196,23 +197,36 @@ internal static class QueryCatalog
     }
 
     /// <summary>
+    /// Gets the space that a volume and its snapshots use. The console itself has no access to the OSDs, so this is not
+    /// part of the shared description of the volume.
+    /// </summary>
+    private static async Task<VolumeSpaceDetail> GetSpaceAsync(QueryContext context)
+    {
+        VolumePath path = ParsePath(context.Values[0]);
+        VolumeReport report = await context.Admin.Volumes.GetAsync(path, countSpace: true, context.Token);
+        IEnumerable<SnapshotSpaceRow> snapshots = report.Snapshots!.Select(static entry =>
+            new SnapshotSpaceRow(entry.Snapshot.Label, entry.UsedBytes)
+        );
+        return new VolumeSpaceDetail(report.UsedBytes, [.. snapshots]);
+    }
+
+    /// <summary>
     /// Describes the volume whose path is the query's parameter, with its users, schedule and snapshots.
     /// </summary>
     private static async Task<VolumeDetail> GetVolumeAsync(QueryContext context)
     {
         VolumePath path = ParsePath(context.Values[0]);
-        VolumeReport report = await context.Admin.Volumes.GetAsync(path, countSpace: true, context.Token);
+        VolumeReport report = await context.Admin.Volumes.GetAsync(path, countSpace: false, context.Token);
 
         VolumeInfo volume = report.Volume;
         string state = report.GetState(context.Time.GetUtcNow());
 
         // The schedule and the snapshots are null only in the reports of a listing.
         string[] schedule = [.. report.Schedule!.Select(static rule => $"{rule}")];
-        SnapshotRow[] snapshots = [.. report.Snapshots!.Select(static entry => ToRow(entry.Snapshot, entry.UsedBytes))];
+        SnapshotRow[] snapshots = [.. report.Snapshots!.Select(static entry => ToRow(entry.Snapshot))];
         return new VolumeDetail(
             $"{volume}",
             volume.Size,
-            report.UsedBytes,
             volume.Created,
             state,
             Severities.OfVolume(report),
@@ -225,8 +239,8 @@ internal static class QueryCatalog
         );
     }
 
-    private static SnapshotRow ToRow(VolumeSnapshot snapshot, long? usedBytes) =>
-        new(snapshot.Label, snapshot.Created, snapshot.Volume.Size, usedBytes, snapshot.IsScheduled, snapshot.Clones);
+    private static SnapshotRow ToRow(VolumeSnapshot snapshot) =>
+        new(snapshot.Label, snapshot.Created, snapshot.Volume.Size, snapshot.IsScheduled, snapshot.Clones);
 
     /// <summary>
     /// Lists the volumes that can be restored from the trash of each pool that the caller can access.
@@ -333,10 +347,13 @@ internal sealed record VolumeRow(string Path, long Size, string State, Severity 
 /// <param name="UsedBytes">Null if the OSDs do not know it at the moment.</param>
 internal sealed record VolumeUsageRow(string Path, long? UsedBytes);
 
+internal sealed record VolumeSpaceDetail(long? UsedBytes, IReadOnlyList<SnapshotSpaceRow> Snapshots);
+
+internal sealed record SnapshotSpaceRow(string Label, long? UsedBytes);
+
 internal sealed record VolumeDetail(
     string Path,
     long Size,
-    long? UsedBytes,
     DateTimeOffset Created,
     string State,
     Severity Severity,
@@ -348,14 +365,7 @@ internal sealed record VolumeDetail(
     IReadOnlyList<SnapshotRow> Snapshots
 );
 
-internal sealed record SnapshotRow(
-    string Label,
-    DateTimeOffset Created,
-    long Size,
-    long? UsedBytes,
-    bool IsScheduled,
-    int Clones
-)
+internal sealed record SnapshotRow(string Label, DateTimeOffset Created, long Size, bool IsScheduled, int Clones)
 {
     /// <summary>Whether the next backup or mirroring pass needs the snapshot.</summary>
     public bool IsForBackup => VolumeReport.IsBackupSnapshot(Label);

@@ -15,16 +15,20 @@ const COLUMNS: Column<Snapshot>[] = [
   { title: "Kept", value: describeRetention },
   { title: "Clones", value: (snapshot) => snapshot.clones },
   bytesColumn("Size", (snapshot) => snapshot.size),
-  usedColumn((snapshot) => snapshot.used_bytes),
 ];
 
 interface SnapshotsCardProps {
   volumePath: string;
   volume: Api["VolumeDetail"];
+  space?: Api["VolumeSpaceDetail"];
 }
 
 /** Lists the snapshots of a volume, the latest first, below their timeline. */
-export function SnapshotsCard({ volumePath, volume }: SnapshotsCardProps) {
+export function SnapshotsCard({ volumePath, volume, space }: SnapshotsCardProps) {
+  const usage = space?.snapshots ?? [];
+  const usedBytesByLabel = new Map(usage.map((snapshot) => [snapshot.label, snapshot.used_bytes]));
+  const columns = [...COLUMNS, usedColumn<Snapshot>((snapshot) => usedBytesByLabel.get(snapshot.label))];
+
   function renderActions(selected: Snapshot[]) {
     const eachSnapshot = selected.map((snapshot) => ({ snapshot: `${volumePath}@${snapshot.label}` }));
     const isMultiple = selected.length > 1;
@@ -49,7 +53,7 @@ export function SnapshotsCard({ volumePath, volume }: SnapshotsCardProps) {
       <Table
         name="snapshots"
         rows={volume.snapshots.toReversed()}
-        columns={COLUMNS}
+        columns={columns}
         actions={renderActions}
         emptyText="The volume has no snapshots."
       />

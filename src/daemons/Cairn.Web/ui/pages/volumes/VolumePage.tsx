@@ -29,6 +29,7 @@ interface VolumePageProps {
 /** Shows one volume with its users, its snapshots and its backups. */
 export function VolumePage({ volumePath }: VolumePageProps) {
   const query = useQuery("/api/volume", { path: volumePath });
+  const space = useQuery("/api/volume-space", { path: volumePath }).data;
   const load = useQuery("/api/load").data?.volumes.find((row) => row.name === volumePath);
 
   const actions = (
@@ -42,9 +43,9 @@ export function VolumePage({ volumePath }: VolumePageProps) {
       <Loaded query={query}>
         {(volume) => (
           <>
-            <FactsCard volume={volume} load={load} />
+            <FactsCard volume={volume} load={load} space={space} />
             <UsersCard {...volume} />
-            <SnapshotsCard volumePath={volumePath} volume={volume} />
+            <SnapshotsCard volumePath={volumePath} volume={volume} space={space} />
             <VolumeBackups volumePath={volumePath} />
           </>
         )}
@@ -57,15 +58,16 @@ interface FactsCardProps {
   volume: Api["VolumeDetail"];
   /** Undefined if the volume has no I/O. */
   load?: Api["LoadRow"];
+  space?: Api["VolumeSpaceDetail"];
 }
 
-function FactsCard({ volume, load }: FactsCardProps) {
+function FactsCard({ volume, load, space }: FactsCardProps) {
   const { operations_per_second: operationLimit, bytes_per_second: throughputLimit } = volume.limits;
   const labels = Object.entries(volume.labels).map(([key, value]) => `${key}=${value}`);
   const facts = {
     State: <Badge text={volume.state} tone={SEVERITY_TONES[volume.severity]} />,
     Size: formatBytes(volume.size),
-    "Used, with snapshots": formatUsedBytes(volume.used_bytes),
+    "Used, with snapshots": formatUsedBytes(space?.used_bytes),
     Created: formatTime(volume.created),
     "Cloned from": volume.parent,
     Reads: describeIo(load?.reads),
