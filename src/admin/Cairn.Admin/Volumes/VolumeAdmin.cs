@@ -20,7 +20,7 @@ public sealed class VolumeAdmin
     /// <summary>How long to wait for the usage of a pool whose I/O is blocked. A full pool still answers.</summary>
     private static readonly TimeSpan BlockedUsageTimeout = TimeSpan.FromSeconds(1);
 
-    private static readonly TimeSpan CloneScanTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan ScanTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
     /// The <see cref="VolumeMoveOptions.QuotaDelay"/> for a pool with a quota. It is longer than the largest
@@ -548,13 +548,20 @@ public sealed class VolumeAdmin
     private async Task<long> GetBytesToMoveAsync(VolumePool pool, VolumeReport source, CancellationToken token)
     {
         long usedBytes = source.UsedBytes ?? 0;
-        if (source.Volume.CloneDepth == 0 || !source.IsReadable)
+        bool isUsageKnown = source.UsedBytes is not null;
+        if (!isUsageKnown)
+        {
+            _monitors.Notify($"cannot check whether the snapshots of {source.Volume} fit: their usage is unknown");
+        }
+
+        // A move flattens a clone, and only a scan shows how much of its parent's data the clone still reads.
+        bool needsScan = !isUsageKnown || source.Volume.CloneDepth > 0;
+        if (!needsScan || !source.IsReadable)
         {
             return usedBytes;
         }
 
-        // A move flattens a clone, and only a scan shows how much of its parent's data the clone still reads.
-        using TimeoutSource limit = new(CloneScanTimeout, _monitors.Time, token);
+        using TimeoutSource limit = new(ScanTimeout, _monitors.Time, token);
         try
         {
             long snapshotBytes = usedBytes - (source.WrittenBytes ?? 0);
@@ -562,7 +569,7 @@ public sealed class VolumeAdmin
         }
         catch (Exception e) when (IsFailureOrTimeout(e, token))
         {
-            _monitors.Notify($"cannot check whether the data that {source.Volume} shares with its parent fits");
+            _monitors.Notify($"cannot check whether all data of {source.Volume} fits");
             return usedBytes;
         }
     }
