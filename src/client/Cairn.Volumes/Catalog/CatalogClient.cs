@@ -296,8 +296,9 @@ internal sealed class CatalogClient
 
     /// <summary>
     /// Sends a command in this client's name, and repeats it for as long as the reason for its refusal allows.
+    /// Unlike <see cref="SendAsync"/>, it leaves <see cref="WaitForLeasesAsync"/> to the caller.
     /// </summary>
-    private async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
+    public async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
         command.Client = new VolumeClientInfo
         {

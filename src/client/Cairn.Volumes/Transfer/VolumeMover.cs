@@ -419,7 +419,7 @@ internal sealed class VolumeMover(
     private async Task<VolumeInfo?> TrySwitchAsync()
     {
         VolumeMovePace pause = new(_pace) { Paused = true, EndsReadLeases = true };
-        VolumeReply paused = await SetPaceAsync(pause).NoContext();
+        VolumeReply paused = await pool.Catalog.SendWithRetryAsync(CreatePaceCommand(pause), token).NoContext();
 
         // All I/O of the volume waits during the pause, so the last round is given only a limited time.
         Task copying = CopyLastChangesAsync(paused);
@@ -449,9 +449,13 @@ internal sealed class VolumeMover(
     /// <param name="paused">The reply to the command that has paused the volume's clients.</param>
     private async Task CopyLastChangesAsync(VolumeReply paused)
     {
+        // Read leases must expire before the commit. They do so during the copy, which keeps the pause short.
+        Task leasesExpired = pool.Catalog.WaitForLeasesAsync(paused, token);
+
         // The content is final only once every PG enforces the pause.
         await pool.WaitForFenceAsync(paused, Timeout.InfiniteTimeSpan, token).NoContext();
         await CatchUpAsync().NoContext();
+        await leasesExpired.NoContext();
     }
 
     /// <summary>Replaces the source by the copy with a single command, and returns the moved volume.</summary>
@@ -483,16 +487,16 @@ internal sealed class VolumeMover(
         return SetPaceAsync(_pace);
     }
 
-    private Task<VolumeReply> SetPaceAsync(VolumeMovePace pace)
-    {
-        VolumeCommand command = new()
+    private Task<VolumeReply> SetPaceAsync(VolumeMovePace pace) =>
+        pool.Catalog.SendAsync(CreatePaceCommand(pace), token);
+
+    private VolumeCommand CreatePaceCommand(VolumeMovePace pace) =>
+        new()
         {
-            Volumes = { into.GetTarget(options.NewName ?? source.Name) },
+            Volumes = { pool.GetTarget(source), into.GetTarget(options.NewName ?? source.Name) },
             Handle = pacer.Number,
             MovePace = pace,
         };
-        return pool.SendAsync(source, command, token);
-    }
 
     private Task<VolumeReply> SendStepAsync(VolumeMoveStep step) =>
         into.SendAsync(copy.Info, new VolumeCommand { MoveStep = step }, token);
