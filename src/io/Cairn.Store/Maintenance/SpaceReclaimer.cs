@@ -13,6 +13,9 @@ internal sealed class SpaceReclaimer : IDisposable
     /// </summary>
     private const int GarbageStepsPerSegment = 64;
 
+    /// <summary>Writes may be waiting for the cleaner, so usage gets only one step for this many segments.</summary>
+    private const int SegmentsPerUsageStep = 8;
+
     private const long NotIdle = -1;
 
     private readonly EngineContext _engine;
@@ -30,6 +33,8 @@ internal sealed class SpaceReclaimer : IDisposable
     /// The last transaction when the disk was found idle, or <see cref="NotIdle"/> if it has been used since.
     /// </summary>
     private long _idleSequence = NotIdle;
+
+    private int _stepsSinceUsageStep;
 
     public SpaceReclaimer(EngineContext engine, Action wakeCheckpointer)
     {
@@ -153,6 +158,13 @@ internal sealed class SpaceReclaimer : IDisposable
             return;
         }
 
+        _stepsSinceUsageStep++;
+        if (ShouldClean && _stepsSinceUsageStep < SegmentsPerUsageStep)
+        {
+            return;
+        }
+
+        _stepsSinceUsageStep = 0;
         _usage.RunStep();
         _engine.CleanerPacer.RemoveLimit();
     }
