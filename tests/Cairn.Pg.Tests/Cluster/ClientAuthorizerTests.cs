@@ -2,8 +2,10 @@ using System.Collections.Immutable;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
 using Cairn.Pg.Clients;
 
 namespace Cairn.Pg.Tests.Cluster;
@@ -96,6 +98,21 @@ public sealed class ClientAuthorizerTests
             refused ? OpStatus.Blocklisted : null,
             ClientAuthorizer.Authorize(_map, Backup, Read(1, "o"))?.Status
         );
+    }
+
+    [Theory]
+    [InlineData(0ul, true)]
+    [InlineData(7ul, false)]
+    public void A_volume_host_gets_the_usage_only_if_the_volume_itself_is_published(ulong snapshot, bool isAllowed)
+    {
+        Grant("profile volume-host");
+        Cairn.Maps.Wire.Publication publication = new() { Entity = "client.backup", Snapshot = snapshot };
+        NamespaceState state = new(new NamespaceId(1, "volume:a")) { Publications = [publication] };
+        _map = _map.WithNamespace(state, new Epoch(1));
+
+        OsdOp usage = Operation(1, null, new ListUsageOp(new UsageQuery("volume:a", IsPrefix: false)));
+        Assert.Equal(isAllowed, ClientAuthorizer.Authorize(_map, Backup, usage) is null);
+        Assert.Null(ClientAuthorizer.Authorize(_map, Backup, Operation(1, null, new FindObjectsOp("volume:a", ["o"]))));
     }
 
     private void Grant(string caps) =>

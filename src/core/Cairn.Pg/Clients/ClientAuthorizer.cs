@@ -214,8 +214,8 @@ public static class ClientAuthorizer
             return isPublishedWritable && !HasRollback(op);
         }
 
-        // A PG operation reveals only which objects exist, so the publication of any snapshot allows it.
-        if (op.Object is null)
+        // Except for the usage, a PG operation reveals only which objects exist, so any publication allows it.
+        if (op.Object is null && op.Steps[0] is not ListUsageOp)
         {
             return HasAnyPublication(state, entity);
         }
