@@ -371,6 +371,7 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         await pool.WriteFullAsync(probe, "before"u8.ToArray());
         await cluster.WaitForCleanAsync();
 
+        Assert.Equal(name == "clone", (await volumePool.GetAsync(name)).IsClone);
         await volume.DiscardAsync(0, volume.Size);
         for (long group = 0; group < volume.Size; group += 128 << 20)
         {
