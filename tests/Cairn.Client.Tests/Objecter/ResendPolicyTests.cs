@@ -1,4 +1,5 @@
 using Cairn.Client.Objecter;
+using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
@@ -32,6 +33,50 @@ public sealed class ResendPolicyTests
     {
         Assert.False(ShouldResend(OpState.Dropped, droppedBy: 12));
         Assert.True(ShouldResend(OpState.Dropped, droppedBy: 11));
+    }
+
+    [Fact]
+    public void A_new_map_that_resends_a_write_also_resends_the_read_behind_it_but_no_notification()
+    {
+        PendingOp write = CreateSentOp(new WriteFullOp(default), previous: null);
+        PendingOp notify = CreateSentOp(new NotifyOp(default, TimeoutMs: 1), write);
+        PendingOp read = CreateSentOp(new StatOp(), notify);
+        Assert.False(ResendPolicy.ShouldResend(read, CreateTarget(1), CreateTarget(1), isGap: false, Next));
+
+        write.SentEpoch = Next;
+        Assert.False(ResendPolicy.ShouldResend(notify, CreateTarget(1), CreateTarget(1), isGap: false, Next));
+        Assert.True(ResendPolicy.ShouldResend(read, CreateTarget(1), CreateTarget(1), isGap: false, Next));
+    }
+
+    /// <summary>The map has no OSDs, so an operation that is sent again waits for the next map.</summary>
+    [Fact]
+    public void A_returned_write_is_resent_with_the_read_behind_it_but_no_notification()
+    {
+        PendingOp write = CreateSentOp(new WriteFullOp(default), previous: null);
+        PendingOp notify = CreateSentOp(new NotifyOp(default, TimeoutMs: 1), write);
+        PendingOp read = CreateSentOp(new StatOp(), notify);
+        OsdMap map = new() { Fsid = Guid.Empty, Crush = CrushMap.CreateDefault() };
+        OpSender sender = new(clientId: 1, ops: null!, sessions: null!, batcher: null!);
+
+        sender.SendWithFollowingReads(map, write);
+
+        Assert.Equal(OpState.Sent, notify.State);
+        Assert.Equal(OpState.WaitingForMap, read.State);
+    }
+
+    private static PendingOp CreateSentOp(ObjectOp step, PendingOp? previous)
+    {
+        PendingOp op = new(1, new ObjectId(1, "", "o"), null, [step], static _ => "")
+        {
+            State = OpState.Sent,
+            SentEpoch = Sent,
+            Session = new OsdSession(null!, new OsdId(0), default, new Epoch(1)),
+            Target = CreateTarget(1),
+            Previous = previous,
+            Predecessor = previous is null ? 0ul : 1ul,
+        };
+        previous?.Next = op;
+        return op;
     }
 
     private static bool ShouldResend(

@@ -80,8 +80,7 @@ internal sealed class ObjectOpOrder
 
             // A PG keeps no record of reads. If it drops this read, the same predecessor makes it drop what follows.
             // A notification is left out, because it may wait for much longer than the PG remembers its predecessor.
-            bool waitsForClients = (earlier.Traits & StepTraits.WaitsForClients) != 0;
-            if (earlier.Predecessor != 0 && !waitsForClients)
+            if (earlier.Predecessor != 0 && !earlier.WaitsForClients)
             {
                 return earlier.Predecessor;
             }

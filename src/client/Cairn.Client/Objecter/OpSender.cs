@@ -66,7 +66,11 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
 
         for (PendingOp? next = op.Next; next is { IsWrite: false }; next = next.Next)
         {
-            Send(map, next);
+            // A second copy of a notification could be delivered again, so it is resent only once it has been returned.
+            if (!next.WaitsForClients)
+            {
+                Send(map, next);
+            }
         }
     }
 

@@ -81,6 +81,9 @@ internal sealed class PendingOp : IValueTaskSource<OpResponse>, IDisposable, ITh
     /// <summary>Whether it renews a lease. It then does not count against the budget, and has no timeout.</summary>
     public bool KeepsAlive => (Traits & StepTraits.KeepsAlive) != 0;
 
+    /// <summary>Whether it is a notification, which waits for other clients.</summary>
+    public bool WaitsForClients => (Traits & StepTraits.WaitsForClients) != 0;
+
     /// <summary>Whether the operation accesses a volume's data, or queries which of a volume's objects exist.</summary>
     public bool IsVolumeOp => VolumeNamespace.IsVolume(GetNamespace());
 

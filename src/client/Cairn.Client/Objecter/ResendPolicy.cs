@@ -38,8 +38,29 @@ internal static class ResendPolicy
             return true;
         }
 
-        // Within an interval, only a dropped operation is resent, and only with a newer map than it was sent with.
-        return CanResendDroppedOp(op, epoch) && epoch > op.SentEpoch;
+        // Within an interval, only an operation that is or may be dropped is resent, and only with a newer map.
+        bool mayBeDropped = CanResendDroppedOp(op, epoch) || IsReadBehindResentOp(op, epoch);
+        return mayBeDropped && epoch > op.SentEpoch;
+    }
+
+    /// <summary>
+    /// Whether a read depends on a write, and the operation before it has just been resent with this map. The OSD may
+    /// have dropped the read as well, and a new write could overtake it before the client has learned that.
+    /// </summary>
+    private static bool IsReadBehindResentOp(PendingOp op, Epoch epoch)
+    {
+        if (op.IsWrite || op.WaitsForClients || op.Predecessor == 0)
+        {
+            return false;
+        }
+
+        PendingOp? earlier = op.Previous;
+        while (earlier is { WaitsForClients: true })
+        {
+            earlier = earlier.Previous;
+        }
+
+        return earlier is not null && earlier.SentEpoch == epoch;
     }
 
     /// <summary>Whether an OSD dropped the operation, and we have since caught up with that OSD's map.</summary>
