@@ -32,8 +32,14 @@ internal sealed class GrpcReplySink(Credential peer, string host, CancellationTo
     /// <summary>The reply, or null if the PG dropped the operation because another OSD is now its primary.</summary>
     public Task<OperateReply?> Result => _result.Task;
 
+    /// <summary>Whether the operation was dropped without being executed. Valid once there is a result.</summary>
+    public bool WasDroppedUnexecuted { get; private set; }
+
     public bool Send(Frame frame, IDisposable? release = null)
     {
+        // A PG drops a write that it has executed only after its interval has ended, which takes a newer map.
+        WasDroppedUnexecuted = frame is OpRejectedFrame rejection && rejection.Epoch <= rejection.OpEpoch;
+
         OperateReply? result = frame is OsdOpReplyFrame reply ? OperationMessageCodec.EncodeReply(reply.Reply) : null;
         if (release is not null)
         {

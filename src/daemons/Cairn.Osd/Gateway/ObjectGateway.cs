@@ -70,9 +70,6 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
                 {
                     return reply;
                 }
-
-                // The PG may have executed the operation before it dropped it.
-                request.Op.Resent = true;
             }
             else if (map.GetOsd(primary) is { Up: true } state)
             {
@@ -274,6 +271,12 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         shard.Post(new ClientRequestWorkItem(clientRequest));
 
         OperateReply? result = await replySink.Result.WaitAsync(context.CancellationToken);
+        if (result is null && !replySink.WasDroppedUnexecuted)
+        {
+            // The next attempt, here or on another OSD, may be a second copy of a write that has been executed.
+            request.Op.Resent = true;
+        }
+
         if (result?.Reply is not null)
         {
             // The client has no map, so every reply carries the snapshot epoch. This OSD may know a newer one by now,
