@@ -3,6 +3,8 @@ using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Cairn.BackupService;
 using Cairn.Client;
+using Cairn.Control;
+using Cairn.Maps.Auth;
 
 namespace Cairn.Backups.Tests;
 
@@ -76,7 +78,10 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     {
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
         await using CairnClient client = await Cluster.ConnectAsync();
-        BackupCatalog catalog = new(client, await client.OpenPoolAsync(BackupCatalog.PoolName), TimeProvider.System);
+        PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName);
+        CairnClientOptions options = CairnClientOptions.FromFile(Cluster.ConfPath, "client.admin");
+        ServiceKeyring keyring = new(ServiceKeyOwner.Backup, () => new ServiceClient(options), TimeProvider.System);
+        BackupCatalog catalog = new(client, catalogPool, keyring, TimeProvider.System);
 
         BackupException refusal = await Assert.ThrowsAsync<BackupException>(() =>
             catalog.RemoveTargetAsync(_name, ListPoolsAfterReplacingTarget())
