@@ -204,9 +204,10 @@ internal static class QueryCatalog
     {
         VolumePath path = ParsePath(context.Values[0]);
         VolumeReport report = await context.Admin.Volumes.GetAsync(path, countSpace: true, context.Token);
-        IEnumerable<SnapshotSpaceRow> snapshots = report.Snapshots!.Select(static entry =>
-            new SnapshotSpaceRow(entry.Snapshot.Label, entry.UsedBytes)
-        );
+        IEnumerable<SnapshotSpaceRow> snapshots = report.Snapshots!.Select(static entry => new SnapshotSpaceRow(
+            entry.Snapshot.Label,
+            entry.UsedBytes
+        ));
         return new VolumeSpaceDetail(report.UsedBytes, [.. snapshots]);
     }
 
