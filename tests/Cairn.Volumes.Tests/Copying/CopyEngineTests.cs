@@ -84,20 +84,18 @@ public sealed class CopyEngineTests
     public void A_failure_ends_a_blocked_read_and_a_blocked_write_that_can_be_abandoned() =>
         Simulate(async world =>
         {
-            TimeProvider time = world.Process.Time;
-            TimeSpan outage = TimeSpan.FromMinutes(1);
-            BatchReader blockedRead = (_, token) => Task.Delay(outage, time, token);
+            Task outage = world.DelayAsync(60);
+            BatchReader blockedRead = (_, token) => outage.WaitAsync(token);
             ExtentBatch unread = new([new VolumeExtent(0, Block, IsData: true)]) { Read = blockedRead };
             ExtentBatch unwritten = ExtentBatch.FromZeros(Block, Block);
             ExtentBatch failing = ExtentBatch.FromZeros(2 * Block, Block);
             ExtentBatch[] batches = [unread, unwritten, failing];
             ExtentSource source = new(3 * Block, Window: 3, _ => batches.ToAsyncEnumerable());
-            FailingSink sink = new(failing.Offset, outage, time);
-            long start = time.GetTimestamp();
+            FailingSink sink = new(failing.Offset, outage);
 
             await Assert.ThrowsAsync<IOException>(() => new CopyEngine().RunAsync(source, sink, default));
 
-            Assert.True(time.GetElapsedTime(start) < outage);
+            Assert.False(outage.IsCompleted);
         });
 
     [Fact]
@@ -257,15 +255,22 @@ public sealed class CopyEngineTests
     private static void AssertSucceeded(Task copying) =>
         Assert.True(copying.IsCompletedSuccessfully, $"{copying.Exception}");
 
-    /// <summary>Fails the write at one offset, and delays all others.</summary>
-    private sealed class FailingSink(long failingOffset, TimeSpan delay, TimeProvider time) : IExtentSink
+    /// <summary>Fails the write at one offset, and blocks all others until an outage has ended.</summary>
+    private sealed class FailingSink(long failingOffset, Task outage) : IExtentSink
     {
         public bool IsOrdered => false;
 
         public bool CanAbandonWrites => true;
 
-        public Task WriteAsync(ExtentBatch batch, CancellationToken token) =>
-            batch.Offset == failingOffset ? throw new IOException("full") : Task.Delay(delay, time, token);
+        public Task WriteAsync(ExtentBatch batch, CancellationToken token)
+        {
+            if (batch.Offset == failingOffset)
+            {
+                throw new IOException("full");
+            }
+
+            return outage.WaitAsync(token);
+        }
 
         public Task CompleteAsync(long size, CancellationToken token) => Task.CompletedTask;
     }
