@@ -259,7 +259,7 @@ internal sealed class ShadowTreeBuilder
         _shadows[key] = id;
         _created.Add(shadow);
 
-        BuildShadowChooseArgs(original, shadow, originalIndexes);
+        AddShadowToWeightSets(original, shadow, originalIndexes);
         return shadow;
     }
 
@@ -324,34 +324,46 @@ internal sealed class ShadowTreeBuilder
     }
 
     /// <summary>
-    /// Adds a shadow bucket (the copy of a bucket for one device class) to each weight set (a table of alternative
-    /// weights) that has an entry for its original. Replacement ids are not carried over.
+    /// Gives a new shadow bucket an entry in each weight set (a table of alternative weights, by bucket) that has
+    /// weights for its original.
     /// </summary>
     /// <param name="original">The regular bucket.</param>
     /// <param name="shadow">Its new shadow bucket.</param>
     /// <param name="originalIndexes">
     /// For each item of the shadow bucket, the index of its counterpart in the original.
     /// </param>
-    private void BuildShadowChooseArgs(CrushBucket original, CrushBucket shadow, List<int> originalIndexes)
+    private void AddShadowToWeightSets(CrushBucket original, CrushBucket shadow, List<int> originalIndexes)
     {
-        foreach (long set in _map.ChooseArgs.Keys)
+        foreach (long setId in _map.ChooseArgs.Keys)
         {
-            ImmutableSortedDictionary<int, ChooseArg> args = _chooseArgs[set].Buckets;
-            if (!args.TryGetValue(original.Id, out ChooseArg? originalArg) || originalArg.WeightSet.IsEmpty)
+            ImmutableSortedDictionary<int, ChooseArg> entries = _chooseArgs[setId].Buckets;
+            if (entries.TryGetValue(original.Id, out ChooseArg? originalEntry) && !originalEntry.WeightSet.IsEmpty)
             {
-                continue;
+                ChooseArg shadowEntry = CreateShadowEntry(shadow, originalIndexes, originalEntry, entries);
+                _chooseArgs[setId] = new ChooseArgs(entries.SetItem(shadow.Id, shadowEntry));
             }
-
-            var weightSet = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
-            for (int position = 0; position < originalArg.WeightSet.Length; position++)
-            {
-                ImmutableArray<uint> originalWeights = originalArg.WeightSet[position];
-                weightSet.Add(GetShadowWeights(shadow, originalIndexes, originalWeights, args, position));
-            }
-
-            var shadowArg = new ChooseArg { WeightSet = weightSet.ToImmutable() };
-            _chooseArgs[set] = new ChooseArgs(args.SetItem(shadow.Id, shadowArg));
         }
+    }
+
+    /// <summary>
+    /// Returns a shadow bucket's entry in a weight set, with one list of weights for each replica position. The
+    /// original's <see cref="ChooseArg.Ids"/> are not carried over.
+    /// </summary>
+    private static ChooseArg CreateShadowEntry(
+        CrushBucket shadow,
+        List<int> originalIndexes,
+        ChooseArg originalEntry,
+        ImmutableSortedDictionary<int, ChooseArg> entries
+    )
+    {
+        var weightsByPosition = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
+        for (int position = 0; position < originalEntry.WeightSet.Length; position++)
+        {
+            ImmutableArray<uint> originalWeights = originalEntry.WeightSet[position];
+            weightsByPosition.Add(GetShadowWeights(shadow, originalIndexes, originalWeights, entries, position));
+        }
+
+        return new ChooseArg { WeightSet = weightsByPosition.ToImmutable() };
     }
 
     /// <summary>
@@ -362,7 +374,7 @@ internal sealed class ShadowTreeBuilder
         CrushBucket shadow,
         List<int> originalIndexes,
         ImmutableArray<uint> originalWeights,
-        ImmutableSortedDictionary<int, ChooseArg> args,
+        ImmutableSortedDictionary<int, ChooseArg> entries,
         int position
     )
     {
@@ -371,7 +383,7 @@ internal sealed class ShadowTreeBuilder
         {
             int item = shadow.Items[i].Id;
             bool isDevice = item >= 0;
-            uint weight = isDevice ? originalWeights[originalIndexes[i]] : SumWeights(args, item, position);
+            uint weight = isDevice ? originalWeights[originalIndexes[i]] : SumWeights(entries, item, position);
             weights.Add(weight);
         }
 
@@ -379,10 +391,10 @@ internal sealed class ShadowTreeBuilder
     }
 
     /// <summary>Returns the total of a bucket's weights at one position, or 0 if the set has none for it.</summary>
-    private static uint SumWeights(ImmutableSortedDictionary<int, ChooseArg> args, int bucket, int position)
+    private static uint SumWeights(ImmutableSortedDictionary<int, ChooseArg> entries, int bucket, int position)
     {
         uint sum = 0;
-        if (args.TryGetValue(bucket, out ChooseArg? arg) && position < arg.WeightSet.Length)
+        if (entries.TryGetValue(bucket, out ChooseArg? arg) && position < arg.WeightSet.Length)
         {
             foreach (uint weight in arg.WeightSet[position])
             {

@@ -149,29 +149,37 @@ public sealed class WeightSetEditor
     }
 
     /// <summary>
-    /// Copies an item's new weight into every weight set that has an entry for its bucket. A weight set is a table of
-    /// alternative weights, with one list per replica position.
+    /// Updates an item in every weight set that has an entry for its bucket, after its CRUSH weight has changed.
     /// </summary>
     internal void SetWeight(int bucket, int item, uint weight)
     {
         int index = _draft.Buckets[bucket].IndexOf(item);
         foreach ((long setId, ChooseArgs set) in _draft.ChooseArgs)
         {
-            if (!set.Buckets.TryGetValue(bucket, out ChooseArg? arg))
+            if (set.Buckets.TryGetValue(bucket, out ChooseArg? entry))
             {
-                continue;
+                SetChooseArg(setId, bucket, WithResetWeight(set, entry, index, item, crushWeight: weight));
             }
-
-            var weightSet = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
-            for (int position = 0; position < arg.WeightSet.Length; position++)
-            {
-                // The weight of a child bucket in a set is the total of its own entry, if it has one.
-                uint weightInSet = FindTotalWeight(set, item, position) ?? weight;
-                weightSet.Add(arg.WeightSet[position].SetItem(index, weightInSet));
-            }
-
-            SetChooseArg(setId, bucket, arg with { WeightSet = weightSet.ToImmutable() });
         }
+    }
+
+    /// <summary>
+    /// Returns a bucket's entry with the item at an index reset at each replica position. An item that has weights of
+    /// its own in the set (a child bucket) gets their total. Any other item gets its CRUSH weight.
+    /// </summary>
+    private static ChooseArg WithResetWeight(ChooseArgs set, ChooseArg entry, int index, int item, uint crushWeight)
+    {
+        var weightsByPosition = ImmutableArray.CreateBuilder<ImmutableArray<uint>>();
+        for (int position = 0; position < entry.WeightSet.Length; position++)
+        {
+            uint weight = FindTotalWeight(set, item, position) ?? crushWeight;
+            weightsByPosition.Add(entry.WeightSet[position].SetItem(index, weight));
+        }
+
+        return entry with
+        {
+            WeightSet = weightsByPosition.ToImmutable(),
+        };
     }
 
     /// <summary>

@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Cairn.Crush.Mapping;
 
 public sealed partial class CrushMapper
@@ -39,11 +41,11 @@ public sealed partial class CrushMapper
     }
 
     /// <summary>
-    /// Finds an item for one replica, and stores it at <paramref name="position"/>. Each attempt is a pseudorandom
-    /// descent through the hierarchy from the top, which is the node <paramref name="start"/>. Attempts are repeated
-    /// until one yields a usable item that no earlier position has, or the tries run out.
+    /// Makes pseudorandom descents through the hierarchy below <paramref name="start"/> until one finds a usable item
+    /// that is not chosen yet, and stores that at <paramref name="position"/>. The number <paramref name="replica"/>
+    /// only varies the descents. <paramref name="leaves"/> receives a device below the item, if one is requested.
     /// </summary>
-    /// <returns>False if the replica cannot be placed.</returns>
+    /// <returns>False if the tries or the work limit ran out, or a descent reached a dead end.</returns>
     private bool TryChooseOne(
         scoped ref RuleContext context,
         int start,
@@ -54,54 +56,62 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        int nextStart = start;
-        int totalFailures = 0;
-        int failuresSinceTop = 0;
-
-        while (true)
+        var retry = new RetryState(StartNode: start, Failures: 0, FailuresSinceTop: 0);
+        do
         {
             // The attempt number is an input of the hash, so each failure leads to a different descent.
-            int attempt = replica + choice.AttemptOffset + totalFailures;
-            Descent descent = DescendFirstN(ref context, nextStart, choice.Type, attempt, failuresSinceTop, position);
+            int attempt = replica + choice.AttemptOffset + retry.Failures;
+            Descent descent = DescendFirstN(
+                ref context,
+                retry.StartNode,
+                choice.Type,
+                attempt,
+                retry.FailuresSinceTop,
+                position
+            );
             if (descent.Outcome is DescentOutcome.DeadEnd or DescentOutcome.OutOfWork)
             {
                 return false;
             }
 
-            // The attempt fails if it ended in an empty bucket, or its item is a duplicate or is not accepted.
-            bool isDuplicate = false;
-            if (descent.Outcome == DescentOutcome.Found)
+            // A descent that ended in an empty bucket has no item, and is retried like one whose item is rejected.
+            bool hasItem = descent.Outcome == DescentOutcome.Found;
+            bool isDuplicate = hasItem && chosen[..position].Contains(GetFoundItem(descent));
+            bool hasNewItem = hasItem && !isDuplicate;
+            if (hasNewItem && TryChooseLeafAndAccept(ref context, choice, descent, position, leaves))
             {
-                int item = _buckets.Items[descent.ItemIndex];
-                isDuplicate = chosen[..position].Contains(item);
-                if (!isDuplicate && TryChooseLeafAndAccept(ref context, choice, descent, position, leaves))
-                {
-                    chosen[position] = item;
-                    context.RecordTries(totalFailures);
-                    return true;
-                }
+                chosen[position] = GetFoundItem(descent);
+                context.RecordTries(retry.Failures);
+                return true;
             }
 
-            totalFailures++;
-            failuresSinceTop++;
+            retry = GetNextRetry(context, retry, top: start, failedNode: descent.LastNode, isDuplicate);
+        } while (retry.IsAllowed(choice.Tries));
 
-            // Maps with legacy settings retry a few times in the bucket in which the attempt failed.
-            int bucketSize = _buckets.Nodes[descent.LastNode].Size;
-            if (ShouldRetryInSameBucket(context, bucketSize, failuresSinceTop, isDuplicate))
-            {
-                nextStart = descent.LastNode;
-                continue;
-            }
+        return false;
+    }
 
-            // Otherwise the search begins at the top again, if tries are left.
-            if (totalFailures >= choice.Tries)
-            {
-                return false;
-            }
-
-            nextStart = start;
-            failuresSinceTop = 0;
+    /// <summary>
+    /// Counts a failed descent, and decides where the next one begins. That is the top, except that maps with legacy
+    /// settings first retry a few times in the bucket in which the descent failed.
+    /// </summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private RetryState GetNextRetry(
+        scoped in RuleContext context,
+        RetryState failed,
+        int top,
+        int failedNode,
+        bool isDuplicate
+    )
+    {
+        int failures = failed.Failures + 1;
+        int failuresSinceTop = failed.FailuresSinceTop + 1;
+        if (ShouldRetryInSameBucket(context, _buckets.Nodes[failedNode].Size, failuresSinceTop, isDuplicate))
+        {
+            return new RetryState(StartNode: failedNode, failures, failuresSinceTop);
         }
+
+        return new RetryState(StartNode: top, failures, FailuresSinceTop: 0);
     }
 
     /// <summary>
@@ -189,7 +199,7 @@ public sealed partial class CrushMapper
             return false;
         }
 
-        bool isOutDevice = choice.Type == DeviceType && context.IsOut(_buckets.Items[descent.ItemIndex]);
+        bool isOutDevice = choice.Type == DeviceType && context.IsOut(GetFoundItem(descent));
         return !isOutDevice;
     }
 
@@ -206,33 +216,27 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        int itemNode = _buckets.Children[descent.ItemIndex];
-        bool isDevice = itemNode < 0;
-        if (isDevice)
+        if (HasFoundDevice(descent))
         {
-            leaves[position] = _buckets.Items[descent.ItemIndex];
+            leaves[position] = GetFoundItem(descent);
             return true;
         }
 
-        // The item is a bucket, so a nested search chooses one device below it, directly into the leaves. With the
-        // Stable setting, that device does not depend on the position in the result.
-        int replica = context.Stable ? 0 : position;
-        var leafChoice = new ChooseParameters
+        // The item is a bucket, such as a host, so the same search runs again inside it, this time for one device.
+        var deviceChoice = new ChooseParameters
         {
             Wanted = 1,
             Type = DeviceType,
             Tries = choice.LeafTries,
             AttemptOffset = GetLeafAttemptOffset(context.VaryR, bucketAttempt: descent.Attempt),
         };
-        return TryChooseOne(
-            ref context,
-            start: itemNode,
-            leafChoice,
-            replica,
-            chosen: leaves,
-            position,
-            leaves: default
-        );
+
+        // The replica number is hashed. The Stable setting fixes it, so a bucket keeps its device at any position.
+        int replica = context.Stable ? 0 : position;
+
+        // What that search chooses is the leaf of this one. A device has nothing below it, so it needs no leaves.
+        int bucket = GetFoundBucketNode(descent);
+        return TryChooseOne(ref context, bucket, deviceChoice, replica, chosen: leaves, position, leaves: default);
     }
 
     /// <summary>
@@ -241,4 +245,14 @@ public sealed partial class CrushMapper
     /// </summary>
     private static int GetLeafAttemptOffset(int varyR, int bucketAttempt) =>
         varyR > 0 ? bucketAttempt >> (varyR - 1) : 0;
+
+    /// <summary>How far the search for one replica has come.</summary>
+    /// <param name="StartNode">The bucket in which the next descent begins.</param>
+    /// <param name="Failures">The number of descents that have failed.</param>
+    /// <param name="FailuresSinceTop">How many of them have failed since the search last began at the top.</param>
+    private readonly record struct RetryState(int StartNode, int Failures, int FailuresSinceTop)
+    {
+        /// <summary>Whether another descent may be made. The limit applies only to beginning at the top.</summary>
+        public bool IsAllowed(int maxTries) => FailuresSinceTop > 0 || Failures < maxTries;
+    }
 }

@@ -40,7 +40,17 @@ public sealed partial class CrushMapper
                     continue;
                 }
 
-                if (TryDecidePosition(ref context, start, choice, round, chosen, positions, position, leaves))
+                PositionOutcome outcome = AttemptPosition(
+                    ref context,
+                    start,
+                    choice,
+                    round,
+                    chosen,
+                    positions,
+                    position,
+                    leaves
+                );
+                if (outcome != PositionOutcome.RetryNextRound)
                 {
                     undecided--;
                 }
@@ -72,13 +82,11 @@ public sealed partial class CrushMapper
     }
 
     /// <summary>
-    /// Makes one attempt to fill a position: descends from the node <paramref name="start"/> to an item, and stores it
-    /// unless it is out (excluded from placement) or already chosen for one of <paramref name="allPositions"/>.
+    /// Makes one attempt to fill a position of <paramref name="chosen"/>. It descends through the hierarchy from
+    /// <paramref name="start"/> to an item, and stores that if it is usable and not yet in any of
+    /// <paramref name="allPositions"/>. <paramref name="leaves"/> receives a device below it, if one is requested.
     /// </summary>
-    /// <returns>
-    /// True if the position is decided: filled, or known to remain a hole. False if it is left to the next round.
-    /// </returns>
-    private bool TryDecidePosition(
+    private PositionOutcome AttemptPosition(
         scoped ref RuleContext context,
         int start,
         in ChooseParameters choice,
@@ -89,41 +97,53 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        int firstPosition = allPositions.Start.Value;
-        Descent descent = DescendIndep(ref context, start, choice, round, position, weightSetPosition: firstPosition);
-        if (descent.Outcome is DescentOutcome.EmptyBucket or DescentOutcome.OutOfWork)
-        {
-            return false;
-        }
+        // A map may have separate weights for each position. As in Ceph, all positions here use those of the first.
+        int weightSetPosition = allPositions.Start.Value;
+        Descent descent = DescendIndep(ref context, start, choice, round, position, weightSetPosition);
 
         // A descent that reached an invalid device, or missed the requested type, is never retried.
         if (descent.Outcome == DescentOutcome.DeadEnd)
         {
             MarkAsHole(position, chosen, leaves);
-            return true;
+            return PositionOutcome.Hole;
         }
 
-        int item = _buckets.Items[descent.ItemIndex];
-        bool isDuplicate = chosen[allPositions].Contains(item);
-        if (isDuplicate)
+        if (descent.Outcome != DescentOutcome.Found)
         {
-            return false;
+            return PositionOutcome.RetryNextRound;
         }
 
-        // If the rule asks for devices (leaves), a bucket is accepted only together with a device below it.
+        int item = GetFoundItem(descent);
+        bool isDuplicate = chosen[allPositions].Contains(item);
+        if (isDuplicate || !TryChooseLeafAndAcceptIndep(ref context, choice, descent, position, leaves))
+        {
+            return PositionOutcome.RetryNextRound;
+        }
+
+        chosen[position] = item;
+        return PositionOutcome.Filled;
+    }
+
+    /// <summary>
+    /// Checks the item that a descent found. If devices are requested, it first stores a device below the item. As in
+    /// Ceph, that device stays in <paramref name="leaves"/> even if the item is then rejected.
+    /// </summary>
+    /// <returns>False if no device was found below the item, or the item is a device that is out.</returns>
+    private bool TryChooseLeafAndAcceptIndep(
+        scoped ref RuleContext context,
+        in ChooseParameters choice,
+        in Descent descent,
+        int position,
+        scoped Span<int> leaves
+    )
+    {
         if (choice.ToLeaf && !TryChooseLeafIndep(ref context, choice, descent, position, leaves))
         {
             return false;
         }
 
-        bool isOutDevice = choice.Type == DeviceType && context.IsOut(item);
-        if (isOutDevice)
-        {
-            return false;
-        }
-
-        chosen[position] = item;
-        return true;
+        bool isOutDevice = choice.Type == DeviceType && context.IsOut(GetFoundItem(descent));
+        return !isOutDevice;
     }
 
     /// <summary>
@@ -190,27 +210,27 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        int itemNode = _buckets.Children[descent.ItemIndex];
-        bool isDevice = itemNode < 0;
-        if (isDevice)
+        if (HasFoundDevice(descent))
         {
-            leaves[position] = _buckets.Items[descent.ItemIndex];
+            leaves[position] = GetFoundItem(descent);
             return true;
         }
 
-        // The item is a bucket, so a nested search chooses one device below it. That search stores its result directly
-        // in this position of the leaves.
-        var leafChoice = new ChooseParameters
+        // The item is a bucket, such as a host, so the same search runs again inside it, this time for one device.
+        // Wanted and AttemptOffset only feed the hash, so that choosing this bucket again can yield another device.
+        var deviceChoice = new ChooseParameters
         {
             Wanted = choice.Wanted,
             Type = DeviceType,
             Tries = choice.LeafTries,
             AttemptOffset = descent.Attempt,
         };
+
+        // What that search chooses is the leaf of this one. A device has nothing below it, so it needs no leaves.
         ChooseIndep(
             ref context,
-            start: itemNode,
-            leafChoice,
+            start: GetFoundBucketNode(descent),
+            deviceChoice,
             chosen: leaves,
             firstPosition: position,
             endPosition: position + 1,
@@ -226,5 +246,15 @@ public sealed partial class CrushMapper
         {
             leaves[position] = CrushMap.NoItem;
         }
+    }
+
+    private enum PositionOutcome
+    {
+        Filled,
+
+        /// <summary>The position stays empty for good.</summary>
+        Hole,
+
+        RetryNextRound,
     }
 }

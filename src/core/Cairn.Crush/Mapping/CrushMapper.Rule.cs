@@ -189,6 +189,18 @@ public sealed partial class CrushMapper
         return isDevice ? DescentOutcome.DeadEnd : null;
     }
 
+    /// <summary>Returns the id of the item that a descent has found.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private int GetFoundItem(in Descent descent) => _buckets.Items[descent.ItemIndex];
+
+    /// <summary>Whether the item that a descent has found is a device rather than a bucket.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private bool HasFoundDevice(in Descent descent) => _buckets.Children[descent.ItemIndex] < 0;
+
+    /// <summary>Returns the node of the bucket that a descent has found.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private int GetFoundBucketNode(in Descent descent) => _buckets.Children[descent.ItemIndex];
+
     /// <summary>What to choose below a bucket, and how often to try.</summary>
     private readonly struct ChooseParameters
     {

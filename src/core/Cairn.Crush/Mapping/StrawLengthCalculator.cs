@@ -18,64 +18,45 @@ public static class StrawLengthCalculator
     /// <remarks>The arithmetic must match Ceph's exactly, including the flaws of calculation version 0.</remarks>
     public static uint[] Compute(int calcVersion, ReadOnlySpan<uint> weights)
     {
+        // An item without weight keeps the length 0.
         var lengths = new uint[weights.Length];
-        int[] order = GetAscendingOrder(weights);
-        bool isVersion0 = calcVersion == 0;
-
-        int itemsLeft = weights.Length;
-        double currentLength = 1.0;
-        double weightBelow = 0;
-        double previousWeight = 0;
-        for (int rank = 0; rank < order.Length; rank++)
+        int[] order = OrderItemsWithWeight(weights);
+        if (order.Length == 0)
         {
-            uint weight = weights[order[rank]];
-            if (weight == 0)
-            {
-                // An item without weight keeps the length 0. Version 0 still counts it among the items that are left.
-                if (calcVersion >= 1)
-                {
-                    itemsLeft--;
-                }
+            return lengths;
+        }
 
-                continue;
-            }
+        // Version 0 wrongly counts the items without weight too.
+        int itemCount = calcVersion >= 1 ? order.Length : weights.Length;
+        Straw straw = Straw.ForLightestItem(weights[order[0]], itemCount);
+        lengths[order[0]] = straw.FixedPointLength;
 
-            lengths[order[rank]] = (uint)(long)(currentLength * CrushWeight.One);
-            if (rank == order.Length - 1)
-            {
-                break;
-            }
-
-            uint nextWeight = weights[order[rank + 1]];
-
-            // Version 0 gives items of equal weight the same length, without updating the totals.
-            if (isVersion0 && nextWeight == weight)
-            {
-                continue;
-            }
-
-            // The total weight is added up in layers. The layer from the previous weight up to this one is shared by
-            // all items that are left.
-            weightBelow += (weight - previousWeight) * itemsLeft;
-
-            // Version 1 counts one item per step. Version 0 subtracts all items that have the next weight.
-            int finishedItems = isVersion0 ? CountEqualWeights(weights, order, rank + 1) : 1;
-            itemsLeft -= finishedItems;
-
-            currentLength *= GetGrowthFactor(weightBelow, weightStep: nextWeight - weight, itemsLeft);
-            previousWeight = weight;
+        for (int rank = 1; rank < order.Length; rank++)
+        {
+            int item = order[rank];
+            straw =
+                calcVersion == 0
+                    ? GrowInVersion0(straw, weights, order, rank)
+                    : straw.GrowTo(weights[item], finishedItems: 1);
+            lengths[item] = straw.FixedPointLength;
         }
 
         return lengths;
     }
 
-    /// <summary>Returns how much the remaining straws grow, so that the lighter items win only their share.</summary>
-    private static double GetGrowthFactor(double weightBelow, uint weightStep, int itemsLeft)
+    /// <summary>
+    /// Returns the straw of the item at a rank as version 0 computes it. Items of equal weight share one straw. At a
+    /// new weight, the items that have it are wrongly counted as finished, instead of the lighter ones.
+    /// </summary>
+    private static Straw GrowInVersion0(Straw previous, ReadOnlySpan<uint> weights, int[] order, int rank)
     {
-        // This product has 32 bits and may wrap around. Widening it would change the lengths.
-        double weightAbove = unchecked((uint)itemsLeft * weightStep);
-        double shareBelow = weightBelow / (weightBelow + weightAbove);
-        return Math.Pow(1.0 / shareBelow, 1.0 / itemsLeft);
+        uint weight = weights[order[rank]];
+        if (weight == previous.Weight)
+        {
+            return previous;
+        }
+
+        return previous.GrowTo(weight, finishedItems: CountEqualWeights(weights, order, rank));
     }
 
     /// <summary>Counts the items from a rank upward that have the same weight as the item at that rank.</summary>
@@ -91,10 +72,41 @@ public static class StrawLengthCalculator
         return end - firstRank;
     }
 
-    /// <summary>Returns the indexes of the items by ascending weight. Items of equal weight keep their order.</summary>
-    private static int[] GetAscendingOrder(ReadOnlySpan<uint> weights)
+    /// <summary>
+    /// Returns the indexes of the items whose weight is not zero, lightest first. Equal weights keep their order.
+    /// </summary>
+    private static int[] OrderItemsWithWeight(ReadOnlySpan<uint> weights)
     {
         uint[] copy = weights.ToArray();
-        return [.. Enumerable.Range(0, copy.Length).OrderBy(i => copy[i])];
+        return [.. Enumerable.Range(0, copy.Length).Where(i => copy[i] > 0).OrderBy(i => copy[i])];
+    }
+
+    /// <summary>The straw of one item, with the totals from which that of the next heavier item is derived.</summary>
+    /// <param name="Weight">The item's weight.</param>
+    /// <param name="Length">The straw's length, relative to that of the lightest item.</param>
+    /// <param name="ItemsLeft">The number of items from this one to the heaviest.</param>
+    /// <param name="WeightBelow">The total weight if no item were heavier than this one.</param>
+    private readonly record struct Straw(uint Weight, double Length, int ItemsLeft, double WeightBelow)
+    {
+        /// <summary>The length in 16.16 fixed point. The cast through long makes an overflow wrap around.</summary>
+        public uint FixedPointLength => (uint)(long)(Length * CrushWeight.One);
+
+        public static Straw ForLightestItem(uint weight, int itemCount) =>
+            new(weight, Length: 1.0, ItemsLeft: itemCount, WeightBelow: (double)weight * itemCount);
+
+        /// <summary>Returns the next item's straw, grown so that the lighter items win only their share.</summary>
+        public Straw GrowTo(uint nextWeight, int finishedItems)
+        {
+            int itemsLeft = ItemsLeft - finishedItems;
+            uint weightStep = nextWeight - Weight;
+
+            // This product has 32 bits and may wrap around. Widening it would change the lengths.
+            double weightAbove = unchecked((uint)itemsLeft * weightStep);
+            double shareBelow = WeightBelow / (WeightBelow + weightAbove);
+            double growth = Math.Pow(1.0 / shareBelow, 1.0 / itemsLeft);
+
+            double nextWeightBelow = WeightBelow + ((double)weightStep * itemsLeft);
+            return new Straw(nextWeight, Length * growth, itemsLeft, nextWeightBelow);
+        }
     }
 }

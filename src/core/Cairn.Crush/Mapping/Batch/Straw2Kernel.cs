@@ -19,7 +19,7 @@ internal static unsafe class Straw2Kernel
     private const float RelativeError = 1e-6f;
     private const float AbsoluteError = 2f;
 
-    private static readonly float[] Distances = BuildLnTable();
+    private static readonly float[] NegativeLogs = BuildLnTable();
 
     public static bool IsSupported => Avx2.IsSupported || CrushMapper.NativeKernel != null;
 
@@ -43,30 +43,36 @@ internal static unsafe class Straw2Kernel
         fixed (Straw2Batch* batch = &block)
         fixed (int* idTable = ids)
         fixed (float* reciprocalTable = reciprocals)
-        fixed (float* distances = Distances)
+        fixed (float* negativeLogs = NegativeLogs)
         {
             if (CrushMapper.NativeKernel != null)
             {
-                CrushMapper.NativeKernel(batch, maxSize, idTable, reciprocalTable, distances);
+                CrushMapper.NativeKernel(batch, maxSize, idTable, reciprocalTable, negativeLogs);
             }
             else if (Vector512.IsHardwareAccelerated)
             {
-                PickItems512(batch, maxSize, idTable, reciprocalTable, distances);
+                PickItems512(batch, maxSize, idTable, reciprocalTable, negativeLogs);
             }
             else
             {
                 // A 256-bit vector holds half of the lanes.
-                PickItems256(batch, firstLane: 0, maxSize, idTable, reciprocalTable, distances);
-                PickItems256(batch, firstLane: Vector256<int>.Count, maxSize, idTable, reciprocalTable, distances);
+                PickItems256(batch, firstLane: 0, maxSize, idTable, reciprocalTable, negativeLogs);
+                PickItems256(batch, firstLane: Vector256<int>.Count, maxSize, idTable, reciprocalTable, negativeLogs);
             }
         }
     }
 
     /// <summary>
-    /// Makes a straw2 choice in all 16 lanes. Each item of a lane's bucket gets a pseudorandom draw, and the smallest
-    /// wins. Stores the winner's index, its draw and the runner-up's draw.
+    /// Picks one item from a bucket in each of 16 independent vector lanes. Every item gets a pseudorandom draw,
+    /// -log(hash) / weight, and the smallest wins. The runner-up's draw is stored too, so that the caller can repeat a
+    /// close choice with exact arithmetic.
     /// </summary>
-    private static void PickItems512(Straw2Batch* batch, int maxSize, int* ids, float* reciprocals, float* distances)
+    /// <param name="batch">The inputs and results. Each field is an array with one element per lane.</param>
+    /// <param name="maxSize">The number of items in the largest bucket.</param>
+    /// <param name="ids">The ids of the items of all buckets.</param>
+    /// <param name="reciprocals">1 / weight for the items of all buckets.</param>
+    /// <param name="negativeLogs">-log(hash) for every hash.</param>
+    private static void PickItems512(Straw2Batch* batch, int maxSize, int* ids, float* reciprocals, float* negativeLogs)
     {
         Vector512<uint> input = Vector512.Load((uint*)&batch->X);
         Vector512<uint> attempt = Vector512.Load((uint*)&batch->R);
@@ -75,6 +81,8 @@ internal static unsafe class Straw2Kernel
         Vector512<int> size = Vector512.Load((int*)&batch->Size);
 
         Vector512<int> lastIndex = size - Vector512<int>.One;
+
+        // The hash of (input, id, attempt) starts from the XOR of all three and a constant. Only the id varies by item.
         Vector512<uint> seed = input ^ attempt ^ Vector512.Create(CrushHash.Seed);
 
         Vector512<float> noDraw = Vector512.Create(float.PositiveInfinity);
@@ -89,12 +97,12 @@ internal static unsafe class Straw2Kernel
             // A lane whose bucket has fewer items repeats its last item, and that draw is discarded below.
             Vector512<int> clamped = Vector512.Min(index, lastIndex);
 
-            // The draw is the negated logarithm of a hash (from a table), divided by the item's weight.
+            // A gather reads one table element for each lane.
             Vector512<uint> id = Gather(ids, idOffset + clamped).AsUInt32();
             Vector512<uint> hash = Hash(input, id, attempt, seed ^ id) & Vector512.Create(CrushHash.DrawMask);
-            Vector512<float> distance = Gather(distances, hash.AsInt32());
+            Vector512<float> negativeLog = Gather(negativeLogs, hash.AsInt32());
             Vector512<float> reciprocal = Gather(reciprocals, weightOffset + clamped);
-            Vector512<float> draw = distance * reciprocal;
+            Vector512<float> draw = negativeLog * reciprocal;
 
             // An infinite draw never wins.
             Vector512<float> isInBucket = Vector512.LessThan(index, size).AsSingle();
@@ -114,16 +122,23 @@ internal static unsafe class Straw2Kernel
     }
 
     /// <summary>
-    /// Makes a straw2 choice in the 8 lanes that begin at <paramref name="firstLane"/>. Each item of a lane's bucket
-    /// gets a pseudorandom draw, and the smallest wins. Stores the winner's index, its draw and the runner-up's draw.
+    /// Picks one item from a bucket in each of 8 independent vector lanes. Every item gets a pseudorandom draw,
+    /// -log(hash) / weight, and the smallest wins. The runner-up's draw is stored too, so that the caller can repeat a
+    /// close choice with exact arithmetic.
     /// </summary>
+    /// <param name="batch">The inputs and results. Each field is an array with one element per lane.</param>
+    /// <param name="firstLane">The first of the 8 lanes.</param>
+    /// <param name="maxSize">The number of items in the largest bucket.</param>
+    /// <param name="ids">The ids of the items of all buckets.</param>
+    /// <param name="reciprocals">1 / weight for the items of all buckets.</param>
+    /// <param name="negativeLogs">-log(hash) for every hash.</param>
     private static void PickItems256(
         Straw2Batch* batch,
         int firstLane,
         int maxSize,
         int* ids,
         float* reciprocals,
-        float* distances
+        float* negativeLogs
     )
     {
         Vector256<uint> input = Vector256.Load((uint*)&batch->X + firstLane);
@@ -133,6 +148,8 @@ internal static unsafe class Straw2Kernel
         Vector256<int> size = Vector256.Load((int*)&batch->Size + firstLane);
 
         Vector256<int> lastIndex = size - Vector256<int>.One;
+
+        // The hash of (input, id, attempt) starts from the XOR of all three and a constant. Only the id varies by item.
         Vector256<uint> seed = input ^ attempt ^ Vector256.Create(CrushHash.Seed);
 
         Vector256<float> noDraw = Vector256.Create(float.PositiveInfinity);
@@ -147,12 +164,12 @@ internal static unsafe class Straw2Kernel
             // A lane whose bucket has fewer items repeats its last item, and that draw is discarded below.
             Vector256<int> clamped = Vector256.Min(index, lastIndex);
 
-            // The draw is the negated logarithm of a hash (from a table), divided by the item's weight.
+            // A gather reads one table element for each lane.
             Vector256<uint> id = Avx2.GatherVector256(ids, idOffset + clamped, sizeof(int)).AsUInt32();
             Vector256<uint> hash = Hash(input, id, attempt, seed ^ id) & Vector256.Create(CrushHash.DrawMask);
-            Vector256<float> distance = Avx2.GatherVector256(distances, hash.AsInt32(), sizeof(float));
+            Vector256<float> negativeLog = Avx2.GatherVector256(negativeLogs, hash.AsInt32(), sizeof(float));
             Vector256<float> reciprocal = Avx2.GatherVector256(reciprocals, weightOffset + clamped, sizeof(float));
-            Vector256<float> draw = distance * reciprocal;
+            Vector256<float> draw = negativeLog * reciprocal;
 
             // An infinite draw never wins.
             Vector256<float> isInBucket = Vector256.LessThan(index, size).AsSingle();
@@ -247,12 +264,12 @@ internal static unsafe class Straw2Kernel
     private static float[] BuildLnTable()
     {
         ReadOnlySpan<long> negative = CrushLn.NegativeTable;
-        var distances = new float[negative.Length];
-        for (int u = 0; u < distances.Length; u++)
+        var negativeLogs = new float[negative.Length];
+        for (int u = 0; u < negativeLogs.Length; u++)
         {
-            distances[u] = -negative[u];
+            negativeLogs[u] = -negative[u];
         }
 
-        return distances;
+        return negativeLogs;
     }
 }
