@@ -139,6 +139,10 @@ internal abstract class PgContext
 
     public bool IsActive => State is Active;
 
+    /// <summary>
+    /// Whether enough replicas or shards are acting to serve clients. Shards on one OSD fail together, so those of the
+    /// OSD that has the most count as one.
+    /// </summary>
     public bool HasMinSize => Interval.ActingCount - Interval.ColocatedShards >= Pool.MinSize;
 
     /// <summary>

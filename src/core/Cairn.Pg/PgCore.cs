@@ -223,16 +223,21 @@ internal sealed class PgCore : PgContext, IWriteObserver
         Lease.MergeBounds(message.Leases);
     }
 
-    /// <summary>Merges the history that the active primary has sent.</summary>
+    /// <summary>
+    /// Merges and persists the history that the active primary has sent, such as when the PG was last scrubbed, and
+    /// when it was last clean (completely replicated).
+    /// </summary>
     public void MergePrimaryHistory(PgHistory history)
     {
-        // The primary also sends its history during a repair, whose transfer should continue. Temporary copies are
-        // therefore discarded only if the PG has become clean in a later epoch.
-        if (history.LastEpochClean > History.LastEpochClean)
+        // Once the PG is clean, the temporary copies of unfinished transfers are discarded. The primary also sends its
+        // history during a repair, whose transfer must continue, so only a later clean epoch counts.
+        bool hasBecomeClean = history.LastEpochClean > History.LastEpochClean;
+        if (hasBecomeClean)
         {
             PushReceiver.OnClean();
         }
 
+        // The primary runs the scrubs, so its timestamps replace the merged ones, even if they are earlier.
         PgHistory merged = History.MergeWith(history, Now.UnixMs);
         History = merged with
         {
@@ -240,12 +245,14 @@ internal sealed class PgCore : PgContext, IWriteObserver
             LastDeepScrubUnixMs = history.LastDeepScrubUnixMs,
         };
 
+        // If the current members have had everything, the record of the earlier members is no longer needed.
         bool wasCleanInThisInterval = History.LastIntervalClean == Interval.Since;
         if (wasCleanInThisInterval)
         {
             PastIntervals = PastIntervals.None;
         }
 
+        // Save adds the PG's metadata, including the history, to the transaction.
         Save(new StoreTransaction());
     }
 

@@ -29,18 +29,18 @@ public sealed class ScrubTimeOptionsTests
     {
         ScrubTimeOptions weekendNights = new() { Hours = (22, 6), WeekDays = (6, 1) };
         long now = DateTimeOffset.Parse($"{utc}Z", CultureInfo.InvariantCulture).ToUnixTimeMilliseconds();
-        Assert.Equal(begins, IsDeepDue(weekendNights, now) is not null);
-        Assert.NotNull(IsDeepDue(new ScrubTimeOptions(), now));
+        Assert.Equal(begins, GetDueScrub(weekendNights, now) != DueScrub.None);
+        Assert.NotEqual(DueScrub.None, GetDueScrub(new ScrubTimeOptions(), now));
     }
 
     [Fact]
     public void The_configured_intervals_apply_if_the_pool_has_none()
     {
-        Assert.Null(IsDeepDue(new ScrubTimeOptions(), 60_000));
-        Assert.False(IsDeepDue(new ScrubTimeOptions { IntervalMs = 10_000 }, 60_000));
-        Assert.True(IsDeepDue(new ScrubTimeOptions { DeepIntervalMs = 10_000 }, 60_000));
+        Assert.Equal(DueScrub.None, GetDueScrub(new ScrubTimeOptions(), 60_000));
+        Assert.Equal(DueScrub.Shallow, GetDueScrub(new ScrubTimeOptions { IntervalMs = 10_000 }, 60_000));
+        Assert.Equal(DueScrub.Deep, GetDueScrub(new ScrubTimeOptions { DeepIntervalMs = 10_000 }, 60_000));
     }
 
-    private static bool? IsDeepDue(ScrubTimeOptions times, long nowUnixMs) =>
-        ScrubSchedule.IsDeepDue(new PgId(1, 0), new PgHistory(), OsdMapFlags.None, Pool, times, nowUnixMs);
+    private static DueScrub GetDueScrub(ScrubTimeOptions times, long nowUnixMs) =>
+        ScrubSchedule.GetDueScrub(new PgId(1, 0), new PgHistory(), OsdMapFlags.None, Pool, times, nowUnixMs);
 }

@@ -37,6 +37,8 @@ internal sealed class LostObjectHandler(
     /// <summary>The peers that have been up at some time during the revert.</summary>
     private readonly HashSet<PeerId> _expectedPeers = [];
 
+    private bool HasObjectsToRevert => _lostVersions.Count > 0;
+
     public void EndInterval() => CancelRevert("the PG is peering again");
 
     public void OnTick() => ContinueRevert();
@@ -94,34 +96,36 @@ internal sealed class LostObjectHandler(
         pg.LogEvent(PgEventLevel.Warning, $"marked {objectCount} unfound object(s) as lost ({action})");
     }
 
-    /// <summary>Takes the next step for as many objects as possible, if a revert is running.</summary>
+    /// <summary>
+    /// Continues a running revert, which returns objects whose newest version is lost to the newest one that survives.
+    /// Any peer may have that version, so the revert needs an answer from all of them.
+    /// </summary>
     private void ContinueRevert()
     {
-        if (_lostVersions.Count == 0)
+        if (!HasObjectsToRevert)
         {
             return;
         }
 
-        // Any peer that has been up during the revert may have the newest surviving version, so all must still be up.
-        _expectedPeers.UnionWith(pg.Peers.All.Select(static peer => peer.Id));
-        bool areAllPeersUp = _expectedPeers.All(pg.Peers.Contains);
-        if (!areAllPeersUp)
+        bool hasPeerGoneDown = !_expectedPeers.All(pg.Peers.Contains);
+        if (hasPeerGoneDown)
         {
             CancelRevert("an OSD that may have older versions went down");
             return;
         }
 
-        // A stray that has not answered yet may have the newest surviving version.
+        // From now on, the peers that have appeared since the last call must stay up too.
+        _expectedPeers.UnionWith(pg.Peers.All.Select(static peer => peer.Id));
+
+        // The peers that have not reported their versions yet are asked for them.
         if (missingLocator.IsWaitingForPeers)
         {
             missingLocator.DiscoverUnfound();
             return;
         }
 
-        AdvanceUnfoundObjects();
-
-        bool isRevertComplete = _lostVersions.Count == 0;
-        if (isRevertComplete)
+        RevertNextObjects();
+        if (!HasObjectsToRevert)
         {
             ClearRevertState();
         }
@@ -133,7 +137,7 @@ internal sealed class LostObjectHandler(
     /// Takes the next step for batches of objects until no further one can start. An object that needs no read is
     /// finished at once, which makes room for another batch.
     /// </summary>
-    private void AdvanceUnfoundObjects()
+    private void RevertNextObjects()
     {
         RevertBatch batch;
         do

@@ -117,6 +117,9 @@ internal sealed class BackfillTask
     /// <summary>The number of objects that were copied or found to be identical.</summary>
     public long BackfilledCount { get; private set; }
 
+    /// <summary>Whether the target's latest batch is used up, and more objects may follow it.</summary>
+    private bool NeedsNextDigest => _digestIndex == _digest.Count && !_isLastDigest;
+
     /// <summary>
     /// Continues the scan that compares the primary's objects with the backfill target's, until it must wait or as many
     /// objects as allowed are in flight.
@@ -162,17 +165,19 @@ internal sealed class BackfillTask
         }
     }
 
-    /// <summary>Merges the sorted lists of the local objects and the target's objects, one object at a time.</summary>
+    /// <summary>
+    /// Scans one object after another, until the scan must wait, has ended, or has as many objects in flight as
+    /// allowed. Both sides list their objects in batches, and a batch of the target's is called a digest.
+    /// </summary>
     private void AdvanceScan()
     {
         LocalBatch localBatch = ListNextLocalObjects();
         while (_objectsInFlight.Count < _pg.Options.RecoveryMaxActive)
         {
-            // The target lists its objects in batches (digests). The scan continues when the next one arrives.
-            bool needsNextDigest = _digestIndex == _digest.Count && !_isLastDigest;
-            if (needsNextDigest)
+            if (NeedsNextDigest)
             {
-                RequestScan();
+                // The reply resumes the scan, and the progress is updated later.
+                RequestNextDigest();
                 return;
             }
 
@@ -182,7 +187,7 @@ internal sealed class BackfillTask
             }
 
             ScanStep step = ScanNextObject(localBatch);
-            if (step != ScanStep.Passed)
+            if (step is ScanStep.MustWait or ScanStep.ReachedEnd)
             {
                 break;
             }
@@ -195,21 +200,16 @@ internal sealed class BackfillTask
         new(_pg.Catalog.ListObjects(_pg.Id, _target.LastBackfillStarted.Last, ListBatch));
 
     /// <summary>
-    /// Handles the next local object or the target's next object, whichever comes first. A local object is backfilled,
-    /// and one that only the target has is removed there. On success, the lists that have the object move past it.
+    /// Handles the next object that the primary (this OSD) or the target lists. If the primary has it, it is backfilled
+    /// to the target. If only the target has it, it is removed there.
     /// </summary>
     private ScanStep ScanNextObject(LocalBatch localBatch)
     {
-        // Both lists are sorted, and the digest is the target's. Null stands for the end of a list, and sorts last.
-        ObjectVersion? local = localBatch.Current;
-        ObjectVersion? remote = _digestIndex < _digest.Count ? _digest[_digestIndex] : null;
-        int order = CompareInScanOrder(local?.Object, remote?.Object);
-        bool isOnPrimary = order <= 0;
-        bool isOnTarget = order >= 0;
-        ObjectId? next = isOnPrimary ? local?.Object : remote?.Object;
+        ScanItem? next = FindNextObject(localBatch);
 
-        // The scan must not pass an object whose removal may still be rolled back, although neither side lists it.
-        ObjectId? beingRemoved = FindUncommittedRemoval(next);
+        // An earlier object may be in neither list because it is being removed. Until that removal is committed, the
+        // object can come back, so the scan must not pass it.
+        ObjectId? beingRemoved = FindUncommittedRemoval(next?.Id);
         if (beingRemoved is not null)
         {
             _blockedOn = beingRemoved;
@@ -222,40 +222,51 @@ internal sealed class BackfillTask
             return ScanStep.ReachedEnd;
         }
 
-        ObjectVersion? onPrimary = isOnPrimary ? local : null;
-        Eversion? targetVersion = isOnTarget ? remote?.Version : null;
-        ScanStep step = onPrimary is null ? RemoveOnTarget(next) : BackfillObject(onPrimary.Value, targetVersion);
+        ScanStep step = BackfillOrRemove(next);
         if (step == ScanStep.Passed)
         {
-            MovePastObject(localBatch, isOnPrimary, isOnTarget);
+            MovePastObject(localBatch, next);
         }
 
         return step;
     }
 
-    /// <summary>Moves past the scanned object in each list that has it: the primary's, the target's, or both.</summary>
-    private void MovePastObject(LocalBatch localBatch, bool isOnPrimary, bool isOnTarget)
+    /// <summary>Returns whichever comes first: the primary's next object or the target's.</summary>
+    /// <returns>Null if both lists have ended.</returns>
+    private ScanItem? FindNextObject(LocalBatch localBatch)
     {
-        if (isOnPrimary)
+        ObjectVersion? onPrimary = localBatch.Current;
+        if (_digestIndex >= _digest.Count)
+        {
+            return onPrimary is null ? null : ScanItem.OnlyOnPrimary(onPrimary.Value);
+        }
+
+        ObjectVersion onTarget = _digest[_digestIndex];
+        return onPrimary is null ? ScanItem.OnlyOnTarget(onTarget) : ScanItem.First(onPrimary.Value, onTarget);
+    }
+
+    private ScanStep BackfillOrRemove(ScanItem listed)
+    {
+        if (listed.PrimaryVersion is null)
+        {
+            return RemoveOnTarget(listed.Id);
+        }
+
+        return BackfillObject(new ObjectVersion(listed.Id, listed.PrimaryVersion.Value), listed.TargetVersion);
+    }
+
+    /// <summary>Moves past the scanned object in each list that has it: the primary's, the target's, or both.</summary>
+    private void MovePastObject(LocalBatch localBatch, ScanItem scanned)
+    {
+        if (scanned.PrimaryVersion is not null)
         {
             localBatch.MoveNext();
         }
 
-        if (isOnTarget)
+        if (scanned.TargetVersion is not null)
         {
             _digestIndex++;
         }
-    }
-
-    /// <summary>Orders two objects. Null stands for the end of a list, which is after all objects.</summary>
-    private static int CompareInScanOrder(ObjectId? local, ObjectId? remote)
-    {
-        if (local is null)
-        {
-            return 1;
-        }
-
-        return remote is null ? -1 : local.CompareTo(remote);
     }
 
     /// <summary>
@@ -355,7 +366,7 @@ internal sealed class BackfillTask
     {
         if (_isAwaitingDigest && IsOverdue(_scanSentAtMs))
         {
-            RequestScan();
+            RequestNextDigest();
         }
 
         if (_hasReportedCompletion && IsOverdue(_progressSentAtMs))
@@ -511,7 +522,7 @@ internal sealed class BackfillTask
         _pg.Send(_target.Id, new BackfillRemove(objects, sequence) { Pg = _pg.Id, Epoch = _pg.Map.Epoch });
     }
 
-    private void RequestScan()
+    private void RequestNextDigest()
     {
         _isAwaitingDigest = true;
         _scanSentAtMs = _pg.NowMs;
@@ -583,6 +594,28 @@ internal sealed class BackfillTask
     }
 
     private readonly record struct PendingRemoval(IReadOnlyList<ObjectId> Objects, long SentAtMs);
+
+    /// <summary>An object, and its version on each side. The version is null on a side that lacks it.</summary>
+    private sealed record ScanItem(ObjectId Id, Eversion? PrimaryVersion, Eversion? TargetVersion)
+    {
+        public static ScanItem OnlyOnPrimary(ObjectVersion listed) =>
+            new(listed.Object, PrimaryVersion: listed.Version, TargetVersion: null);
+
+        public static ScanItem OnlyOnTarget(ObjectVersion listed) =>
+            new(listed.Object, PrimaryVersion: null, TargetVersion: listed.Version);
+
+        /// <summary>
+        /// Returns the earlier of the two sides' next objects. Both lists are sorted, so unless the objects are the
+        /// same, the other side lacks it.
+        /// </summary>
+        public static ScanItem First(ObjectVersion onPrimary, ObjectVersion onTarget) =>
+            onPrimary.Object.CompareTo(onTarget.Object) switch
+            {
+                < 0 => OnlyOnPrimary(onPrimary),
+                > 0 => OnlyOnTarget(onTarget),
+                _ => new ScanItem(onPrimary.Object, onPrimary.Version, onTarget.Version),
+            };
+    }
 
     /// <summary>A batch of the local objects, in order, and the scan's position in it.</summary>
     private sealed class LocalBatch(IReadOnlyList<(ObjectId Id, ObjectStat Stat)> objects)

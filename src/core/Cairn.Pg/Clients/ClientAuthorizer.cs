@@ -69,41 +69,41 @@ public static class ClientAuthorizer
     }
 
     /// <summary>
-    /// Whether this client must not make this write to the object that has the volume directory's name.
+    /// Whether to reject a write to the object named like the volume directory, in which the monitors back up a pool's
+    /// volume catalog.
     /// </summary>
-    /// <remarks>
-    /// In a pool that has never had a volume, an application may use the name for an ordinary object. A host that is
-    /// limited to volumes may not, and no client may write a volume record, which the monitors would load after a
-    /// recovery.
-    /// </remarks>
     private static bool IsVolumeDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op)
     {
-        bool isMonitor = client.Entity.StartsWith("mon.", StringComparison.Ordinal);
-        if (isMonitor)
+        if (client.IsMonitor || !map.Pools.TryGetValue(op.Pg.Pool, out Pool? pool))
         {
             return false;
         }
 
-        if (!map.Pools.TryGetValue(op.Pg.Pool, out Pool? pool))
-        {
-            return false;
-        }
-
-        if (pool.Flags.HasFlag(PoolFlags.VolumeCatalog))
+        bool holdsCatalogBackup = pool.Flags.HasFlag(PoolFlags.VolumeCatalog);
+        if (holdsCatalogBackup)
         {
             return true;
         }
 
-        // There are no fences until the monitors own the volume catalog. Until then, the name is not reserved.
-        if (map.VolumeFences is null)
+        bool doMonitorsOwnCatalog = map.VolumeFences is not null;
+        if (!doMonitorsOwnCatalog)
         {
             return false;
         }
 
-        // A similar name without a special meaning shows whether the client may write ordinary objects in this pool.
+        // The pool has never had a volume, so an application may use the name for an ordinary object. It must not store
+        // a volume record there, which the monitors would load after a recovery.
+        return !MayWriteOrdinaryObjects(map, client, pool) || SetsVolumeRecord(op);
+    }
+
+    /// <summary>
+    /// Whether the client may write objects in a pool, unlike a host that is limited to volumes. Capabilities apply to
+    /// names, so this tests a name that resembles the volume directory's but has no special meaning.
+    /// </summary>
+    private static bool MayWriteOrdinaryObjects(OsdMap map, ClientPermissions client, Pool pool)
+    {
         string ordinaryName = VolumeDirectory.ObjectName + "~";
-        bool mayWriteOrdinaryObjects = client.GetCaps(map).Allows(Access.Write, pool.Name, "", ordinaryName);
-        return !mayWriteOrdinaryObjects || SetsVolumeRecord(op);
+        return client.GetCaps(map).Allows(Access.Write, pool.Name, "", ordinaryName);
     }
 
     private static bool SetsVolumeRecord(OsdOp op)
@@ -196,32 +196,44 @@ public static class ClientAuthorizer
         return IsAllowedByPublications(state, entity, op, needed);
     }
 
-    /// <summary>Whether an entity's publications of the volume that an operation accesses allow it.</summary>
+    /// <summary>
+    /// Whether an entity's publications allow an operation on a volume. A publication grants access either to the
+    /// volume itself or to one of its snapshots.
+    /// </summary>
     private static bool IsAllowedByPublications(NamespaceState state, string entity, OsdOp op, Access needed)
     {
         // A snapshot may hold data that has since been erased, so it needs a publication of its own.
-        ulong snapshot = op.Object?.Snapshot ?? ObjectId.Head;
-        if (snapshot != ObjectId.Head)
+        if (op.Object is not null && op.Object.Snapshot != ObjectId.Head)
         {
-            // The ID 0 is not a snapshot, and would find the publication of the volume itself.
-            return needed == Access.Read && snapshot != 0 && state.FindPublication(entity, snapshot) is not null;
+            return needed == Access.Read && IsSnapshotPublished(state, entity, op.Object.Snapshot);
         }
 
-        // A rollback is not allowed, because it would reveal the data of a snapshot.
         if (needed != Access.Read)
         {
-            bool isPublishedWritable = state.FindPublication(entity) is { ReadOnly: false };
-            return isPublishedWritable && !HasRollback(op);
+            // Even a writer must not roll back, because that would reveal the data of a snapshot.
+            return IsVolumePublishedWritable(state, entity) && !HasRollback(op);
         }
 
-        // Except for the usage, a PG operation reveals only which objects exist, so any publication allows it.
-        if (op.Object is null && op.Steps[0] is not ListUsageOp)
+        if (RevealsOnlyWhichObjectsExist(op))
         {
             return HasAnyPublication(state, entity);
         }
 
-        return state.FindPublication(entity) is not null;
+        return IsVolumePublished(state, entity);
     }
+
+    /// <summary>The ID 0 is not a snapshot, and would find the publication of the volume itself.</summary>
+    private static bool IsSnapshotPublished(NamespaceState state, string entity, ulong snapshot) =>
+        snapshot != 0 && state.FindPublication(entity, snapshot) is not null;
+
+    private static bool IsVolumePublished(NamespaceState state, string entity) =>
+        state.FindPublication(entity) is not null;
+
+    private static bool IsVolumePublishedWritable(NamespaceState state, string entity) =>
+        state.FindPublication(entity) is { ReadOnly: false };
+
+    /// <summary>This holds for a read of the PG instead of an object, unless it lists the allocated bytes.</summary>
+    private static bool RevealsOnlyWhichObjectsExist(OsdOp op) => op.Object is null && op.Steps[0] is not ListUsageOp;
 
     /// <returns>Null unless the operation is limited to one namespace of the PG's pool.</returns>
     private static string? FindAccessedNamespace(OsdOp op)

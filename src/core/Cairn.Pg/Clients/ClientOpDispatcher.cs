@@ -249,23 +249,19 @@ internal sealed class ClientOpDispatcher
             return false;
         }
 
-        // The operation must see the object's last write, which the catalog shows only from the next input on.
+        // The operation must see the object's last write, which can be read only once the PG handles its next event.
         if (_locks.TryDeferUntilWriteVisible(id, lockState))
         {
             return false;
         }
 
-        if (NeedsRecovery(op, id))
+        if (NeedsRecovery(op, id) && !WillBeRejectedAsFull(op, id))
         {
-            // A write that will be rejected does not need its object to be recovered, especially not to a full OSD.
-            bool willBeRejectedAsFull = op.IsWrite && _space.Check(op, id) is not null;
-            if (!willBeRejectedAsFull)
-            {
-                _recovery.PrioritizeObject(id);
-                return false;
-            }
+            _recovery.PrioritizeObject(id);
+            return false;
         }
 
+        // No data has been fetched from the store yet. The handlers fetch it if the operation needs any.
         if (op.IsWrite)
         {
             return _writes.TryWrite(op, id, lockState, fetched: null);
@@ -273,6 +269,12 @@ internal sealed class ClientOpDispatcher
 
         return _reads.TryRead(op, id, lockState, fetched: null);
     }
+
+    /// <summary>
+    /// Whether the operation is a write that fails the space check, which <see cref="ClientWriteHandler"/> repeats
+    /// before it executes anything. Its object then need not be recovered, especially not to a full OSD.
+    /// </summary>
+    private bool WillBeRejectedAsFull(WaitingOp op, ObjectId id) => op.IsWrite && _space.Check(op, id) is not null;
 
     private static bool SupportsBackoff(WaitingOp op) => op.Op.Backoff > 0;
 

@@ -19,7 +19,11 @@ namespace Cairn.Pg.Clients;
 /// </remarks>
 internal sealed class DuplicateDetector(PgContext pg, ObjectLockTable locks)
 {
-    /// <summary>Sets the operation's <see cref="WaitingOp.Admission"/>. It is called again in each interval.</summary>
+    /// <summary>
+    /// Records in <see cref="WaitingOp.Admission"/> whether the operation is a duplicate, is accepted for execution, or
+    /// is in doubt, which means that the log may have dropped its record. An operation that is still waiting when the
+    /// PG starts a new interval is checked again, because the log may have changed.
+    /// </summary>
     /// <returns>False if the client must resend the operation, because it would overtake an earlier write.</returns>
     public bool TryAdmit(WaitingOp op, ObjectId id)
     {
@@ -29,6 +33,7 @@ internal sealed class DuplicateDetector(PgContext pg, ObjectLockTable locks)
             return true;
         }
 
+        // A log entry that an earlier check has found may have been rolled back or dropped since.
         op.Duplicate = null;
         if (op.Admission == Admission.Accepted)
         {
@@ -41,7 +46,8 @@ internal sealed class DuplicateDetector(PgContext pg, ObjectLockTable locks)
             return true;
         }
 
-        if (op.Admission == Admission.Unchecked && !IsPredecessorAccepted(op, id))
+        bool isFirstCheck = op.Admission == Admission.Unchecked;
+        if (isFirstCheck && !IsPredecessorAccepted(op, id))
         {
             return false;
         }

@@ -60,8 +60,8 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
 
         return step switch
         {
-            TruncateOp or ZeroOp => ShrinksData(step, steps, id),
-            WriteFullOp write => write.Data.IsEmpty && ShrinksData(step, steps, id),
+            TruncateOp or ZeroOp => MayRemoveData(step, steps, id),
+            WriteFullOp write => write.Data.IsEmpty && MayRemoveData(step, steps, id),
             OmapSetOp or OmapAddOp => ShrinksOmap(steps),
 
             // An abandoned upload may be what has filled the pool, and its removal begins with the lock on its intent.
@@ -73,35 +73,46 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
     private bool IsExistingIntent(ObjectId id) =>
         StripeNamespace.FindIntentParent(id.Namespace) is not null && pg.Catalog.TryStat(pg.Id, id, out _);
 
-    /// <summary>Whether a step that truncates, zeroes or empties the object can only remove data from it.</summary>
-    private bool ShrinksData(ObjectOp step, IReadOnlyList<ObjectOp> steps, ObjectId id)
+    /// <summary>
+    /// Whether a step that truncates, zeroes or empties the object may proceed while an OSD, the pool or the cluster is
+    /// full. A missing object is one that a replica has yet to recover.
+    /// </summary>
+    private bool MayRemoveData(ObjectOp step, IReadOnlyList<ObjectOp> steps, ObjectId id)
     {
-        // The step might have to wait for a recovery, which needs space on the full OSD.
+        // The step might have to wait for a recovery, for which the full OSD has no space.
         if (IsOsdFull && IsMissingAnywhere(id))
         {
             return false;
         }
 
-        // The size of a missing object is not known yet. The operation waits for the object, and is then checked again.
+        // The OSDs have space to recover the object. Its size is unknown until then, so the step is accepted for now,
+        // and is checked again after the recovery.
         if (pg.Missing.Contains(id))
         {
             return true;
         }
 
-        if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) || stat.IsWhiteout)
-        {
-            // The object does not exist, so the operation needs space only if it creates the object.
-            bool createsObject = step is WriteFullOp || steps.Any(static other => other is OmapSetOp);
-            return !createsObject;
-        }
+        bool exists = pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && !stat.IsWhiteout;
+        return exists ? ShrinksObject(step, stat.Size) : !CreatesObject(step, steps);
+    }
 
-        return step switch
+    /// <summary>Whether a step that truncates, zeroes or empties an existing object takes no further space.</summary>
+    private bool ShrinksObject(ObjectOp step, ulong objectSize) =>
+        step switch
         {
-            TruncateOp truncate => truncate.Size <= stat.Size,
-            ZeroOp zero => !IsOsdFull || FreesSpace(zero, stat.Size),
+            TruncateOp truncate => truncate.Size <= objectSize,
+
+            // A small hole takes space only in the store's index, which matters only if an OSD itself is full.
+            ZeroOp zero => !IsOsdFull || FreesSpace(zero, objectSize),
             _ => true,
         };
-    }
+
+    /// <summary>
+    /// Truncating or zeroing never creates an object, but replacing its content does, and so does another step that
+    /// sets omap entries.
+    /// </summary>
+    private static bool CreatesObject(ObjectOp step, IReadOnlyList<ObjectOp> steps) =>
+        step is WriteFullOp || steps.Any(static other => other is OmapSetOp);
 
     /// <summary>Whether the zeroed range is large enough to free a block, or reaches the end of the object.</summary>
     private static bool FreesSpace(ZeroOp zero, ulong objectSize) =>

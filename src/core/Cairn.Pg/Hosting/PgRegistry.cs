@@ -253,43 +253,34 @@ public sealed class PgRegistry<THost>(
     }
 
     /// <summary>
-    /// Performs one step of the upkeep of the PGs (placement groups): it creates one queued PG, or else brings one PG a
-    /// step closer to the newest cluster map. If no PG needs either, it queues the registry's own follow-up work and
-    /// updates <see cref="IsIdle"/>. The caller repeats the call until that property is true.
+    /// Performs one step of the upkeep of the PGs (placement groups): creates a queued PG, or else brings one closer to
+    /// the newest cluster map, or else queues follow-up work. Call it until <see cref="IsIdle"/> is true.
     /// </summary>
     /// <param name="effects">
     /// Receives the actions that the returned PG requests. The caller must execute them before doing anything else.
     /// </param>
-    /// <returns>The PG that was created or advanced, or null if none was. Work may remain even after null.</returns>
+    /// <returns>The PG that was created or advanced, or null if the step did neither.</returns>
     public THost? ProcessNextPg(PgTime now, EffectList effects)
     {
-        // New PGs are created first. A PG may have been queued more than once, so those that exist are skipped.
-        while (_pgsToCreate.TryDequeue(out (PgId Pg, PgConstructor Create) next))
+        THost? created = CreateNextQueuedPg(now, effects);
+        if (created is not null)
         {
-            if (!_pgs.ContainsKey(next.Pg))
-            {
-                PlacementGroup created = next.Create(now, effects);
-                return Add(created);
-            }
+            return created;
         }
 
-        // Next, the PGs that are behind receive the maps that they have not seen.
         THost? advanced = _advancer.AdvanceNextPg(now, effects);
         if (advanced is not null)
         {
             return advanced;
         }
 
-        // All existing PGs are up to date, so it is now clear which are missing. This queues their creation or requests
-        // the maps that it needs, and queues the redelivery of messages that were waiting for a PG or a map.
+        // All existing PGs are up to date, so it is now clear which ones are missing.
         if (_map is not null)
         {
             QueueMissingPgsAndRedeliveries(_map);
         }
 
-        // _registryEffects holds the registry's own requests, which the caller collects with TryDequeueEffect.
-        // _needsAbsentCheck means that the search for missing PGs must be repeated in the next call.
-        IsIdle = _pgsToCreate.Count == 0 && _registryEffects.Count == 0 && !_needsAbsentCheck;
+        IsIdle = !HasFollowUpWork();
         return null;
     }
 
@@ -305,6 +296,28 @@ public sealed class PgRegistry<THost>(
     /// </summary>
     public bool TryDequeueEffect([NotNullWhen(true)] out HostingEffect? effect) =>
         _registryEffects.TryDequeue(out effect);
+
+    /// <returns>Null if no PG is left to create.</returns>
+    private THost? CreateNextQueuedPg(PgTime now, EffectList effects)
+    {
+        // A PG may have been queued more than once, so those that exist are skipped.
+        while (_pgsToCreate.TryDequeue(out (PgId Pg, PgConstructor Create) next))
+        {
+            if (!_pgs.ContainsKey(next.Pg))
+            {
+                PlacementGroup created = next.Create(now, effects);
+                return Add(created);
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Whether a PG is queued for creation, the shell has an effect to collect with <see cref="TryDequeueEffect"/>, or
+    /// the search for absent PGs must be repeated.
+    /// </summary>
+    private bool HasFollowUpWork() => _pgsToCreate.Count > 0 || _registryEffects.Count > 0 || _needsAbsentCheck;
 
     /// <summary>Runs once all local PGs are up to date, because only then is it clear which PGs are absent.</summary>
     private void QueueMissingPgsAndRedeliveries(OsdMap map)

@@ -148,30 +148,32 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
 
         /// <summary>Whether peering can continue without the members of a past interval that are down.</summary>
         /// <param name="up">The members that are up.</param>
-        /// <param name="markedLostCount">The number of members that an administrator has marked lost.</param>
+        /// <param name="markedLostCount">
+        /// The number of members that an administrator has marked lost, and so accepted the loss of their data.
+        /// </param>
         private bool AreEnough(PastInterval old, List<PeerId> up, int markedLostCount)
         {
-            // In an erasure-coded pool, DataShards members are enough: a write that they all have can be decoded, and
-            // one that any of them lacks was never acknowledged.
-            if (erasurePool is not null)
+            if (erasurePool is null)
             {
-                return up.Count + markedLostCount >= erasurePool.DataShards;
+                return markedLostCount > 0 || HaveAllReplicatedWrites(old, up);
             }
 
-            // By marking a member lost, an administrator has accepted the loss of writes that only it had.
-            if (markedLostCount > 0)
-            {
-                return true;
-            }
+            // DataShards members are enough: a write that they all have can be decoded, and one that any of them lacks
+            // was never acknowledged. A lost member counts as if it had replied, so that peering stops waiting.
+            return up.Count + markedLostCount >= erasurePool.DataShards;
+        }
 
+        /// <summary>Whether the replicas that are up together have every acknowledged write of an interval.</summary>
+        private bool HaveAllReplicatedWrites(PastInterval old, List<PeerId> up)
+        {
             // Every member stored each acknowledged write, so one member without missing objects has them all.
             if (up.Exists(member => !HasMissingObjects(member)))
             {
                 return true;
             }
 
-            // Every member that is up has missing objects. If fewer than MinCompleteCopies members are unavailable,
-            // each written object is nevertheless complete on at least one member that is up.
+            // An object was written only while at least MinCompleteCopies members had a complete copy of it. If fewer
+            // members than that are unavailable, one of those copies is up.
             int unavailableCount = old.Acting.Count(static o => o.IsValid) - up.Count;
             return up.Count > 0 && unavailableCount < MinCompleteCopies;
         }

@@ -266,54 +266,41 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     }
 
     /// <summary>
-    /// Tries the waiting operations in order. An operation may overtake earlier ones that keep waiting only if it does
-    /// not conflict with them.
+    /// Tries the waiting operations in order, and removes those that start from the queue. An operation may overtake
+    /// earlier ones that keep waiting only if it does not conflict with them.
     /// </summary>
     private void RunWaitingOps(ObjectId id, ObjectLockState lockState)
     {
-        // These ranges span the writes and the reads that have been passed over. They are empty at first. Once the
-        // writes span the entire object, nothing can overtake them.
-        DataRange skippedWriteRange = default;
-        DataRange skippedReadRange = default;
-
-        int index = 0;
-        while (index < lockState.Waiting.Count && skippedWriteRange != DataRange.All)
+        SkippedOps skipped = default;
+        while (skipped.Count < lockState.Waiting.Count)
         {
-            // A write becomes visible only in the PG's next input (event), and nothing can start before then.
-            // Trying the first operation is enough to schedule the retry.
-            bool isFirst = index == 0;
-            bool wasWrittenInThisInput = lockState.LastWriteInput == pg.InputSerial;
-            if (wasWrittenInThisInput && !isFirst)
+            bool wouldOvertake = skipped.Count > 0;
+            if (wouldOvertake && IsOvertakingImpossible(lockState, skipped))
             {
                 return;
             }
 
-            WaitingOp op = lockState.Waiting[index];
-            bool mayRun = isFirst || !Conflicts(op, skippedWriteRange, skippedReadRange);
-            bool hasStarted = mayRun && tryRun(op, id, lockState);
+            // The skipped operations stay at the front of the queue, so the next one is right behind them.
+            WaitingOp op = lockState.Waiting[skipped.Count];
+            bool mustWait = wouldOvertake && skipped.ConflictWith(op);
+            bool hasStarted = !mustWait && tryRun(op, id, lockState);
             if (hasStarted)
             {
-                // The next operation moves up to this index.
-                lockState.Waiting.RemoveAt(index);
-                continue;
-            }
-
-            // The operation keeps waiting, so later ones must not overtake it in its range.
-            if (op.IsWrite)
-            {
-                skippedWriteRange = skippedWriteRange.Union(op.Range);
+                lockState.Waiting.RemoveAt(skipped.Count);
             }
             else
             {
-                skippedReadRange = skippedReadRange.Union(op.Range);
+                skipped = skipped.Including(op);
             }
-
-            index++;
         }
     }
 
-    private static bool Conflicts(WaitingOp op, DataRange writes, DataRange reads) =>
-        writes.Overlaps(op.Range) || (op.IsWrite && reads.Overlaps(op.Range));
+    /// <summary>
+    /// Whether no later operation can start: the skipped writes span the entire object, or its newest write is not
+    /// visible yet. For such a write, trying the first operation is enough to schedule the retry.
+    /// </summary>
+    private bool IsOvertakingImpossible(ObjectLockState lockState, SkippedOps skipped) =>
+        skipped.WriteRange == DataRange.All || lockState.LastWriteInput == pg.InputSerial;
 
     /// <summary>Returns a copy, because running an operation can add or remove lock states.</summary>
     private List<KeyValuePair<ObjectId, ObjectLockState>> ListStatesWithWaiters() =>
@@ -343,5 +330,19 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         {
             _freeStates.Push(lockState);
         }
+    }
+
+    /// <summary>The operations at the front of a queue that keep waiting. By default there are none.</summary>
+    /// <param name="WriteRange">The smallest range that contains the writes among them.</param>
+    /// <param name="ReadRange">The smallest range that contains the reads among them.</param>
+    private readonly record struct SkippedOps(int Count, DataRange WriteRange, DataRange ReadRange)
+    {
+        public bool ConflictWith(WaitingOp op) =>
+            WriteRange.Overlaps(op.Range) || (op.IsWrite && ReadRange.Overlaps(op.Range));
+
+        public SkippedOps Including(WaitingOp op) =>
+            op.IsWrite
+                ? new SkippedOps(Count + 1, WriteRange.Union(op.Range), ReadRange)
+                : new SkippedOps(Count + 1, WriteRange, ReadRange.Union(op.Range));
     }
 }

@@ -18,9 +18,8 @@ namespace Cairn.Pg.Log;
 internal static class LogMerger
 {
     /// <summary>
-    /// Makes a log match the authoritative one: rewinds it to the last version that both share, and appends the
-    /// authoritative entries after that. Objects that thereby become out of date enter the missing set. This happens in
-    /// memory, and the caller must persist the returned changes.
+    /// Makes a log match the authoritative one, and adds the objects that thereby become out of date to the missing
+    /// set. This happens in memory, and the caller must persist the returned changes.
     /// </summary>
     /// <param name="lastBackfill">
     /// The replica's backfill position. Objects beyond it were never stored here, so they cannot be missing.
@@ -43,38 +42,69 @@ internal static class LogMerger
             "the local and authoritative PG logs must overlap"
         );
 
+        LogMergeResult result = AdoptEntries(log, authoritative);
+        RecordEffectsOnObjects(result, missing, lastBackfill, unapplied);
+        return result;
+    }
+
+    /// <summary>
+    /// Rewinds a log to the last version that it shares with the authoritative one, and appends the authoritative
+    /// entries after that. The entries that are rewound are called divergent.
+    /// </summary>
+    private static LogMergeResult AdoptEntries(PgLog log, LogSegment authoritative)
+    {
         LogMergeResult result = AddOlderHistory(log, authoritative);
 
-        // The local entries after the last common version are divergent.
         Eversion common = FindCommonVersion(log, authoritative);
         result.CommonVersion = common;
         result.Divergent = log.RewindTo(common);
-        LogEntry[] appliedDivergent = SelectAppliedChanges(result.Divergent, unapplied);
-
-        // The authoritative entries after that version take their place.
         foreach (LogEntry entry in authoritative.Entries.Where(e => e.Version > common))
         {
             log.Append(entry);
             result.Added.Add(entry);
+        }
+
+        log.SetHead(authoritative.Head);
+
+        // A summary of the requests that are too old for the log keeps resent ones from being executed twice.
+        log.Floors.Merge(authoritative.Dropped);
+        return result;
+    }
+
+    /// <summary>
+    /// Records in the missing set and in the result what a merge means for the objects: first for the entries that it
+    /// has added to the log, and then for the divergent ones that it has removed.
+    /// </summary>
+    /// <param name="lastBackfill">The objects beyond this position are not stored here, and are not affected.</param>
+    /// <param name="unapplied">The writes that this OSD has stored but not applied.</param>
+    private static void RecordEffectsOnObjects(
+        LogMergeResult result,
+        MissingSet missing,
+        BackfillCursor lastBackfill,
+        HashSet<Eversion> unapplied
+    )
+    {
+        LogEntry[] appliedDivergent = SelectAppliedChanges(result.Divergent, unapplied);
+        foreach (LogEntry entry in result.Added)
+        {
             if (lastBackfill.Covers(entry.Object))
             {
-                RecordEffectOnObject(entry, unapplied, appliedDivergent, missing, result);
+                RecordAddedEntry(entry, unapplied, appliedDivergent, missing, result);
             }
             else
             {
+                // The cases are recorded only for diagnostics and tests.
                 result.Cases |= LogMergeCases.BeyondBackfill;
             }
         }
 
-        log.SetHead(authoritative.Head);
-        log.Floors.Merge(authoritative.Dropped);
+        // This comes last, because an object that an added entry replaces is not rolled back to its prior version.
         RollBackDivergentObjects(appliedDivergent, lastBackfill, missing, result);
-        return result;
     }
 
     /// <summary>Records what an appended authoritative entry means for the local copy of its object.</summary>
     /// <param name="unapplied">The writes that this OSD has stored but not applied.</param>
-    private static void RecordEffectOnObject(
+    private static void RecordAddedEntry(
         LogEntry entry,
         HashSet<Eversion> unapplied,
         LogEntry[] appliedDivergent,

@@ -292,7 +292,10 @@ internal sealed class PgLog
         return DropExcessDups(options, epoch);
     }
 
-    /// <summary>Replaces the oldest dups by floors if the log tracks too many requests.</summary>
+    /// <summary>
+    /// Drops the oldest dups (the records that detect resent requests) if the log tracks too many requests. What
+    /// remains of them is a floor for each client, which is the highest of its dropped sequence numbers.
+    /// </summary>
     /// <returns>The newest version whose dup was dropped, or null.</returns>
     private Eversion? DropExcessDups(PgOptions options, Epoch epoch)
     {
@@ -302,7 +305,9 @@ internal sealed class PgLog
             return null;
         }
 
-        int batchSize = Math.Max(excess, Floors.Count / FloorsPerDroppedDup);
+        // Each drop causes all floors to be stored, so the more floors there are, the more dups are dropped at once.
+        int minBatchSize = Floors.Count / FloorsPerDroppedDup;
+        int batchSize = Math.Max(excess, minBatchSize);
         int dropCount = Math.Min(batchSize, DupCount);
         Eversion? newestDropped = null;
         for (int i = 0; i < dropCount; i++)

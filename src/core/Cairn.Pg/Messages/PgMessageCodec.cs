@@ -24,23 +24,13 @@ public static class PgMessageCodec
     public static void Encode(PgMessage message, IBufferWriter<byte> header, ICollection<ReadOnlyMemory<byte>> payload)
     {
         var writer = new ByteWriter(header);
-        writer.WriteByte(Version);
-        writer.WriteByte((byte)PgMessageEncoder.GetTag(message));
-        writer.WriteVarInt(message.Pg.Pool);
-        writer.WriteVarUInt(message.Pg.ShardedSeed);
-
-        // Only erasure-coded PGs have shards, and they add fields to every message.
-        if (message.Pg.Shard.IsValid)
-        {
-            ShardMessageCodec.WriteHeader(writer, message);
-        }
-
-        writer.WriteVarUInt(message.Epoch.Value);
+        WriteCommonFields(writer, message);
 
         // Erasure-coded PGs have some messages of their own, and share the others with replicated PGs.
         bool isEncoded = ShardMessageCodec.TryEncode(message, writer, payload);
         if (!isEncoded)
         {
+            // The header itself is passed too, because a write's transaction is appended to it by another codec.
             PgMessageEncoder.Encode(message, writer, header, payload);
         }
 
@@ -88,6 +78,25 @@ public static class PgMessageCodec
         }
 
         return shardHeader?.ApplyTo(message) ?? message;
+    }
+
+    /// <summary>Writes the fields with which every message begins.</summary>
+    private static void WriteCommonFields(ByteWriter writer, PgMessage message)
+    {
+        writer.WriteByte(Version);
+        writer.WriteByte((byte)PgMessageEncoder.GetTag(message));
+
+        // A PG is identified by its pool, and by one number that combines its index in the pool (seed) and its shard.
+        writer.WriteVarInt(message.Pg.Pool);
+        writer.WriteVarUInt(message.Pg.ShardedSeed);
+
+        // Only erasure-coded PGs have shards, and they add fields to every message.
+        if (message.Pg.Shard.IsValid)
+        {
+            ShardMessageCodec.WriteHeader(writer, message);
+        }
+
+        writer.WriteVarUInt(message.Epoch.Value);
     }
 
     private static void ReadAndCheckVersion(ref ByteReader reader)

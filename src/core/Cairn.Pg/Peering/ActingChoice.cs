@@ -21,57 +21,59 @@ internal sealed record ActingChoice(
     (Epoch Epoch, Epoch Interval) Started
 )
 {
-    /// <summary>
-    /// Finds the replica with the authoritative log, which all others will adopt. It must be completely backfilled and
-    /// have every acknowledged write. LastEpochStarted is the epoch in which a replica was last activated.
-    /// </summary>
-    /// <remarks>
-    /// Source: Ceph, <c>find_best_info</c>. Unlike in Ceph, a replica with missing objects ranks below those of the
-    /// same activation that have none. It may have only the log entry of a write, and if no replica has the data, that
-    /// write was never acknowledged.
-    /// </remarks>
+    /// <summary>Finds the replica with the authoritative log, which all others will adopt.</summary>
+    /// <remarks>Source: Ceph, <c>find_best_info</c>, which uses missing objects only to break ties.</remarks>
     /// <returns>Null if no replica is eligible.</returns>
     public static PeerId? FindBestInfo(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId whoami)
     {
-        // Only the replicas of the last activation show which writes may have been acknowledged.
-        Epoch lastEpochStarted = GetMaxLastEpochStarted(copies).Epoch;
-        var latestActivated = copies.Where(c => c.Info.LastEpochStarted >= lastEpochStarted).ToList();
-        if (latestActivated.Count == 0)
-        {
-            return null;
-        }
-
-        // Each of them has every acknowledged write, so a log that ends before all of theirs may lack one.
-        Eversion minLastUpdate = latestActivated.Min(static c => c.Info.LastUpdate);
-        var eligible = copies.Where(c => !c.Info.IsIncomplete && c.Info.LastUpdate >= minLastUpdate).ToList();
+        List<(PeerId Osd, PgInfo Info)> eligible = ListEligibleAuthorities(copies);
         if (eligible.Count == 0)
         {
             return null;
         }
 
         var bestFirst = eligible
+            // The replica that was activated last is preferred.
             .OrderByDescending(static c => c.Info.LastEpochStarted)
+            // A replica with missing objects may have logged a write whose data no replica has.
             .ThenByDescending(static c => c.Info.HasNoMissing)
             .ThenByDescending(static c => c.Info.LastUpdate)
+            // A log that reaches further back lets more replicas catch up without a full copy.
             .ThenBy(static c => c.Info.LogTail)
+            // This OSD need not fetch its own log, and the ID breaks any remaining tie.
             .ThenByDescending(c => c.Osd == whoami)
             .ThenBy(static c => c.Osd);
         return bestFirst.First().Osd;
     }
 
+    /// <summary>Lists the replicas that are completely backfilled and have every acknowledged write.</summary>
+    private static List<(PeerId Osd, PgInfo Info)> ListEligibleAuthorities(
+        IReadOnlyList<(PeerId Osd, PgInfo Info)> copies
+    )
+    {
+        // Only the replicas of the last activation show which writes may have been acknowledged.
+        Epoch lastEpochStarted = GetMaxLastEpochStarted(copies).Epoch;
+        var latestActivated = copies.Where(c => c.Info.LastEpochStarted >= lastEpochStarted).ToList();
+        if (latestActivated.Count == 0)
+        {
+            return [];
+        }
+
+        // Each of them has every acknowledged write, so any replica whose log ends before all of theirs may lack one.
+        Eversion minLastUpdate = latestActivated.Min(static c => c.Info.LastUpdate);
+        return copies.Where(c => !c.Info.IsIncomplete && c.Info.LastUpdate >= minLastUpdate).ToList();
+    }
+
     /// <summary>
     /// Chooses the OSDs that serve a replicated PG (the acting set), and those that need a full copy (the backfill
-    /// targets). The up set is where the map wants the PG to be.
+    /// targets). The up set is where the map wants the PG to be, so its OSDs are preferred.
     /// </summary>
+    /// <param name="authority">The OSD with the authoritative log.</param>
     /// <param name="maxBehind">
     /// A replica that is behind by more changes than this does not become the primary yet, because clients would wait
     /// for each missing object.
     /// </param>
-    /// <remarks>
-    /// Source: Ceph, <c>calc_replicated_acting</c>. The primary is the up primary if it can serve, and otherwise the
-    /// OSD with the authoritative log. The other members come from the up set, then the current acting set, then
-    /// strays.
-    /// </remarks>
+    /// <remarks>Source: Ceph, <c>calc_replicated_acting</c>.</remarks>
     public static ActingChoice Calculate(
         PeerId authority,
         IReadOnlyList<(PeerId Osd, PgInfo Info)> copies,
@@ -80,47 +82,15 @@ internal sealed record ActingChoice(
         int maxBehind = int.MaxValue
     )
     {
-        var infos = copies.ToDictionary(static c => c.Osd, static c => c.Info);
-        PgInfo best = infos[authority];
-        HashSet<PeerId> withData = [.. copies.Where(static c => !c.Info.IsEmpty).Select(static c => c.Osd)];
-        HashSet<PeerId> recoverable = [.. copies.Where(c => CanRecoverFromLog(c.Info, best)).Select(static c => c.Osd)];
+        var known = new KnownCopies(copies, authority);
+        PeerId primary = known.CanBePrimary(interval.UpPrimary, maxBehind) ? interval.UpPrimary : authority;
+        List<PeerId> acting = [primary];
 
-        // The up primary is preferred, if it can serve.
-        PgInfo? upPrimaryInfo = infos.GetValueOrDefault(interval.UpPrimary);
-        PeerId primary = CanBePrimary(upPrimaryInfo, best, maxBehind) ? interval.UpPrimary : authority;
-        var acting = new List<PeerId> { primary };
-
-        // Empty replicas come last. If an OSD outside the up set is the primary, the up set has one member too many,
-        // and an empty replica loses least by being backfilled outside the acting set.
-        var upReplicas = interval.Up.Where(o => o.IsValid && o != primary).OrderByDescending(withData.Contains);
-        ImmutableSortedSet<PeerId> backfill = AddToActingOrBackfill(acting, size, upReplicas, recoverable);
-
-        // Any remaining places go to OSDs outside the up set that have a usable copy.
-        foreach (PeerId osd in ListCandidatesOutsideUpSet(copies, interval))
-        {
-            bool isUsable = recoverable.Contains(osd) && withData.Contains(osd);
-            if (isUsable && acting.Count < size && !acting.Contains(osd))
-            {
-                acting.Add(osd);
-            }
-        }
-
-        return new ActingChoice(authority, [.. acting], backfill, GetMaxLastEpochStarted(copies));
-    }
-
-    /// <summary>Adds the replicas that can be recovered from the log to the acting set, while it has room.</summary>
-    /// <returns>The other replicas, which must be backfilled.</returns>
-    private static ImmutableSortedSet<PeerId> AddToActingOrBackfill(
-        List<PeerId> acting,
-        int size,
-        IEnumerable<PeerId> replicas,
-        HashSet<PeerId> recoverable
-    )
-    {
+        // Each other OSD of the up set either serves now, or is backfilled first.
         var backfill = ImmutableSortedSet.CreateBuilder<PeerId>();
-        foreach (PeerId osd in replicas)
+        foreach (PeerId osd in ListUpReplicas(interval, primary, known))
         {
-            if (acting.Count < size && recoverable.Contains(osd))
+            if (acting.Count < size && known.CanRecoverFromLog(osd))
             {
                 acting.Add(osd);
             }
@@ -130,8 +100,20 @@ internal sealed record ActingChoice(
             }
         }
 
-        return backfill.ToImmutable();
+        // Any remaining places go to OSDs outside the up set.
+        IEnumerable<PeerId> usable = ListCandidatesOutsideUpSet(copies, interval).Where(known.IsUsable);
+        PeerId[] substitutes = [.. usable.Except(acting).Take(size - acting.Count)];
+        acting.AddRange(substitutes);
+
+        return new ActingChoice(authority, [.. acting], backfill.ToImmutable(), GetMaxLastEpochStarted(copies));
     }
+
+    /// <summary>
+    /// Lists the up set without the primary, with the empty replicas last. A primary from outside the up set takes the
+    /// place of one of them in the acting set, and an empty replica loses least by being backfilled instead.
+    /// </summary>
+    private static IEnumerable<PeerId> ListUpReplicas(Interval interval, PeerId primary, KnownCopies known) =>
+        interval.Up.Where(o => o.IsValid && o != primary).OrderByDescending(known.HasData);
 
     /// <summary>Whether the chosen acting set is the one that the interval already has.</summary>
     public bool MatchesActingSet(Interval interval) => Matches(interval.Acting, interval.Primary);
@@ -158,22 +140,6 @@ internal sealed record ActingChoice(
         return primary == Acting[0] && Acting.Order().SequenceEqual(members.Order());
     }
 
-    /// <param name="info">The replica's info, or null if it has not sent one.</param>
-    private static bool CanBePrimary(PgInfo? info, PgInfo best, int maxBehind)
-    {
-        if (info is null || !CanRecoverFromLog(info, best))
-        {
-            return false;
-        }
-
-        if (info.IsEmpty && !best.IsEmpty)
-        {
-            return false;
-        }
-
-        return CountChangesBehind(info, best) <= maxBehind;
-    }
-
     /// <summary>
     /// Lists the OSDs that could fill the rest of the acting set: its current members, then all copies with the newest
     /// first. An OSD can appear twice.
@@ -189,18 +155,6 @@ internal sealed record ActingChoice(
             .ThenBy(static c => c.Osd)
             .Select(static c => c.Osd);
         return currentMembers.Concat(newestFirst).Where(o => !interval.Up.Contains(o));
-    }
-
-    /// <summary>
-    /// Whether the replica's log overlaps the authoritative log, so that it can catch up by log-based recovery.
-    /// </summary>
-    private static bool CanRecoverFromLog(PgInfo info, PgInfo best) =>
-        !info.IsIncomplete && info.IsContiguousWith(best.LogTail);
-
-    private static long CountChangesBehind(PgInfo info, PgInfo best)
-    {
-        ulong appliedThrough = Math.Min(info.LastUpdate.Version, info.LastComplete.Version);
-        return (long)best.LastUpdate.Version - (long)appliedThrough;
     }
 
     /// <summary>
@@ -220,5 +174,50 @@ internal sealed record ActingChoice(
         }
 
         return activations.Max();
+    }
+
+    /// <summary>Compares the copies with the authoritative one. An OSD that has sent no info has no copy.</summary>
+    private sealed class KnownCopies
+    {
+        private readonly Dictionary<PeerId, PgInfo> _infos;
+        private readonly PgInfo _best;
+
+        public KnownCopies(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, PeerId authority)
+        {
+            _infos = copies.ToDictionary(static c => c.Osd, static c => c.Info);
+            _best = _infos[authority];
+        }
+
+        public bool HasData(PeerId osd) => _infos.TryGetValue(osd, out PgInfo? info) && !info.IsEmpty;
+
+        /// <summary>
+        /// Whether the replica's log overlaps the authoritative log, so that it can catch up by log-based recovery.
+        /// </summary>
+        public bool CanRecoverFromLog(PeerId osd) =>
+            _infos.TryGetValue(osd, out PgInfo? info) && !info.IsIncomplete && info.IsContiguousWith(_best.LogTail);
+
+        public bool IsUsable(PeerId osd) => CanRecoverFromLog(osd) && HasData(osd);
+
+        public bool CanBePrimary(PeerId osd, int maxBehind)
+        {
+            if (!CanRecoverFromLog(osd))
+            {
+                return false;
+            }
+
+            PgInfo info = _infos[osd];
+            if (info.IsEmpty && !_best.IsEmpty)
+            {
+                return false;
+            }
+
+            return CountChangesBehind(info) <= maxBehind;
+        }
+
+        private long CountChangesBehind(PgInfo info)
+        {
+            ulong appliedThrough = Math.Min(info.LastUpdate.Version, info.LastComplete.Version);
+            return (long)_best.LastUpdate.Version - (long)appliedThrough;
+        }
     }
 }

@@ -22,21 +22,24 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
     /// <summary>Whether the activation is durable on the primary.</summary>
     private bool _isDurable;
 
-    /// <summary>Whether this activation settles the log, so that later peering must build on it.</summary>
-    private bool _settlesLog;
+    /// <summary>
+    /// Whether later peering must build on this activation's log. With fewer than min_size members, it may be free to
+    /// choose another (see <c>PoolBackend.IsActivationBinding</c>).
+    /// </summary>
+    private bool _isBinding;
 
     /// <summary>The epoch of this activation. The replicas repeat it in their acknowledgements.</summary>
-    private Epoch _started;
+    private Epoch _activationEpoch;
 
     public override IEnumerable<PeerId> BlockedBy => GetPendingPeers();
 
     public override void Enter()
     {
-        _started = Pg.Map.Epoch;
-        _settlesLog = Pg.Backend.IsActivationBinding;
-        if (_settlesLog)
+        _activationEpoch = Pg.Map.Epoch;
+        _isBinding = Pg.Backend.IsActivationBinding;
+        if (_isBinding)
         {
-            Pg.SetLastEpochStarted(_started, Pg.Interval.Since);
+            Pg.SetLastEpochStarted(_activationEpoch, Pg.Interval.Since);
         }
         else
         {
@@ -49,7 +52,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
 
     public override void OnActivateAck(PeerId from, PgActivateAck message)
     {
-        if (message.Started == _started && Pg.Replicas.Contains(from))
+        if (message.Started == _activationEpoch && Pg.Replicas.Contains(from))
         {
             Pg.Peers[from].MarkActive(Pg.Log.Head);
             AdvanceIfAllActive();
@@ -113,7 +116,7 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
         LogSegment log = GetLogToSend(peer);
         PgInfo info = Pg.BuildInfo();
         var leases = Pg.Lease.GetUnexpiredBounds();
-        var message = new PgActivate(info, Pg.PastIntervals, log, peer.RestartsBackfill, leases, _started)
+        var message = new PgActivate(info, Pg.PastIntervals, log, peer.RestartsBackfill, leases, _activationEpoch)
         {
             Pg = Pg.Id,
             Epoch = Pg.Map.Epoch,
@@ -142,7 +145,8 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
     private IEnumerable<PeerId> GetPendingPeers() => Pg.Replicas.Where(o => Pg.Peers[o].State != PeerState.Active);
 
     /// <summary>
-    /// Goes to <see cref="Active"/> once the activation is durable on the primary and on every replica.
+    /// Goes to <see cref="Active"/> once the activation is durable on the primary and on every replica. If it is
+    /// binding, which means that later peering must build on its log, the logged writes are committed first.
     /// </summary>
     private void AdvanceIfAllActive()
     {
@@ -151,29 +155,34 @@ internal sealed class Activating(PgCore pg, PriorSet prior, ActingChoice choice)
             return;
         }
 
-        if (_settlesLog)
+        if (_isBinding)
         {
-            // This activation settles the log, so all of its writes are committed. If they are not visible in the
-            // catalog yet, a tick follows at once and tries again.
             bool areWritesVisible = Pg.Backend.TryCommit(Pg.Log.Head);
             if (!areWritesVisible)
             {
+                // The backend has requested a tick, which calls this method again.
                 return;
             }
         }
 
+        RecordActivation();
+        Pg.TransitionTo(new Active(Pg));
+    }
+
+    /// <summary>Records the activation in the primary's view of each replica, and in the PG's history.</summary>
+    private void RecordActivation()
+    {
         foreach (PeerId osd in Pg.Replicas)
         {
             Pg.Peers[osd].OnAllActivated(Pg.Log.Head, Pg.LastEpochStarted, Pg.LastIntervalStarted);
         }
 
+        // The map must show that this primary was alive in this interval (up_thru), or later peering would ignore it.
         Invariant.Require(Pg.HasUpThru, $"pg {Pg.Id} must not go active before up_thru reaches {Pg.Interval.Since}");
-        if (_settlesLog)
+        if (_isBinding)
         {
-            // The shared history records the activation, so that later peering can ignore the earlier intervals.
-            Pg.OnAllActivated(_started);
+            // From now on, peering can ignore the earlier intervals.
+            Pg.OnAllActivated(_activationEpoch);
         }
-
-        Pg.TransitionTo(new Active(Pg));
     }
 }

@@ -13,38 +13,30 @@ namespace Cairn.Pg.Peering;
 internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice) : PrimaryPeeringState(pg, prior)
 {
     /// <summary>
-    /// Determines the missing sets that follow from the replicas' infos, and queries the other replicas for theirs.
+    /// Finds out which objects each replica lacks (its missing set). A replica is queried only if that does not follow
+    /// from what it has already sent.
     /// </summary>
     public override void Enter()
     {
         Pg.SetBackfillTargets(choice.Backfill);
         foreach (PeerId osd in Pg.Replicas)
         {
+            // The OSD with the authoritative log has already sent its missing set with that log.
             Peer peer = Pg.GetOrAddPeer(osd);
-            bool isMissingSetKnown = peer.State != PeerState.InfoReceived;
-            if (isMissingSetKnown)
+            if (IsMissingSetUnknown(peer))
             {
-                // The authoritative OSD already sent its missing set with its log.
-                continue;
-            }
-
-            if (MustRestartBackfill(peer))
-            {
-                peer.RestartBackfill();
-            }
-            else if (IsUpToDate(peer))
-            {
-                peer.SetMissing(peer.Info, new MissingSet(), common: Pg.Log.Head);
+                InferMissingSetIfPossible(peer);
             }
         }
 
+        // The replicas whose missing set is still unknown are queried.
         SendRequests();
         AdvanceIfAllMissingKnown();
     }
 
     public override void OnLogReply(PeerId from, PgLogReply message)
     {
-        if (!Pg.Replicas.Contains(from) || Pg.Peers[from].State != PeerState.InfoReceived)
+        if (!Pg.Replicas.Contains(from) || !IsMissingSetUnknown(Pg.Peers[from]))
         {
             return;
         }
@@ -69,6 +61,23 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
         }
     }
 
+    private static bool IsMissingSetUnknown(Peer peer) => peer.State == PeerState.InfoReceived;
+
+    /// <summary>
+    /// Sets an empty missing set if the peer is up to date, or if backfill will compare all of its objects anyway.
+    /// </summary>
+    private void InferMissingSetIfPossible(Peer peer)
+    {
+        if (MustRestartBackfill(peer))
+        {
+            peer.RestartBackfill();
+        }
+        else if (IsUpToDate(peer))
+        {
+            peer.SetMissing(peer.Info, new MissingSet(), common: Pg.Log.Head);
+        }
+    }
+
     private bool MustRestartBackfill(Peer peer)
     {
         if (!Pg.CanRecoverFromLog(peer))
@@ -87,8 +96,7 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
     /// </summary>
     private bool IsUpToDate(Peer peer) => peer.Info.LastUpdate == Pg.Log.Head && peer.Info.LastComplete == Pg.Log.Head;
 
-    private IEnumerable<PeerId> GetPendingPeers() =>
-        Pg.Replicas.Where(o => Pg.Peers[o].State == PeerState.InfoReceived);
+    private IEnumerable<PeerId> GetPendingPeers() => Pg.Replicas.Where(o => IsMissingSetUnknown(Pg.Peers[o]));
 
     private void AdvanceIfAllMissingKnown()
     {

@@ -81,14 +81,13 @@ internal static class ClonePushBuilder
     }
 
     /// <summary>
-    /// Reads one chunk of an object that has snapshot clones, and builds the recovery message (push) for it. The cursor
-    /// names the state (a clone or the head) and the position in it. Its snapshot is 0 at the start.
+    /// Reads one chunk of an object that has snapshot clones, and builds the recovery message (push) for it. The
+    /// object's states are sent in order: the clones, oldest first, and then the head (the current content).
     /// </summary>
     /// <param name="since">The version that the receiver has; zero if it has none.</param>
+    /// <param name="from">The state in which the chunk starts, and the position in it.</param>
     /// <param name="callback">Receives the push, or null and the reason why it cannot be built.</param>
-    /// <param name="newest">
-    /// The clone or head that the receiver ends up with as its head. It is sent as the head even if it is a clone here.
-    /// </param>
+    /// <param name="newest">The last state to send. If it is a clone, the receiver stores it as its head.</param>
     public static void Build(
         PgContext pg,
         ObjectId id,
@@ -98,7 +97,6 @@ internal static class ClonePushBuilder
         ulong newest = ObjectId.Head
     )
     {
-        // The transfer sends the clones oldest first, and ends with the state that becomes the receiver's head.
         IEnumerable<HeadOrClone> newestFirst = ListCloneChain(pg, id.AtSnapshot(newest));
         HeadOrClone[] states = [.. newestFirst.Reverse()];
         if (states.Length == 0 || !pg.Missing.IsCopyComplete(id, states[^1].Stat.Version))
@@ -107,38 +105,48 @@ internal static class ClonePushBuilder
             return;
         }
 
-        bool isStarting = from.Snapshot == 0;
-        int index = FindCurrentState(states, from, since);
-        bool isStateFound = index >= 0;
-        bool wasCurrentCloneRemoved = !isStarting && !isStateFound;
-        if (wasCurrentCloneRemoved)
+        if (IsStartOfTransfer(from))
+        {
+            var everything = new TransferPosition(id, Since: Eversion.Zero, newest, states, Index: 0, from);
+            TransferPosition start = SkipWhatReceiverHas(pg, everything, since);
+            ReadChunk(pg, start, callback);
+            return;
+        }
+
+        int index = FindCurrentState(states, from);
+        if (index < 0)
         {
             callback(null, $"clone {from.Snapshot:x} of {id} no longer exists");
             return;
         }
 
-        var position = new TransferPosition(id, since, newest, states, index, from);
-
-        // If the changes since the receiver's version are unknown, everything is sent, starting with the oldest clone.
-        bool startsFromOlderVersion = isStarting && since != Eversion.Zero;
-        if (startsFromOlderVersion && !DoesLogLeadTo(pg, position))
-        {
-            position = position with { Since = Eversion.Zero, Index = 0 };
-        }
-
-        ReadChunk(pg, position, callback);
+        ReadChunk(pg, new TransferPosition(id, since, newest, states, index, from), callback);
     }
 
-    /// <summary>Whether the log has all changes from the receiver's version to the first state to be sent.</summary>
-    private static bool DoesLogLeadTo(PgContext pg, TransferPosition start)
+    /// <summary>A cursor names its clone or head only after the first chunk. Until then its snapshot is 0.</summary>
+    private static bool IsStartOfTransfer(TransferCursor from) => from.Snapshot == 0;
+
+    /// <summary>
+    /// Moves the start of a transfer to the oldest state that the receiver does not have as a clone. If the changes
+    /// since the receiver's version are unknown, everything is still sent.
+    /// </summary>
+    private static TransferPosition SkipWhatReceiverHas(PgContext pg, TransferPosition everything, Eversion since)
     {
-        // The receiver's version may come from a write that was rolled back, and then be newer than all states.
-        if (start.Index < 0)
+        if (since == Eversion.Zero)
         {
-            return false;
+            return everything;
         }
 
-        return !pg.Log.GetChangesBetween(start.Object, start.Since, start.Current.Stat.Version).IsAll;
+        // The receiver's version may come from a write that was rolled back, and then be newer than all states.
+        int index = Array.FindIndex(everything.States, state => state.Stat.Version >= since);
+        if (index < 0)
+        {
+            return everything;
+        }
+
+        TransferPosition start = everything with { Since = since, Index = index };
+        bool areChangesUnknown = pg.Log.GetChangesBetween(start.Object, since, start.Current.Stat.Version).IsAll;
+        return areChangesUnknown ? everything : start;
     }
 
     /// <summary>Reads the changed data of the chunk at a position, and passes its push to the callback.</summary>
@@ -161,17 +169,11 @@ internal static class ClonePushBuilder
         ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, state.HeadId).SkipWhile(s => !s.Id.Equals(state));
 
     /// <summary>Returns the index of the clone or head that a cursor is in, or -1 if there is none.</summary>
-    private static int FindCurrentState(HeadOrClone[] states, TransferCursor from, Eversion since)
+    private static int FindCurrentState(HeadOrClone[] states, TransferCursor from)
     {
         if (from.Snapshot == ObjectId.Head)
         {
             return states.Length - 1;
-        }
-
-        // A transfer starts with the oldest state that the receiver does not have as a clone.
-        if (from.Snapshot == 0)
-        {
-            return Array.FindIndex(states, state => state.Stat.Version >= since);
         }
 
         return Array.FindIndex(states, state => state.Id.Snapshot == from.Snapshot);
@@ -262,7 +264,7 @@ internal static class ClonePushBuilder
 
     /// <summary>
     /// Builds the push for a chunk whose data has been read. The first chunk of a clone or head also carries its
-    /// xattrs, and its omap starts in the chunk that ends the data.
+    /// xattrs, and its omap (key-value entries) starts in the chunk that ends the data. Both are sent only if changed.
     /// </summary>
     /// <param name="dataEnd">The offset up to which the data has been sent, including this chunk.</param>
     private static Push CreatePush(
@@ -273,42 +275,48 @@ internal static class ClonePushBuilder
         ulong dataEnd
     )
     {
-        HeadOrClone state = position.Current;
-        TransferCursor from = position.From;
-        bool isFirstChunk = !from.DataDone && from.DataOffset == 0;
-        var xattrs = isFirstChunk && changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, state.Id) : null;
+        ObjectId id = position.Current.Id;
+        var xattrs = position.IsFirstChunk && changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, id) : null;
 
-        bool isDataDone = dataEnd == state.Stat.Size;
-        var afterData = new TransferCursor(dataEnd, isDataDone, from.OmapAfter)
-        {
-            Snapshot = position.CurrentSnapshotId,
-            OmapKeysDone = from.OmapKeysDone,
-        };
-
-        // Once the data is complete, each chunk carries one batch of the omap, if that has changed.
+        TransferCursor afterData = position.GetCursorAfterData(dataEnd);
         OmapBatch? omap = null;
-        if (isDataDone && changes.HasOmap)
+        if (afterData.DataDone && changes.HasOmap)
         {
-            omap = OmapBatch.Read(pg, state.Id, changes.OmapKeys, xattrs, afterData, basis: position.PreviousSent?.Id);
+            // The receiver has the previous clone by now, so only the differences from its omap are needed.
+            ObjectId? previousClone = position.PreviousSent?.Id;
+            omap = OmapBatch.Read(pg, id, changes.OmapKeys, xattrs, afterData, previousClone);
         }
 
         TransferCursor? next = GetNextCursor(position, afterData, omap);
+        Push push = CreateDataPush(pg, position, data, next);
+        return push with { Xattrs = xattrs, Omap = omap?.Entries, RemovedOmapKeys = omap?.RemovedKeys };
+    }
+
+    /// <summary>Creates a push that describes a clone or head and carries data, but has no xattrs or omap.</summary>
+    /// <param name="next">Where the next chunk starts, or null if this one ends the transfer.</param>
+    private static Push CreateDataPush(
+        PgContext pg,
+        TransferPosition position,
+        IReadOnlyList<DataPart> data,
+        TransferCursor? next
+    )
+    {
+        HeadOrClone state = position.Current;
         return new Push(
             position.Object,
             position.FinalVersion,
             state.Stat.ModifiedUnixMs,
             state.Stat.Size,
-            from,
+            position.From,
             next,
             data,
-            xattrs,
-            omap?.Entries
+            Xattrs: null,
+            Omap: null
         )
         {
             Pg = pg.Id,
             Epoch = pg.Map.Epoch,
             Since = position.Since,
-            RemovedOmapKeys = omap?.RemovedKeys,
             CloneInfo = GetCloneInfo(pg, state, position.CurrentSnapshotId, isLast: next is null),
             Extents = PushExtentMapper.FindDataExtents(pg, state.Id, data),
             Newest = GetUnsentHeadVersion(pg, position),
@@ -358,6 +366,9 @@ internal static class ClonePushBuilder
     {
         public HeadOrClone Current => States[Index];
 
+        /// <summary>Whether the chunk is the first of its state.</summary>
+        public bool IsFirstChunk => !From.DataDone && From.DataOffset == 0;
+
         /// <summary>The snapshot id under which the receiver stores the current state.</summary>
         public ulong CurrentSnapshotId => GetSnapshotId(Index);
 
@@ -376,6 +387,14 @@ internal static class ClonePushBuilder
                 return wasSent ? States[Index - 1] : null;
             }
         }
+
+        /// <summary>Returns the cursor with the data sent up to an offset, and the omap as far as before.</summary>
+        public TransferCursor GetCursorAfterData(ulong dataEnd) =>
+            new(dataEnd, DataDone: dataEnd == Current.Stat.Size, From.OmapAfter)
+            {
+                Snapshot = CurrentSnapshotId,
+                OmapKeysDone = From.OmapKeysDone,
+            };
 
         /// <summary>
         /// Returns the cursor at the start of the next state, or null if the current one is the last.

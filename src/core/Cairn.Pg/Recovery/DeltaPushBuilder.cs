@@ -53,15 +53,12 @@ internal static class DeltaPushBuilder
     }
 
     /// <summary>
-    /// Builds a delta: a single recovery message (push) with all changes since the version that the receiver has.
+    /// Starts building a delta: a single recovery message (push) with all changes to an object since the version that
+    /// the receiver has.
     /// </summary>
-    /// <param name="ahead">
-    /// The data that was read ahead. Only later changes are read now, and the receiver applies them on top.
-    /// </param>
+    /// <param name="ahead">The part of the changed data that has already been read, if any.</param>
     /// <param name="callback">Receives the push, or null and the reason why the data cannot be read.</param>
-    /// <returns>
-    /// False if the changes are unknown or too large for one push. The callback is then never called.
-    /// </returns>
+    /// <returns>False if a delta is not possible. The callback is then never called.</returns>
     public static bool TryBuild(
         PgContext pg,
         ObjectId id,
@@ -71,28 +68,26 @@ internal static class DeltaPushBuilder
         Action<Push?, string> callback
     )
     {
-        // A delta cannot carry new clones.
+        // A delta cannot carry new snapshot clones.
         if (ClonePushBuilder.HasClonesSince(pg, id, stat, since))
         {
             return false;
         }
 
         ObjectChanges changes = pg.Log.GetChangesBetween(id, since, stat.Version);
-        if (changes.IsAll)
+        bool areChangesUnknown = changes.IsAll;
+        if (areChangesUnknown)
         {
             return false;
         }
 
-        // If data was read ahead, only what has changed since then remains to be read.
-        Eversion unreadSince = ahead?.Version ?? since;
-        ulong sizeAtReadAhead = ahead?.Size ?? DataRange.Unbounded;
-        DataRange[]? ranges = FindChangedRanges(pg, id, stat, unreadSince, sizeAtReadAhead);
-        if (ranges is null)
+        DataRange[]? unreadRanges = FindUnreadRanges(pg, id, stat, since, ahead);
+        if (unreadRanges is null)
         {
             return false;
         }
 
-        // The xattrs and the omap are sent only if they have changed, and must fit in this one push.
+        // The xattrs and the omap are sent only if they have changed, and must fit in this one push together.
         var xattrs = changes.HasXattrs ? pg.Catalog.GetXattrs(pg.Id, id) : null;
         OmapBatch? omap = changes.HasOmap
             ? OmapBatch.Read(pg, id, changes.OmapKeys, xattrs, TransferCursor.Start)
@@ -104,12 +99,40 @@ internal static class DeltaPushBuilder
         }
 
         var delta = new Delta(id, stat, since, ahead, xattrs, omap);
-        ReadRanges(pg, id, ranges, (data, error) =>
+        ReadDataAndCreatePush(pg, delta, unreadRanges, callback);
+        return true;
+    }
+
+    /// <summary>Finds the changed data that is still unread: all of it, or what changed after a read-ahead.</summary>
+    /// <returns>Null if the changes are unknown or too large for one push.</returns>
+    private static DataRange[]? FindUnreadRanges(
+        PgContext pg,
+        ObjectId id,
+        ObjectStat stat,
+        Eversion since,
+        ReadAhead? ahead
+    )
+    {
+        if (ahead is null)
+        {
+            return FindChangedRanges(pg, id, stat, since, sizeAtReadAhead: DataRange.Unbounded);
+        }
+
+        return FindChangedRanges(pg, id, stat, ahead.Version, ahead.Size);
+    }
+
+    private static void ReadDataAndCreatePush(
+        PgContext pg,
+        Delta delta,
+        DataRange[] unreadRanges,
+        Action<Push?, string> callback
+    )
+    {
+        ReadRanges(pg, delta.Object, unreadRanges, (data, error) =>
         {
             Push? push = data is null ? null : CreatePush(pg, delta, data);
             callback(push, error);
         });
-        return true;
     }
 
     /// <summary>Creates the push for a delta, once the data that was not read ahead has been read too.</summary>
@@ -147,7 +170,7 @@ internal static class DeltaPushBuilder
 
     /// <param name="sizeAtReadAhead">
     /// The object's size when the earlier changes were read. If it has grown since, everything past that point may
-    /// differ from the receiver's data, even where nothing was written.
+    /// differ from the receiver's data, even where nothing was written. It is unbounded if nothing was read ahead.
     /// </param>
     /// <returns>The ranges that changed since a version, or null if they are unknown or too large.</returns>
     private static DataRange[]? FindChangedRanges(

@@ -15,20 +15,14 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     /// <summary>Stands for the value of a removed key. It is compared by reference.</summary>
     private static readonly byte[] Absent = [0];
 
-    /// <summary>Reads the next batch of an omap, either as a delta or as a part of the entire omap.</summary>
-    /// <param name="changedKeys">
-    /// The only keys in which the receiver's omap differs, in order; null if any may differ.
-    /// </param>
-    /// <param name="xattrs">The xattrs in the same push.</param>
-    /// <param name="start">The position of the transfer, which has already sent all data.</param>
-    /// <param name="basis">
-    /// A clone whose omap the receiver had when this one began. It is compared if the changed keys are unknown.
-    /// </param>
-    /// <remarks>
-    /// If the log is trimmed during a transfer, the changed keys become unknown, and the omap is sent again from its
-    /// beginning. A late reply to the earlier batch must not end that transfer, so the rebuilt batch must not be the
-    /// last. An omap that fits in one batch is therefore always sent whole.
-    /// </remarks>
+    /// <summary>
+    /// Reads the next batch of an object's omap (key-value entries) for a replica that is being recovered. If possible,
+    /// the batch is a delta, which has only the entries that differ from the receiver's.
+    /// </summary>
+    /// <param name="changedKeys">The only keys that differ, in order; null if they are unknown.</param>
+    /// <param name="xattrs">The xattrs in the same push, which count toward the size limit of the batch.</param>
+    /// <param name="start">Where the batch starts.</param>
+    /// <param name="basis">An older clone whose omap the receiver already has, if there is one.</param>
     public static OmapBatch Read(
         PgContext pg,
         ObjectId id,
@@ -40,24 +34,30 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     {
         xattrs ??= [];
 
-        // A delta comes from the list of changed keys, or from a comparison with the older clone. A transfer that has
-        // begun to scan the omap in key order must continue that way.
+        // The other two ways of reading scan the omap by key. Once such a scan has begun, it must continue.
         bool isScanInProgress = start.OmapAfter is not null;
-        IReadOnlyList<string>? usableKeys = isScanInProgress ? null : changedKeys;
-        if (usableKeys is not null)
+        if (changedKeys is not null && !isScanInProgress)
         {
-            return FitsInOneBatch(pg, id)
-                ? ReadAllEntries(pg, id, xattrs, start)
-                : ReadChangedKeys(pg, id, usableKeys, xattrs, start);
+            return IsDeltaSafe(pg, id)
+                ? ReadChangedKeys(pg, id, changedKeys, xattrs, start)
+                : ReadAllEntries(pg, id, xattrs, start);
         }
 
-        if (basis is null || FitsInOneBatch(pg, id))
+        if (basis is not null && IsDeltaSafe(pg, id))
         {
-            return ReadAllEntries(pg, id, xattrs, start);
+            return ReadDifferences(pg, id, basis, xattrs, start);
         }
 
-        return ReadDifferences(pg, id, basis, xattrs, start);
+        return ReadAllEntries(pg, id, xattrs, start);
     }
+
+    /// <summary>An omap may be sent as a delta only if it would take several batches to send it whole.</summary>
+    /// <remarks>
+    /// If the log is trimmed during a transfer, the changed keys become unknown, and the batch is rebuilt from the
+    /// beginning of the omap. A late reply to the earlier batch could be taken for a reply to the rebuilt one. That
+    /// must not end the transfer, so the rebuilt batch must not be the last.
+    /// </remarks>
+    private static bool IsDeltaSafe(PgContext pg, ObjectId id) => !FitsInOneBatch(pg, id);
 
     private static bool FitsInOneBatch(PgContext pg, ObjectId id)
     {

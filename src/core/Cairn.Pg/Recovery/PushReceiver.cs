@@ -62,7 +62,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
             return;
         }
 
-        if (IsApplied(push))
+        if (IsRepeatedChunk(push))
         {
             // The primary has resent the chunk. The reply must still wait until the chunk's data is durable.
             pg.Durability.Persist(new StoreTransaction(), () => pg.Send(from, reply));
@@ -109,24 +109,17 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 
     /// <summary>
     /// Whether a chunk fits the local state. A later chunk must be the one that is expected next. A first chunk must
-    /// start an entire object, or a delta from the version that this OSD has.
+    /// start an entire object, or a delta (only the changes) from the version that this OSD has.
     /// </summary>
     private bool CanApply(Push push)
     {
-        // A push of only the clones names the object's newest version, which the local log must have reached.
-        if (push.Newest > pg.Log.Head)
+        if (IsAheadOfLocalLog(push) || IsDeltaForTempCopy(push))
         {
-            // An earlier write was lost and will be resent. If it never is, its version must not be recorded as needed.
             return false;
         }
 
-        if (push.KeepsOlderCopy && push.IsIncompleteDelta)
-        {
-            // A temporary copy starts empty, so a delta cannot be applied to it. A correct primary never sends one.
-            return false;
-        }
-
-        if (push.From != TransferCursor.Start)
+        bool isLaterChunk = push.From != TransferCursor.Start;
+        if (isLaterChunk)
         {
             return IsExpectedNext(push.Object, new ChunkId(push.Version, push.From));
         }
@@ -134,6 +127,24 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         bool isEntireObject = push.Since == Eversion.Zero;
         return isEntireObject || HasBaseVersion(push);
     }
+
+    /// <summary>
+    /// Whether a push has only an object's snapshot clones, which are sent ahead of its head (the current contents).
+    /// Only such a push names the object's newest version, which remains to be recovered.
+    /// </summary>
+    private static bool HasOnlyClones(Push push) => push.Newest != Eversion.Zero;
+
+    /// <summary>
+    /// Whether a push of only the clones names a version that this OSD has not logged, because that write's message was
+    /// lost. The push would record the version as needed, although the write may never be resent.
+    /// </summary>
+    private bool IsAheadOfLocalLog(Push push) => push.Newest > pg.Log.Head;
+
+    /// <summary>
+    /// Whether a delta would go to a temporary copy, which starts empty and so has nothing to apply it to. A correct
+    /// primary never sends one.
+    /// </summary>
+    private static bool IsDeltaForTempCopy(Push push) => push.KeepsOlderCopy && push.IsIncompleteDelta;
 
     private bool IsExpectedNext(ObjectId id, ChunkId chunk) =>
         _expectedChunks.TryGetValue(id, out ChunkId expected) && expected == chunk;
@@ -159,28 +170,35 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
     }
 
     /// <summary>Whether this chunk is a repetition of the one that was applied last for its object.</summary>
-    private bool IsApplied(Push push)
+    private bool IsRepeatedChunk(Push push)
     {
+        // Nothing remains of the chunks of a transfer that was discarded.
         if (_discarded.Contains(push.Object))
         {
             return false;
         }
 
-        if (push.Next is not null)
+        if (push.Next is null)
         {
-            return IsExpectedNext(push.Object, new ChunkId(push.Version, push.Next));
+            return IsTransferComplete(push);
         }
 
-        // This is the last chunk, so the object must be in the state that it leaves behind. After a push of only its
-        // clones, an object is still missing, unless backfill has not reached it.
-        bool isOnlyClones = push.Newest != Eversion.Zero;
-        bool shouldBeMissing = isOnlyClones && pg.LastBackfill.Covers(push.Object);
-        if (pg.Missing.Contains(push.Object) != shouldBeMissing)
+        // The chunk has been applied if its successor is the one that is expected now.
+        return IsExpectedNext(push.Object, new ChunkId(push.Version, push.Next));
+    }
+
+    /// <summary>Whether the object is in the state that the last chunk of a transfer leaves behind.</summary>
+    private bool IsTransferComplete(Push lastChunk)
+    {
+        // After only its clones, an object is still missing. The missing set omits what backfill has not reached.
+        bool shouldBeMissing = HasOnlyClones(lastChunk) && pg.LastBackfill.Covers(lastChunk.Object);
+        bool isMissing = pg.Missing.Contains(lastChunk.Object);
+        if (isMissing != shouldBeMissing)
         {
             return false;
         }
 
-        return pg.Catalog.TryStat(pg.Id, push.Object, out ObjectStat stat) && stat.Version == push.Version;
+        return pg.Catalog.TryStat(pg.Id, lastChunk.Object, out ObjectStat stat) && stat.Version == lastChunk.Version;
     }
 
     /// <summary>Prepares the local copy for the first chunk of a transfer.</summary>
@@ -252,7 +270,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         AddContents(chunk, transaction);
         if (chunk.CloneInfo is not null)
         {
-            CompleteCloneIfLastChunk(chunk, chunk.CloneInfo, transaction);
+            CompleteHeadOrCloneIfLastChunk(chunk, chunk.CloneInfo, transaction);
         }
     }
 
@@ -315,34 +333,39 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
     }
 
     /// <summary>
-    /// Completes a snapshot clone or the head (the current state) if this is its last chunk. Clones arrive oldest
-    /// first, and each is written to the head and then cloned from it, so that the next one can build on it.
+    /// Completes one state of an object if this is its last chunk. The states are sent in order: the snapshot clones
+    /// from oldest to newest, and then the head (the current contents). All of them are written to the local head.
     /// </summary>
-    private void CompleteCloneIfLastChunk(Push push, PushedClone clone, StoreTransaction transaction)
+    private void CompleteHeadOrCloneIfLastChunk(Push push, PushedClone state, StoreTransaction transaction)
     {
-        bool hasMoreChunks = push.Next is not null && push.Next.Snapshot == clone.Snapshot;
+        bool hasMoreChunks = push.Next is not null && push.Next.Snapshot == state.Snapshot;
         if (hasMoreChunks)
         {
             return;
         }
 
-        transaction.Add(new SetSnapshotInfo(push.Object, clone.Since, clone.IsWhiteout));
-        if (clone.Snapshot == ObjectId.Head)
+        transaction.Add(new SetSnapshotInfo(push.Object, state.Since, state.IsWhiteout));
+        if (state.Snapshot == ObjectId.Head)
         {
-            RemoveTrimmedClones(push.Object, clone, transaction);
-            return;
+            RemoveClonesThatSenderLacks(push.Object, state, transaction);
         }
+        else
+        {
+            SaveHeadAsClone(push, state, transaction);
+        }
+    }
 
-        // The clone's contents have been written to the head, so the head takes the clone's version and is cloned.
+    /// <summary>Creates a clone from the local head, to which the clone's contents have just been written.</summary>
+    private static void SaveHeadAsClone(Push push, PushedClone clone, StoreTransaction transaction)
+    {
+        // A clone inherits the head's version, so the head has the clone's version just while it is cloned.
         transaction.Add(new SetVersion(push.Object, clone.Version, push.ModifiedUnixMs));
         transaction.Add(new CloneObject(push.Object, push.Object.AtSnapshot(clone.Snapshot)));
-
-        // The head has no version until the last chunk arrives.
         ClearVersion(push.Object, transaction);
     }
 
-    /// <summary>Removes the local clones that the sender does not have.</summary>
-    private void RemoveTrimmedClones(ObjectId id, PushedClone head, StoreTransaction transaction)
+    /// <summary>Removes the local clones that the sender has trimmed (deleted with their snapshots).</summary>
+    private void RemoveClonesThatSenderLacks(ObjectId id, PushedClone head, StoreTransaction transaction)
     {
         var localClones = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Skip(1);
         foreach ((ObjectId clone, _) in localClones)
@@ -367,24 +390,29 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         }
 
         transaction.Add(new SetVersion(push.Object, push.Version, push.ModifiedUnixMs));
+        RecordReceivedVersion(push, transaction);
+    }
 
+    /// <summary>
+    /// Updates the missing set, which lists the objects that this OSD must recover, each with the version that it needs
+    /// and the one that it has. An object that is not listed and was received with its head needs no update.
+    /// </summary>
+    private void RecordReceivedVersion(Push push, StoreTransaction transaction)
+    {
         bool isMissing = pg.Missing.TryGet(push.Object, out MissingItem item);
-        bool isOnlyClones = push.Newest != Eversion.Zero;
-
-        // The object is recovered only if it now has exactly the version that the log requires.
-        if (isMissing && item.Need == push.Version)
+        bool isNeededVersion = isMissing && item.Need == push.Version;
+        if (isNeededVersion)
         {
             pg.Missing.Remove(push.Object);
             PgStorage.AddMissingUpdate(transaction, pg.Missing, push.Object);
+            return;
         }
-        else if (isOnlyClones)
+
+        // An older version arrives if its push was delayed, or if it was pulled to revert a lost object.
+        bool isOlderThanNeeded = isMissing && push.Version < item.Need;
+        if (isOlderThanNeeded || HasOnlyClones(push))
         {
-            // The clones were pushed ahead of the head, so a small delta remains to be recovered.
-            MarkMissing(push, have: push.Version, transaction);
-        }
-        else if (isMissing && push.Version < item.Need)
-        {
-            // The copy is complete but old. It was pulled for a revert, or its push was delayed.
+            // The object is still missing, but the next transfer can build on this version.
             MarkMissing(push, have: push.Version, transaction);
         }
     }
@@ -412,7 +440,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
             return item.Need;
         }
 
-        return push.Newest != Eversion.Zero ? push.Newest : push.Version;
+        return HasOnlyClones(push) ? push.Newest : push.Version;
     }
 
     /// <summary>Identifies a chunk of an object by the version that is transferred and the chunk's position.</summary>

@@ -181,37 +181,22 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     }
 
     /// <summary>
-    /// Pushes an object's clones ahead of its head, if the targets are missing too many of them to block writes for.
-    /// Writes to the object continue, so every target must be one that only logs them.
+    /// Starts pushing only an object's snapshot clones, if the targets lack many. Clones never change, so unlike
+    /// <see cref="StartPush"/> this does not block writes. The head (the current contents) follows in a later push.
     /// </summary>
     /// <param name="since">The version that all targets have; zero if they have none.</param>
-    /// <param name="onComplete">
-    /// Receives the version that the targets have afterwards, or zero if they have no usable version.
-    /// </param>
-    /// <returns>
-    /// False if the clones are not pushed ahead, usually because there are few. <see cref="StartPush"/> then sends them
-    /// with the head.
-    /// </returns>
+    /// <param name="targets">The receivers. The caller ensures that they log writes without applying them.</param>
+    /// <param name="onComplete">Receives the version that the targets have now, or zero if the push failed.</param>
+    /// <returns>False if nothing was started, and the clones are to be sent together with the head.</returns>
     public bool TryStartClonePush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<Eversion> onComplete)
     {
-        // Clones are pushed ahead only in replicated pools, and not again once such a push has failed.
-        if (!pg.Backend.HasWholeCopies || _objectsWithUnreadableClones.Contains(id))
-        {
-            return false;
-        }
-
-        (ObjectId Id, ObjectStat Stat)? newestClone = ClonePushBuilder.FindCloneToPushAhead(pg, id, since);
+        (ObjectId Id, ObjectStat Stat)? newestClone = ChooseLastClone(id, since, targets);
         if (newestClone is null)
         {
             return false;
         }
 
-        // A push of only the clones overwrites the targets' copies in place, so it is ruled out if they must be kept.
-        if (SoleCopyRisk.AppliesToPush(pg, id, targets))
-        {
-            return false;
-        }
-
+        // The targets end up with the object as it was at the newest clone.
         (ObjectId cloneId, ObjectStat cloneStat) = newestClone.Value;
         var clonePush = new RecoveryOp(id, cloneStat.Version)
         {
@@ -223,6 +208,26 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         _active.Add(id, clonePush);
         SendChunk(clonePush);
         return true;
+    }
+
+    /// <summary>Returns the clone at which a push of only the clones ends, or null if none is to be made.</summary>
+    private (ObjectId Id, ObjectStat Stat)? ChooseLastClone(ObjectId id, Eversion since, SortedSet<PeerId> targets)
+    {
+        bool isErasureCoded = !pg.Backend.HasWholeCopies;
+        if (isErasureCoded || _objectsWithUnreadableClones.Contains(id))
+        {
+            return null;
+        }
+
+        (ObjectId Id, ObjectStat Stat)? newestClone = ClonePushBuilder.FindCloneToPushAhead(pg, id, since);
+        if (newestClone is null)
+        {
+            return null; // The targets lack only a few clones, or none.
+        }
+
+        // The push overwrites the targets' old copies. If only this OSD has the newest version, they are the fallback.
+        bool mustKeepOldCopies = SoleCopyRisk.AppliesToPush(pg, id, targets);
+        return mustKeepOldCopies ? null : newestClone;
     }
 
     /// <summary>Reports the version that the targets have after a push of only the clones; zero if it failed.</summary>
@@ -274,31 +279,42 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         });
     }
 
-    /// <summary>Handles a chunk that the primary has requested for a pull or a check.</summary>
+    /// <summary>
+    /// Handles a chunk of an object that the primary has requested from a peer, either to recover its own copy (a pull)
+    /// or only to prove that the peer's copy is readable (a check).
+    /// </summary>
     public void OnPush(PeerId from, Push push)
     {
-        if (!_active.TryGetValue(push.Object, out RecoveryOp? pull))
+        if (!_active.TryGetValue(push.Object, out RecoveryOp? transfer) || !IsAwaitedChunk(transfer, from, push))
         {
             return;
         }
 
-        // A late chunk is ignored, and so is a duplicate of the one that is being completed.
-        bool isRequestedChunk = pull.Source == from && pull.Version == push.Version && pull.From == push.From;
-        if (!isRequestedChunk || pull.IsCompleting)
+        if (transfer.IsCheck)
         {
+            OnChunkChecked(transfer, push);
             return;
         }
 
-        // A check only proves that the copy is readable, so its chunks are not stored.
-        if (pull.IsCheck)
-        {
-            OnChunkChecked(pull, push);
-            return;
-        }
+        CompleteAndApplyChunk(transfer, push);
+    }
 
-        // In an erasure-coded pool, the chunk has no data yet. The backend completes it by decoding this OSD's shard.
+    /// <summary>Whether a chunk is the one that was requested last, and is neither late nor a duplicate.</summary>
+    private static bool IsAwaitedChunk(RecoveryOp transfer, PeerId sender, Push chunk)
+    {
+        bool isCurrent = transfer.Source == sender && transfer.Version == chunk.Version && transfer.From == chunk.From;
+        bool hasAlreadyArrived = transfer.IsCompleting;
+        return isCurrent && !hasAlreadyArrived;
+    }
+
+    /// <summary>
+    /// Has the backend complete a pulled chunk, and then applies it. In an erasure-coded pool, a chunk arrives without
+    /// data, and the backend decodes this OSD's shard from the others. A replicated pool's chunk is already complete.
+    /// </summary>
+    private void CompleteAndApplyChunk(RecoveryOp pull, Push received)
+    {
         pull.IsCompleting = true;
-        pg.Backend.CompletePush(push, pg.Whoami, (chunk, error) => OnPulledChunkCompleted(pull, chunk, error));
+        pg.Backend.CompletePush(received, pg.Whoami, (chunk, error) => OnPulledChunkCompleted(pull, chunk, error));
     }
 
     public void OnPullRefused(PeerId from, PullRefused message)
@@ -326,6 +342,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
+        // A chunk is identified by the object's version and by the position at which the chunk starts (From).
         bool isForCurrentChunk = push.Version == message.Version && push.From == message.From;
         if (!isForCurrentChunk)
         {
@@ -458,11 +475,13 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     }
 
     /// <summary>
-    /// Writes a pulled chunk to the store, and requests the next one. The pull ends when its last chunk is durable.
+    /// Writes a chunk that was pulled from a peer to the store, and requests the next one. The peer sends either the
+    /// entire object or a delta, which has only the changes since the version of the local copy.
     /// </summary>
     private void ApplyPulledChunk(RecoveryOp pull, Push chunk)
     {
-        // A delta of several chunks would overwrite the local copy in place, even if it must survive an interruption.
+        // The local copy may have to stay intact in case the peer fails midway. A delta of several chunks is
+        // written over it, whereas an entire object is collected in a temporary copy.
         if (pull.WouldOverwriteKeptCopy(chunk))
         {
             pull.RestartWithEntireObject();
@@ -470,28 +489,33 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
-        // A source that cannot determine the changes sends the entire object, and the chunk's base version is zero.
+        // The peer may have sent the entire object instead of a delta, so further requests follow its choice.
         pull.Since = chunk.Since;
         RecoveredBytes += chunk.DataBytes;
 
         bool isLast = chunk.Next is null;
         Push chunkToApply = pull.WithKeepsOlderCopy(chunk);
         bool isApplied = receiver.TryApply(chunkToApply, onDurable: () => OnPullChunkDurable(pull, isLast));
-        if (!isApplied)
+
+        // If the chunk does not fit the local copy, its request times out and is repeated.
+        if (isApplied)
         {
-            // The chunk does not fit the local copy. The request will time out and be repeated.
+            RequestChunkAfter(pull, chunk);
+        }
+    }
+
+    /// <summary>Requests the next chunk of a pull, if there is one.</summary>
+    private void RequestChunkAfter(RecoveryOp pull, Push applied)
+    {
+        if (applied.Next is null)
+        {
+            // The pull ends when this last chunk is durable. No reply is outstanding, so it must not time out.
+            pull.SentAtMs = RecoveryOp.NotSent;
             return;
         }
 
-        if (chunk.Next is not null)
-        {
-            pull.StartChunk(chunk.Next);
-            SendPull(pull);
-            return;
-        }
-
-        // All chunks have arrived, and only the disk write remains.
-        pull.SentAtMs = RecoveryOp.NotSent;
+        pull.StartChunk(applied.Next);
+        SendPull(pull);
     }
 
     private void OnPullChunkDurable(RecoveryOp pull, bool isLast)
@@ -631,35 +655,44 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         });
     }
 
-    /// <summary>Sends a chunk, unless the push has ended or moved to another chunk while it was being read.</summary>
-    private void OnChunkBuilt(RecoveryOp push, TransferCursor from, Push? chunk, string error)
+    /// <summary>
+    /// Sends a chunk that has been read from the local copy to the replicas that are being recovered (the targets). It
+    /// is part of either the entire object or a delta, which has only the changes since the version that they have.
+    /// </summary>
+    private void OnChunkBuilt(RecoveryOp transfer, TransferCursor chunkStart, Push? chunk, string error)
     {
-        if (!IsRunning(push) || push.From != from)
+        // The transfer may have ended or moved to another chunk during the read.
+        if (!IsRunning(transfer) || transfer.From != chunkStart)
         {
             return;
         }
 
         if (chunk is null)
         {
-            FailUnreadable(push, error);
+            FailUnreadable(transfer, error);
             return;
         }
 
-        // A delta of several chunks would overwrite the targets' copies, even if they must survive an interruption.
-        if (push.WouldOverwriteKeptCopy(chunk))
+        // The targets' copies may have to stay intact in case this OSD fails midway. A delta of several chunks is
+        // written over them, whereas an entire object is collected in a temporary copy.
+        if (transfer.WouldOverwriteKeptCopy(chunk))
         {
-            push.RestartWithEntireObject();
-            SendChunk(push);
+            transfer.RestartWithEntireObject();
+            SendChunk(transfer);
             return;
         }
 
-        // If the changes are unknown, the entire object is sent, and the chunk's base version is zero.
+        RecordChunkAsSent(transfer, chunk);
+        SendToUnfinishedTargets(transfer, chunk);
+    }
+
+    private void RecordChunkAsSent(RecoveryOp push, Push chunk)
+    {
+        // The chunk may be of the entire object although a delta was wanted. Further chunks must be of the same kind.
         push.Since = chunk.Since;
         push.Next = chunk.Next;
         push.SentAtMs = pg.NowMs;
         RecoveredBytes += chunk.DataBytes;
-
-        SendToUnfinishedTargets(push, chunk);
     }
 
     private void SendToUnfinishedTargets(RecoveryOp push, Push chunk)

@@ -185,9 +185,7 @@ internal sealed class RecoveryScheduler(
         return true;
     }
 
-    /// <summary>
-    /// Starts pushing an object, or at first only its clones, to some of the replicas that are missing it.
-    /// </summary>
+    /// <summary>Starts pushing an object to some of the replicas that are missing it.</summary>
     /// <returns>False if no replica is to receive the object, or if it cannot be sent.</returns>
     private bool TryStartPush(ObjectId id)
     {
@@ -203,21 +201,29 @@ internal sealed class RecoveryScheduler(
         }
 
         SortedSet<PeerId> targets = SelectPushTargets(id, lackingReplicas);
-        Eversion since = GetPeerObjectVersion(targets.Min, id);
+        StartPush(id, targets);
+        return true;
+    }
 
-        // If there are many clones, they are pushed first, while writes continue. The head follows in a later push.
+    /// <summary>
+    /// Starts pushing an object. If the targets lack many of its snapshot clones, only those are pushed for now, which
+    /// does not block writes. The object's current contents then follow in a later push.
+    /// </summary>
+    /// <param name="targets">Replicas that all have the same older version of the object, or none.</param>
+    private void StartPush(ObjectId id, SortedSet<PeerId> targets)
+    {
+        Eversion since = GetPeerObjectVersion(targets.Min, id);
         bool isPushingClones = recoveryManager.TryStartClonePush(id, since, targets, version =>
             OnClonesPushed(id, targets, version)
         );
         if (isPushingClones)
         {
-            // The targets have no usable version until the transfer ends.
-            ReviseHave(id, targets, Eversion.Zero);
-            return true;
+            // The clones are written over the targets' copies, which have no usable version until that is complete.
+            RecordVersionOnTargets(id, targets, Eversion.Zero);
+            return;
         }
 
         recoveryManager.StartPush(id, since, targets, succeeded => OnPushed(id, targets, succeeded));
-        return true;
     }
 
     /// <summary>
@@ -279,7 +285,7 @@ internal sealed class RecoveryScheduler(
     /// <param name="pushedVersion">The version that the targets have now, or zero if they have no usable one.</param>
     private void OnClonesPushed(ObjectId id, SortedSet<PeerId> targets, Eversion pushedVersion)
     {
-        ReviseHave(id, targets, pushedVersion);
+        RecordVersionOnTargets(id, targets, pushedVersion);
         if (!TryRecover(id))
         {
             _urgent.Remove(id);
@@ -327,7 +333,8 @@ internal sealed class RecoveryScheduler(
         return TryRecover(id);
     }
 
-    private void ReviseHave(ObjectId id, SortedSet<PeerId> targets, Eversion have)
+    /// <summary>Records which version the targets have of an object that they are missing; zero for none.</summary>
+    private void RecordVersionOnTargets(ObjectId id, SortedSet<PeerId> targets, Eversion have)
     {
         foreach (PeerId osd in targets)
         {

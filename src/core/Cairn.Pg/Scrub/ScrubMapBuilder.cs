@@ -132,13 +132,10 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Adds an object's scrub entry, with the digests of its xattrs and omap. The digest of its xattrs also covers
-    /// everything in its clones except their data.
+    /// Adds an object's scrub entry, which has checksums (digests) of its xattrs and its key-value entries (omap), for
+    /// comparison with the other copies. An omap can be huge, so the work is spread over steps of bounded size.
     /// </summary>
-    /// <returns>
-    /// This is a coroutine. It yields the object to pause whenever the current step has examined enough metadata, and
-    /// adds the entry when the enumeration ends.
-    /// </returns>
+    /// <returns>One item for each pause between steps. The caller resumes the work by asking for the next.</returns>
     private IEnumerable<ObjectId> AddEntry(ObjectId head, ObjectStat headStat)
     {
         var entry = new ScrubEntry
@@ -147,30 +144,27 @@ internal sealed class ScrubMapBuilder
             Version = headStat.Version,
             Size = headStat.Size,
         };
-        (ObjectId Id, ObjectStat Stat)[] headAndClones = headStat.HasSnapshotHistory
-            ? ListHeadAndClones(head)
-            : [(head, headStat)];
-        foreach ((ObjectId id, ObjectStat stat) in headAndClones)
+        foreach ((ObjectId id, ObjectStat stat) in ListHeadAndAnyClones(head, headStat))
         {
-            uint xattrDigest = DigestXattrs(id);
+            uint xattrDigest = DigestXattrsAndCountTowardStep(id);
             uint omapDigest = 0;
             foreach (KeyValuePair<string, byte[]> omapEntry in OmapReader.Read(_pg, id, after: null))
             {
-                omapDigest = AppendToDigest(omapDigest, omapEntry);
+                omapDigest = DigestAndCountTowardStep(omapDigest, omapEntry);
                 if (IsStepFull)
                 {
                     yield return head;
                 }
             }
 
-            if (headStat.HasSnapshotHistory)
-            {
-                entry = AddStateToEntry(entry, id, stat, xattrDigest, omapDigest);
-            }
-            else
-            {
-                entry = entry with { XattrDigest = xattrDigest, OmapDigest = omapDigest };
-            }
+            // With snapshots, the digests of the head (the current contents) and of all clones are merged.
+            entry = headStat.HasSnapshotHistory
+                ? MergeDigests(entry, id, stat, xattrDigest, omapDigest)
+                : entry with
+                {
+                    XattrDigest = xattrDigest,
+                    OmapDigest = omapDigest,
+                };
 
             // A head or clone counts toward the step even if it has no xattrs or omap.
             _stepBytes += EntryBytes;
@@ -183,8 +177,15 @@ internal sealed class ScrubMapBuilder
         _entries.Add(entry);
     }
 
-    /// <summary>Adds the head or a clone of an object with snapshot history to the digests of its entry.</summary>
-    private static ScrubEntry AddStateToEntry(ScrubEntry entry, ObjectId id, ObjectStat stat, uint xattrs, uint omap)
+    /// <summary>Lists an object's head and clones, without a query if snapshots do not affect it.</summary>
+    private (ObjectId Id, ObjectStat Stat)[] ListHeadAndAnyClones(ObjectId head, ObjectStat headStat) =>
+        headStat.HasSnapshotHistory ? ListHeadAndClones(head) : [(head, headStat)];
+
+    /// <summary>
+    /// Adds the head or a clone of an object with snapshot history to the digests of its entry. The xattr digest also
+    /// covers everything in the clones except their data.
+    /// </summary>
+    private static ScrubEntry MergeDigests(ScrubEntry entry, ObjectId id, ObjectStat stat, uint xattrs, uint omap)
     {
         if (id.Snapshot != ObjectId.Head)
         {
@@ -199,12 +200,12 @@ internal sealed class ScrubMapBuilder
     private (ObjectId Id, ObjectStat Stat)[] ListHeadAndClones(ObjectId head) =>
         [.. ObjectCloneQuery.ListHeadAndClones(_pg.Catalog, _pg.Id, head)];
 
-    private uint DigestXattrs(ObjectId id)
+    private uint DigestXattrsAndCountTowardStep(ObjectId id)
     {
         uint digest = 0;
         foreach (KeyValuePair<string, byte[]> xattr in _pg.Catalog.GetXattrs(_pg.Id, id))
         {
-            digest = AppendToDigest(digest, xattr);
+            digest = DigestAndCountTowardStep(digest, xattr);
         }
 
         return digest;
@@ -226,7 +227,7 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>Adds an xattr or omap entry to a digest, and counts it toward the current step.</summary>
-    private uint AppendToDigest(uint digest, KeyValuePair<string, byte[]> entry)
+    private uint DigestAndCountTowardStep(uint digest, KeyValuePair<string, byte[]> entry)
     {
         byte[] name = OmapKeyEncoding.GetBytes(entry.Key);
         _stepBytes += Math.Max(EntryBytes, name.Length + entry.Value.Length);

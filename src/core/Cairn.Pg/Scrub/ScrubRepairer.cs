@@ -13,13 +13,13 @@ namespace Cairn.Pg.Scrub;
 internal static class ScrubRepairer
 {
     /// <summary>
-    /// Starts repairing an inconsistent object. Bad copies are marked missing, so that recovery replaces them, and
-    /// copies that should not exist are removed.
+    /// Starts repairing an object whose copies a scrub has found to differ. Bad copies are marked missing, so that
+    /// recovery replaces them, and copies that should not exist are removed.
     /// </summary>
     /// <param name="wasWrittenSinceScrub">Whether the object was written since the inconsistency was found.</param>
     /// <returns>
-    /// Whether the object will be repaired. False if it has no authoritative copy, or if it was written since and must
-    /// be scrubbed again.
+    /// True if the inconsistency is being resolved, or already is. False if there is no good copy, or if the object
+    /// must be scrubbed again.
     /// </returns>
     public static bool TryStartRepair(
         PgContext pg,
@@ -29,28 +29,22 @@ internal static class ScrubRepairer
         bool wasWrittenSinceScrub
     )
     {
-        // A write that is in flight, or has left a newer version, makes the scrub's findings out of date.
-        if (!locks.IsQuiesced(found.Object))
+        // A write in flight makes the scrub's findings out of date.
+        bool hasWriteInFlight = !locks.IsQuiesced(found.Object);
+        if (hasWriteInFlight)
         {
             return false;
-        }
-
-        bool hasNewerVersion = wasWrittenSinceScrub && pg.Catalog.TryStat(pg.Id, found.Object, out _);
-        if (hasNewerVersion)
-        {
-            return false;
-        }
-
-        bool shouldNotExist = found.ErrorsByOsd.Values.All(static e => e == ScrubErrors.Unexpected);
-        if (shouldNotExist)
-        {
-            RemoveUnexpectedCopies(pg, found);
-            return true;
         }
 
         if (wasWrittenSinceScrub)
         {
-            // The write has left no newer version, so it removed the object, and there is nothing left to repair.
+            // This succeeds only if the write removed the object. A newer version must be scrubbed again.
+            return TryResolveWrittenObject(pg, found);
+        }
+
+        if (ShouldNotExist(found))
+        {
+            RemoveUnexpectedCopies(pg, found);
             return true;
         }
 
@@ -63,6 +57,27 @@ internal static class ScrubRepairer
         MarkBadCopiesMissing(pg, missingLocator, found);
         return true;
     }
+
+    /// <summary>Handles an inconsistent object that has been written since the scrub.</summary>
+    /// <returns>False if it exists, in which case it has a newer version and must be scrubbed again.</returns>
+    private static bool TryResolveWrittenObject(PgContext pg, InconsistentObject found)
+    {
+        if (pg.Catalog.TryStat(pg.Id, found.Object, out _))
+        {
+            return false;
+        }
+
+        // The write removed the object, so at most the copies that should never have existed are left to repair.
+        if (ShouldNotExist(found))
+        {
+            RemoveUnexpectedCopies(pg, found);
+        }
+
+        return true;
+    }
+
+    private static bool ShouldNotExist(InconsistentObject found) =>
+        found.ErrorsByOsd.Values.All(static e => e == ScrubErrors.Unexpected);
 
     private static void MarkBadCopiesMissing(PgContext pg, MissingLocator missingLocator, InconsistentObject found)
     {

@@ -21,8 +21,7 @@ internal static class ScrubSchedule
     /// Determines which kind of scheduled scrub should start now, if any. A scrub is due if the time window and the
     /// flags allow it, and its interval has elapsed. A deep scrub takes precedence.
     /// </summary>
-    /// <returns>True if a deep scrub is due, false if a shallow one is, and null if neither is.</returns>
-    public static bool? IsDeepDue(
+    public static DueScrub GetDueScrub(
         PgId pg,
         PgHistory history,
         OsdMapFlags flags,
@@ -33,22 +32,22 @@ internal static class ScrubSchedule
     {
         if (!times.IsAllowed(nowUnixMs))
         {
-            return null;
+            return DueScrub.None;
         }
 
         bool canDeepScrub = !flags.HasFlag(OsdMapFlags.NoDeepScrub) && !pool.Flags.HasFlag(PoolFlags.NoDeepScrub);
         if (canDeepScrub && HasElapsed(history.LastDeepScrubUnixMs, GetDeepIntervalMs(pg, pool, times), nowUnixMs))
         {
-            return true;
+            return DueScrub.Deep;
         }
 
         bool canScrub = !flags.HasFlag(OsdMapFlags.NoScrub) && !pool.Flags.HasFlag(PoolFlags.NoScrub);
         if (canScrub && HasElapsed(history.LastScrubUnixMs, GetShallowIntervalMs(pg, pool, times), nowUnixMs))
         {
-            return false;
+            return DueScrub.Shallow;
         }
 
-        return null;
+        return DueScrub.None;
     }
 
     private static long GetDeepIntervalMs(PgId pg, Pool pool, ScrubTimeOptions times) =>

@@ -315,8 +315,13 @@ internal sealed class Scrubber(
             return new ScrubCommand(Deep: true, Repair: false);
         }
 
-        bool? isDeep = IsDeepDue(pg.History);
-        return isDeep is null ? null : new ScrubCommand(isDeep.Value, Repair: false);
+        DueScrub due = GetDueScrub(pg.History);
+        if (due == DueScrub.None)
+        {
+            return null;
+        }
+
+        return new ScrubCommand(Deep: due == DueScrub.Deep, Repair: false);
     }
 
     /// <summary>
@@ -333,12 +338,11 @@ internal sealed class Scrubber(
 
         // For a PG that was never scrubbed, a deep scrub is due unless the flags or the time of day forbid one.
         var neverScrubbed = new PgHistory();
-        return IsDeepDue(neverScrubbed) == true;
+        return GetDueScrub(neverScrubbed) == DueScrub.Deep;
     }
 
-    /// <returns>True if a deep scrub is due, false if a shallow one is, and null if neither is.</returns>
-    private bool? IsDeepDue(PgHistory history) =>
-        ScrubSchedule.IsDeepDue(pg.Id, history, pg.Map.Flags, pg.Pool, pg.Options.ScrubTimeOptions, pg.Now.UnixMs);
+    private DueScrub GetDueScrub(PgHistory history) =>
+        ScrubSchedule.GetDueScrub(pg.Id, history, pg.Map.Flags, pg.Pool, pg.Options.ScrubTimeOptions, pg.Now.UnixMs);
 
     private void Reserve()
     {

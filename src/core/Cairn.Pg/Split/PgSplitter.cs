@@ -25,26 +25,24 @@ namespace Cairn.Pg.Split;
 internal static class PgSplitter
 {
     /// <summary>
-    /// Splits a PG into itself and its children, each of which takes the log entries and objects of its hash range. The
-    /// parent has already advanced to the map with the larger pg_num.
+    /// Splits a placement group (PG) whose map already has the larger pg_num. Each child takes the log entries and
+    /// objects of its hash range. The split is stored in two steps: first each child's metadata, and when all of that
+    /// is durable, one transaction of the parent that moves the objects.
     /// </summary>
     /// <returns>
-    /// The children, whose transactions are held until they receive <see cref="Inputs.SplitDurable"/>.
+    /// The children. They store nothing further until <see cref="Inputs.SplitDurable"/> reports the end of step 2.
     /// </returns>
     public static ImmutableArray<PgCore> Split(PgCore parent, IReadOnlyList<PgId> children)
     {
         uint pgNum = parent.Pool.PgNum;
 
-        // Counting would take time in proportion to the size of the PG. These estimates add up to the parent's totals,
-        // and are replaced before the PGs become clean.
+        // Counting would be slow, so the totals are divided evenly. They are recounted before the PGs become clean.
         long objectsPerChild = parent.ObjectCount / (children.Count + 1);
         long bytesPerChild = parent.Bytes / (children.Count + 1);
         parent.History = parent.History with { LastEpochSplit = parent.Map.Epoch };
 
-        // The parent's transaction must not reach the store before those of all children are durable.
-        Action onChildStored = HoldUntilChildrenAreStored(parent, children.Count);
-
-        // Each child stores its own metadata. Its objects are moved later, by the parent's transaction.
+        // Step 1 stores the children, and meanwhile collects the parent's transaction for step 2.
+        Action onChildStored = HoldParentUntilChildrenAreStored(parent, children.Count);
         var cores = ImmutableArray.CreateBuilder<PgCore>();
         var parentTransaction = new StoreTransaction();
         foreach (PgId child in children)
@@ -53,17 +51,24 @@ internal static class PgSplitter
             PgCore core = CreateChild(parent, child, belongsToChild, objectsPerChild, bytesPerChild);
             cores.Add(core);
 
+            // An erasure-coded backend moves its pending writes from parent to child, so it adds to both transactions.
             StoreTransaction childTransaction = BuildChildTransaction(parent, core);
             parent.Backend.SplitOut(core.Backend, belongsToChild, childTransaction, parentTransaction);
             parent.Durability.PersistToChild(childTransaction, child, onChildStored);
             parentTransaction.Add(new SplitCollection(child, pgNum));
         }
 
+        // Step 2 is submitted now, but is held until onChildStored has run for every child.
         ShrinkParent(parent, pgNum, objectsPerChild * children.Count, bytesPerChild * children.Count);
-
-        PgStorage.AddLogRewrite(parentTransaction, parent.Log, parent.Missing);
-        parent.SaveAcrossIntervals(parentTransaction, () => parent.Effects.Add(new SplitCompleted([.. children])));
+        SaveParent(parent, parentTransaction, children);
         return cores.ToImmutable();
+    }
+
+    /// <summary>Submits the parent's transaction with its remaining log, and reports the split when durable.</summary>
+    private static void SaveParent(PgCore parent, StoreTransaction transaction, IReadOnlyList<PgId> children)
+    {
+        PgStorage.AddLogRewrite(transaction, parent.Log, parent.Missing);
+        parent.SaveAcrossIntervals(transaction, () => parent.Effects.Add(new SplitCompleted([.. children])));
     }
 
     /// <summary>Leaves the parent with the missing objects and the counts that no child has taken.</summary>
@@ -77,7 +82,7 @@ internal static class PgSplitter
 
     /// <summary>Holds back the parent's transactions until the metadata of every child is durable.</summary>
     /// <returns>The callback to run once for each child, when its metadata is durable.</returns>
-    private static Action HoldUntilChildrenAreStored(PgCore parent, int childCount)
+    private static Action HoldParentUntilChildrenAreStored(PgCore parent, int childCount)
     {
         parent.Durability.Hold();
         int unstoredChildren = childCount;

@@ -205,8 +205,8 @@ internal sealed class StatsReporter(
     }
 
     /// <summary>
-    /// Lists the shards that keep an erasure-coded PG from peering. A shard is missing unless a complete copy of the
-    /// latest activation has replied, or the OSD that last had it may still do so.
+    /// Lists the shards whose absence blocks an erasure-coded PG, each with the OSD that last held it. The primary has
+    /// asked the OSDs for their copies. A shard is missing if no up-to-date copy was reported, and none is expected.
     /// </summary>
     private ImmutableArray<PeerId> ListMissingShards()
     {
@@ -217,18 +217,19 @@ internal sealed class StatsReporter(
             return [];
         }
 
-        HashSet<ShardId> current = FindCurrentShards();
+        HashSet<ShardId> available = FindShardsWithUpToDateCopy();
         var missing = ImmutableArray.CreateBuilder<PeerId>();
         for (int position = 0; position < pg.Pool.Size; position++)
         {
             var shard = new ShardId(position);
-            if (current.Contains(shard))
+            if (available.Contains(shard))
             {
                 continue;
             }
 
             var lastHolder = new PeerId(FindLastHolder(position), shard);
-            if (!MayStillReply(lastHolder))
+            bool isCopyExpected = IsUpButHasNotReplied(lastHolder);
+            if (!isCopyExpected)
             {
                 missing.Add(lastHolder);
             }
@@ -238,7 +239,7 @@ internal sealed class StatsReporter(
     }
 
     /// <summary>Finds the shards for which a complete copy of the latest activation is known.</summary>
-    private HashSet<ShardId> FindCurrentShards()
+    private HashSet<ShardId> FindShardsWithUpToDateCopy()
     {
         HashSet<ShardId> shards = [.. pg.Peers.All.Where(p => IsCurrent(p.Info)).Select(static p => p.Id.Shard)];
         if (IsCurrent(pg.BuildInfo()))
@@ -269,7 +270,7 @@ internal sealed class StatsReporter(
         return last;
     }
 
-    private bool MayStillReply(PeerId osd)
+    private bool IsUpButHasNotReplied(PeerId osd)
     {
         bool hasReplied = osd == pg.Whoami || pg.Peers.Contains(osd);
         return osd.IsValid && pg.Map.IsUp(osd.Osd) && !hasReplied;

@@ -92,6 +92,13 @@ internal sealed class SnapshotTrimmer(
     /// </summary>
     public Epoch TrimmedThrough { get; private set; }
 
+    private bool IsScanRunning => _scanEpoch != Epoch.None;
+
+    /// <summary>
+    /// Whether the PG has written during its current input (event). The catalog shows that only from the next one on.
+    /// </summary>
+    private bool IsCatalogStale => writeReplicator.LastWriteInput == pg.InputSerial;
+
     private bool IsBatchCommitted =>
         !_isTrimQueued && (writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= _awaitedVersion);
 
@@ -114,8 +121,8 @@ internal sealed class SnapshotTrimmer(
     }
 
     /// <summary>
-    /// Continues the scan for clones to trim and objects to purge, if the map has removals that this PG has not
-    /// completed. It is called on a new map, on a tick, and at the end of a pause.
+    /// Takes the next step of the background scan that removes what deleted snapshots and namespaces have left behind.
+    /// It is called on every tick and new map, so a step that cannot be taken yet is left to a later call.
     /// </summary>
     public void RunNextBatch()
     {
@@ -126,107 +133,122 @@ internal sealed class SnapshotTrimmer(
             return;
         }
 
+        // A reservation limits how many PGs of an OSD scan at once. OnReserved calls this method again.
         if (!_isReserved)
         {
-            // OnReserved calls this method again when the reservation is granted.
             Reserve();
             return;
         }
 
-        // The catalog does not show a write that was made during this input, so the scan continues in the next one.
-        bool hasWrittenInThisInput = writeReplicator.LastWriteInput == pg.InputSerial;
-        if (hasWrittenInThisInput)
+        if (IsCatalogStale)
         {
-            pg.WakeAt(pg.NowMs);
+            RequestTick();
             return;
         }
 
-        bool isScanRunning = _scanEpoch != Epoch.None;
-        if (!isScanRunning)
+        if (!IsScanRunning)
         {
-            BeginScan(lastTrimEpoch);
-
-            // The scan must see the objects and clones that earlier writes create, so it waits for those writes.
-            if (writeReplicator.Unapplied.Any())
-            {
-                _awaitedVersion = pg.Log.Head;
-                return;
-            }
+            StartScan(lastTrimEpoch);
         }
-
-        ContinueScan();
-    }
-
-    /// <summary>Runs one batch of the scan and schedules the next, or finishes a scan that is at its end.</summary>
-    private void ContinueScan()
-    {
-        if (_isScanAtEnd)
+        else if (_isScanAtEnd)
         {
             FinishScan();
-            return;
         }
-
-        _batchStartedAtMs = pg.NowMs;
-        int changedCount = RemoveBatch();
-        if (changedCount > 0)
+        else
         {
-            // OnRemoved schedules the next batch when these writes are committed.
-            return;
+            RunBatch();
         }
-
-        if (_isScanAtEnd)
-        {
-            // Removals by other writers must be committed too before the scan is finished.
-            _awaitedVersion = pg.Log.Head;
-        }
-
-        pg.WakeAt(pg.NowMs);
     }
 
-    private bool CanStartBatch() => pg.IsActive && pg.HasMinSize && pg.NowMs >= _resumeAtMs && IsBatchCommitted;
-
-    private void BeginScan(Epoch lastTrimEpoch)
+    /// <summary>Starts a scan, and runs its first batch unless it must wait for earlier writes.</summary>
+    private void StartScan(Epoch lastTrimEpoch)
     {
         _scanEpoch = lastTrimEpoch;
         _cursor = null;
         _isScanAtEnd = false;
         _hasSkippedObjects = false;
         _scanStartedAtMs = pg.NowMs;
+
+        // The scan must see the objects and clones that earlier writes create.
+        if (writeReplicator.Unapplied.Any())
+        {
+            PauseUntilLoggedWritesCommit();
+            return;
+        }
+
+        RunBatch();
     }
 
-    /// <summary>Advances the scan over the next objects, and submits the writes that purge or trim them.</summary>
-    /// <returns>The number of objects that were changed.</returns>
-    private int RemoveBatch()
+    /// <summary>Runs one batch of the scan for obsolete objects and clones, and schedules the next step.</summary>
+    private void RunBatch()
     {
-        IReadOnlyList<ObjectId> objects = pg.Catalog.ListByNamespace(pg.Id, _cursor, MaxScanned, IsInLiveGroup);
+        _batchStartedAtMs = pg.NowMs;
+        BatchResult result = RemoveBatch();
+        _isScanAtEnd = result.HasReachedEnd;
+        if (result.HasSubmittedWrites)
+        {
+            // OnRemoved schedules the next step when these writes are committed.
+            return;
+        }
 
-        // A short list is the last one. The scan is then at its end, unless the batch stops early.
-        _isScanAtEnd = objects.Count < MaxScanned;
+        if (result.HasReachedEnd)
+        {
+            // Removals by other writers must be committed too before the next step finishes the scan.
+            PauseUntilLoggedWritesCommit();
+        }
 
-        // The catalog does not list missing objects, so they count as skipped. This is checked in every batch, because
-        // they may have been recovered by the end of the scan.
+        RequestTick();
+    }
+
+    /// <summary>Makes <see cref="CanStartBatch"/> false until the writes now in the log are committed.</summary>
+    private void PauseUntilLoggedWritesCommit() => _awaitedVersion = pg.Log.Head;
+
+    /// <summary>Asks for an immediate tick, which calls <see cref="RunNextBatch"/>.</summary>
+    private void RequestTick() => pg.WakeAt(pg.NowMs);
+
+    private bool CanStartBatch() => pg.IsActive && pg.HasMinSize && pg.NowMs >= _resumeAtMs && IsBatchCommitted;
+
+    /// <summary>
+    /// Scans the next objects after the cursor. It submits writes that remove the objects of deleted namespaces, and
+    /// the clones of deleted snapshots.
+    /// </summary>
+    private BatchResult RemoveBatch()
+    {
+        IReadOnlyList<ObjectId> page = pg.Catalog.ListByNamespace(pg.Id, _cursor, MaxScanned, isSkipped: IsLive);
+        bool isLastPage = page.Count < MaxScanned;
+
+        // An object that awaits recovery is not listed, so the scan may pass it and must then be repeated. Every batch
+        // checks this, because the object may have been recovered by the end of the scan.
         if (MayMissingObjectsNeedRemoval())
         {
             _hasSkippedObjects = true;
         }
 
         var batch = new BatchProgress();
-        foreach (ObjectId listed in objects)
+        bool hasFinishedPage = VisitObjects(page, batch);
+        bool hasSubmittedWrites = batch.Changed.Count > 0;
+        return new BatchResult(hasSubmittedWrites, HasReachedEnd: isLastPage && hasFinishedPage);
+    }
+
+    /// <summary>Moves the cursor over the listed heads and clones, and removes those that are obsolete.</summary>
+    /// <returns>Whether all of them were handled. If not, the next batch continues at the cursor.</returns>
+    private bool VisitObjects(IReadOnlyList<ObjectId> page, BatchProgress batch)
+    {
+        foreach (ObjectId listed in page)
         {
             if (batch.IsFull)
             {
-                _isScanAtEnd = false;
-                break;
+                return false;
             }
 
-            bool canContinue = VisitObject(listed, batch);
-            if (!canContinue)
+            NextAction next = VisitObject(listed, batch);
+            if (next == NextAction.EndBatch)
             {
-                break;
+                return false;
             }
         }
 
-        return batch.Changed.Count;
+        return true;
     }
 
     private bool MayMissingObjectsNeedRemoval()
@@ -240,8 +262,7 @@ internal sealed class SnapshotTrimmer(
     }
 
     /// <summary>Moves the scan to a head or clone, and purges its object or trims its clones if necessary.</summary>
-    /// <returns>False if the batch must end at this object.</returns>
-    private bool VisitObject(ObjectId listed, BatchProgress batch)
+    private NextAction VisitObject(ObjectId listed, BatchProgress batch)
     {
         // The scan returns to the previous position if it cannot trim all of the object's clones at once.
         ObjectId? previousCursor = _cursor;
@@ -251,18 +272,18 @@ internal sealed class SnapshotTrimmer(
         ObjectId head = listed.AtSnapshot(ObjectId.Head);
         if (batch.Changed.Contains(head))
         {
-            return true;
+            return NextAction.ContinueBatch;
         }
 
         if (IsBeingPurged(head))
         {
             PurgeObject(head, batch);
-            return true;
+            return NextAction.ContinueBatch;
         }
 
         if (!IsObsolete(listed))
         {
-            return true;
+            return NextAction.ContinueBatch;
         }
 
         return TrimObject(head, previousCursor, batch);
@@ -286,50 +307,42 @@ internal sealed class SnapshotTrimmer(
         Remove(id, stat);
     }
 
-    /// <summary>
-    /// Removes the clones of an object that no snapshot needs any more, or queues that behind the object's running
-    /// operations.
-    /// </summary>
-    /// <param name="previousCursor">The position of the scan before this object.</param>
-    /// <returns>
-    /// False if the batch must end, because the trim is queued or the object has more clones to trim.
-    /// </returns>
-    private bool TrimObject(ObjectId id, ObjectId? previousCursor, BatchProgress batch)
+    /// <summary>Trims an object, which means removing those of its clones that no snapshot needs any more.</summary>
+    /// <param name="previousCursor">Where the scan returns to if one write cannot remove all of those clones.</param>
+    private NextAction TrimObject(ObjectId id, ObjectId? previousCursor, BatchProgress batch)
     {
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
         {
-            return true;
+            return NextAction.ContinueBatch;
         }
 
+        // Clones are found through a link in the head. A head that predates snapshot support has no such link.
         ObjectId[] obsolete = FindObsoleteClones(id, out int examinedCount);
         batch.ExaminedClones += examinedCount;
         if (obsolete.Length == 0)
         {
-            // The listed clone is not reachable from its head. Heads from before snapshot support have no such link.
-            return true;
+            return NextAction.ContinueBatch;
         }
 
-        // No client can see the trimmed clones, so trimming does not wait for the object to be idle. Some objects
-        // never are.
+        // The trim queues behind a conflicting operation. Skipping the object would not do, as some are never idle.
         if (!locks.CanStartInternalWrite(id))
         {
             QueueTrim(id, previousCursor);
-            return false;
+            return NextAction.EndBatch;
         }
 
         // An object that is missing, or is being recovered or scrubbed, is left to a later scan.
         if (!CanChange(id))
         {
             _hasSkippedObjects = true;
-            return true;
+            return NextAction.ContinueBatch;
         }
 
         return TrimInBatch(id, stat, obsolete, previousCursor, batch);
     }
 
     /// <summary>Trims an object's oldest obsolete clones, and counts them toward the batch.</summary>
-    /// <returns>Whether all of the obsolete clones were trimmed, so that the batch can continue.</returns>
-    private bool TrimInBatch(
+    private NextAction TrimInBatch(
         ObjectId id,
         ObjectStat stat,
         ObjectId[] obsolete,
@@ -344,11 +357,10 @@ internal sealed class SnapshotTrimmer(
         {
             // Obsolete clones remain, so the scan steps back, and the next batch continues with this object.
             _cursor = previousCursor;
-            _isScanAtEnd = false;
-            return false;
+            return NextAction.EndBatch;
         }
 
-        return true;
+        return NextAction.ContinueBatch;
     }
 
     private bool CanChange(ObjectId id) => !pg.Missing.Contains(id) && coordinator.CanTrim(id);
@@ -356,12 +368,11 @@ internal sealed class SnapshotTrimmer(
     private void QueueTrim(ObjectId id, ObjectId? previousCursor)
     {
         _isTrimQueued = true;
-        _isScanAtEnd = false;
         locks.EnqueueInternalWrite(id, () =>
         {
             _isTrimQueued = false;
             TrimQueued(id, previousCursor);
-            pg.WakeAt(pg.NowMs);
+            RequestTick();
         });
     }
 
@@ -412,7 +423,7 @@ internal sealed class SnapshotTrimmer(
     /// <summary>
     /// Whether the object is a head or a clone of a live snapshot, in a namespace that is not being purged.
     /// </summary>
-    private bool IsInLiveGroup(ObjectId id)
+    private bool IsLive(ObjectId id)
     {
         if (IsBeingPurged(id))
         {
@@ -425,7 +436,7 @@ internal sealed class SnapshotTrimmer(
     /// <summary>Whether this is a clone that no live snapshot refers to.</summary>
     private bool IsObsolete(ObjectId id)
     {
-        if (IsInLiveGroup(id) || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+        if (IsLive(id) || !pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
         {
             return false;
         }
@@ -579,6 +590,18 @@ internal sealed class SnapshotTrimmer(
             pg.Effects.Add(new ReleaseReservation(ReservationKind.Removal));
         }
     }
+
+    /// <summary>What a batch does after it has visited an object.</summary>
+    private enum NextAction
+    {
+        ContinueBatch,
+
+        /// <summary>The object's trim is queued, or it has more clones to trim.</summary>
+        EndBatch,
+    }
+
+    /// <summary>Whether a batch has submitted any removals, and whether the scan has no objects left.</summary>
+    private readonly record struct BatchResult(bool HasSubmittedWrites, bool HasReachedEnd);
 
     /// <summary>The work that one batch has done so far.</summary>
     private sealed class BatchProgress

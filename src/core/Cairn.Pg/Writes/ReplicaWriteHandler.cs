@@ -162,8 +162,8 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
     }
 
     /// <summary>
-    /// Updates the missing set for a write. A change to a missing object arrives later with its recovery, unless an
-    /// administrator marks the object lost.
+    /// Updates the missing set for a write from the primary. That set lists the objects that this replica must still
+    /// recover, each with the version that it needs and the one that it has.
     /// </summary>
     private void UpdateMissing(LogEntry entry, RepOp message, StoreTransaction transaction)
     {
@@ -172,26 +172,41 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
             return;
         }
 
+        // The primary has left out the data because the object is missing here. Have is this replica's older version.
         if (message.Have is not null)
         {
-            // The primary considers the object missing here, and has named the version that this replica has. Recovery
-            // may be further along than the primary knows, so the local record takes precedence.
-            Eversion have = pg.Missing.TryGet(entry.Object, out MissingItem known) ? known.Have : message.Have.Value;
-            pg.Missing.Set(new MissingItem(entry.Object, entry.Version, have));
-            PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
+            RaiseNeededVersion(entry, message.Have.Value, transaction);
+            return;
         }
-        else if (entry.Kind == LogEntryKind.LostRevert && !message.LogOnly)
+
+        // Otherwise, a write without data (log-only) is for an object that backfill, the full copy, has yet to reach.
+        bool isLeftToBackfill = message.LogOnly;
+
+        // An administrator has reverted a lost object to the primary's copy, so the object becomes missing here.
+        if (entry.Kind == LogEntryKind.LostRevert && !isLeftToBackfill)
         {
-            // A lost object was reverted to the primary's copy, which this replica must now recover.
             pg.Missing.AddNextEvent(entry);
             PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
+            return;
         }
-        else if (pg.Missing.Remove(entry.Object))
+
+        // The only other write that can reach a missing object is its deletion, which leaves nothing to recover.
+        bool wasMissing = pg.Missing.Remove(entry.Object);
+        if (wasMissing)
         {
-            // A missing object that is deleted no longer needs to be recovered.
             Invariant.Require(entry.IsDelete, "a write to a missing object must be a delete");
             PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
         }
+    }
+
+    /// <summary>Records that a missing object must now be recovered to the version of this write.</summary>
+    /// <param name="assumedHave">The version that the primary believes this replica to have.</param>
+    private void RaiseNeededVersion(LogEntry entry, Eversion assumedHave, StoreTransaction transaction)
+    {
+        // Recovery may be further along than the primary knows, so the local record takes precedence.
+        Eversion have = pg.Missing.TryGet(entry.Object, out MissingItem known) ? known.Have : assumedHave;
+        pg.Missing.Set(new MissingItem(entry.Object, entry.Version, have));
+        PgStorage.AddMissingUpdate(transaction, pg.Missing, entry.Object);
     }
 
     private void Reply()

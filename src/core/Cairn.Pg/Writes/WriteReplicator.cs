@@ -87,10 +87,13 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         Committed = default;
     }
 
-    /// <summary>Logs a change, sends it to the replicas and submits it locally.</summary>
-    /// <param name="changes">The object's changes, without log and info.</param>
-    /// <param name="localChanges">Changes for the primary only, which must be stored atomically with the entry.</param>
-    /// <param name="shards">The changes of each shard, if they differ. They replace <paramref name="changes"/>.</param>
+    /// <summary>
+    /// Starts a write on the primary: appends it to the PG's log, sends it to the replicas, and submits it to the local
+    /// store. It stays in flight until it is durable on all of them.
+    /// </summary>
+    /// <param name="changes">The changes to the object, without those to the PG's log and info.</param>
+    /// <param name="localChanges">Further changes that only the primary stores, atomically with the write.</param>
+    /// <param name="shards">If the shards store different changes, these replace <paramref name="changes"/>.</param>
     public InFlightWrite Submit(
         LogEntry entry,
         StoreTransaction changes,
@@ -101,36 +104,50 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
     )
     {
         RequireValidNextWrite(entry, shards);
+        MarkCatalogStale();
+        UpdateUsage(entry.Object, objectDelta, byteDelta);
 
-        LastWriteInput = pg.InputSerial;
-        pg.ObjectCount += objectDelta;
-        pg.Bytes += byteDelta;
-        pg.Recount?.OnWrite(entry.Object, objectDelta, byteDelta);
-
+        // Trimming the log may drop old records for duplicate detection (dups), which the store must then drop too.
         Eversion previousHead = pg.Log.Head;
         Eversion? newestDroppedDup = TrimCommittedEntries();
-
         pg.Log.Append(entry);
         observer.OnLogged(entry.Object);
 
-        RepOp message = new(entry, previousHead, changes, LogOnly: false, TrimTo: pg.Log.Tail, pg.ObjectCount, pg.Bytes)
-        {
-            Pg = pg.Id,
-            Epoch = pg.Map.Epoch,
-        };
+        RepOp message = CreateRepOp(entry, previousHead, changes);
         InFlightWrite write = SendToReplicas(message, shards);
         write.ObjectDelta = objectDelta;
         write.ByteDelta = byteDelta;
 
-        // The primary stores its own part of the changes in one transaction with the log entry.
-        StoreTransaction ownChanges = shards?[pg.Id.Shard.Value] ?? changes;
-        StoreTransaction transaction = BuildLocalTransaction(entry, ownChanges, localChanges);
+        // The primary stores its own copy or shard in one transaction with the log entry.
+        StoreTransaction changesToOwnCopy = shards?[pg.Id.Shard.Value] ?? changes;
+        StoreTransaction transaction = BuildLocalTransaction(entry, changesToOwnCopy, localChanges);
         AddLogUpdate(pg, transaction, entry, newestDroppedDup);
 
         AddInFlight(write);
         pg.Durability.PersistWrite(transaction, entry.Version);
         return write;
     }
+
+    /// <summary>
+    /// Records that the PG has written during its current input (event). The catalog shows that from the next one on.
+    /// </summary>
+    private void MarkCatalogStale() => LastWriteInput = pg.InputSerial;
+
+    /// <summary>Adds a write to the PG's object and byte counts, and to their recount if one is running.</summary>
+    private void UpdateUsage(ObjectId id, long objectDelta, long byteDelta)
+    {
+        pg.ObjectCount += objectDelta;
+        pg.Bytes += byteDelta;
+        pg.Recount?.OnWrite(id, objectDelta, byteDelta);
+    }
+
+    /// <summary>Creates the message for the replicas. The log and the counts must already include the write.</summary>
+    private RepOp CreateRepOp(LogEntry entry, Eversion previousHead, StoreTransaction changes) =>
+        new(entry, previousHead, changes, LogOnly: false, TrimTo: pg.Log.Tail, pg.ObjectCount, pg.Bytes)
+        {
+            Pg = pg.Id,
+            Epoch = pg.Map.Epoch,
+        };
 
     private StoreTransaction BuildLocalTransaction(
         LogEntry entry,
@@ -341,13 +358,13 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         Eversion durable = GetVersionDurableEverywhere();
         Invariant.Require(durable <= pg.Log.Head, $"pg {pg.Id} must not commit writes that it has not logged");
 
-        // An erasure-coded backend applies writes only when they commit, and they become readable in the PG's next
-        // input (event). TryCommit then returns false, and the next tick calls this method again to send the replies.
-        _isCommitPostponed = !pg.Backend.TryCommit(durable);
+        // An erasure-coded backend applies writes only now, and reads do not see them at once. The replies must wait
+        // for that, so OnTick calls this method again.
+        bool areWritesReadable = pg.Backend.TryCommit(durable);
+        _isCommitPostponed = !areWritesReadable;
         if (_isCommitPostponed)
         {
-            // Applying the writes counts as a write of this input.
-            LastWriteInput = pg.InputSerial;
+            MarkCatalogStale();
             return;
         }
 
@@ -356,14 +373,18 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
             Committed = durable;
         }
 
+        CompleteCommittedWrites();
+        observer.OnCommitsProcessed();
+    }
+
+    private void CompleteCommittedWrites()
+    {
         while (_inFlight.TryPeek(out InFlightWrite? write) && write.Entry.Version <= Committed)
         {
             _inFlight.Dequeue();
             RestartResendTimer();
             Complete(write);
         }
-
-        observer.OnCommitsProcessed();
     }
 
     private Eversion GetVersionDurableEverywhere()

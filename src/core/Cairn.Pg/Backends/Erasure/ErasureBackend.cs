@@ -35,6 +35,7 @@ internal sealed class ErasureBackend : PoolBackend
 
     /// <summary>
     /// The primary's messages that wait for a later input, in which the writes that have just been applied are visible.
+    /// The end of an interval empties the queue, so a message's interval need not be checked again.
     /// </summary>
     private readonly Queue<DeferredMessage> _deferred = [];
 
@@ -434,33 +435,42 @@ internal sealed class ErasureBackend : PoolBackend
         _pg.WakeAt(_pg.NowMs);
     }
 
-    /// <summary>Retries the oldest deferred message. Each of the others gets a tick of its own.</summary>
+    /// <summary>
+    /// Delivers the oldest of the primary's deferred messages, unless it must wait again. A message can report that
+    /// stored writes are committed. This shard then applies them, and the message waits until their result is readable,
+    /// which is only after the PG has returned to its event loop.
+    /// </summary>
     private void RetryDeferred()
     {
         DeferredMessage oldest = _deferred.Peek();
         PgMessage message = oldest.Message.Value;
 
-        // The end of an interval empties the queue, so only the sender's incarnation must be checked again.
-        if (!_pg.Router.IsFromCurrentIncarnation(oldest.From, message))
+        bool hasSenderStoppedOrRestarted = !_pg.Router.IsFromCurrentIncarnation(oldest.From, message);
+        if (hasSenderStoppedOrRestarted)
         {
             _deferred.Dequeue();
             return;
         }
 
-        // If the message commits further writes, it stays at the front of the queue until the next input, in which the
-        // catalog shows them.
         bool hasAppliedWrites = _committer.ApplyWritesBefore(message);
         if (hasAppliedWrites)
         {
+            // The message stays at the front of the queue, and is retried as soon as possible.
             _pg.WakeAt(_pg.NowMs);
             return;
         }
 
         _deferred.Dequeue();
-        bool isHandled = TryHandle(oldest.From, message);
+        Deliver(oldest.From, message);
+    }
+
+    /// <summary>Handles a message here if it is specific to erasure coding, and otherwise routes it.</summary>
+    private void Deliver(PeerId from, PgMessage message)
+    {
+        bool isHandled = TryHandle(from, message);
         if (!isHandled)
         {
-            _pg.Router.Route(oldest.From, message);
+            _pg.Router.Route(from, message);
         }
     }
 

@@ -60,6 +60,9 @@ internal sealed class GatherOp
         Done,
     }
 
+    /// <summary>Whether the request only tests if the data can be read without one copy.</summary>
+    private bool IsDryRun => _request.Without is not null;
+
     public void Start() => Advance();
 
     /// <summary>Called when the attempt to read the current part has succeeded or failed.</summary>
@@ -90,7 +93,7 @@ internal sealed class GatherOp
         if (canRebuild)
         {
             _backend.Reader.ForgetDamage(shard);
-            _backend.Locator.Repair(shard.Copy, shard.Object, shard.Version);
+            MarkMissing(shard);
         }
         else if (_backend.Locator.IsMissingAnywhere(shard.Object))
         {
@@ -171,10 +174,8 @@ internal sealed class GatherOp
     {
         _result = result;
 
-        // A dry run only tests whether the data can be read without one copy. It neither reports nor repairs further
-        // damage.
-        bool isDryRun = _request.Without is not null;
-        if (isDryRun)
+        // A dry run neither reports nor repairs further damage.
+        if (IsDryRun)
         {
             _phase = Phase.Done;
             return;
@@ -206,12 +207,13 @@ internal sealed class GatherOp
     }
 
     /// <summary>
-    /// Takes the next copy whose read has failed, and starts a dry run that checks whether its shard can be rebuilt
-    /// from the others. Finishes the gather when no copy is left.
+    /// Deals with the OSDs' copies that failed during a read which the other shards have satisfied. A failed shard is
+    /// given up only after a dry run has shown that it can be rebuilt. This starts one dry run, whose end leads back
+    /// here through <see cref="OnRebuildChecked"/>. When no copy is left, the observer gets the result of the read.
     /// </summary>
     private void CheckNextFailedCopy()
     {
-        Invariant.Require(_request.Without is null, $"a dry run for {_request.State} must not start another dry run");
+        Invariant.Require(!IsDryRun, $"a dry run for {_request.State} must not start another dry run");
         Invariant.Require(
             _result is { Error: null },
             $"a shard of {_request.State} may be given up only if the other shards have provided the data"
@@ -221,26 +223,30 @@ internal sealed class GatherOp
         {
             ObjectShard shard = new(copy, _request.State.HeadId, _request.Version);
 
-            // A stray (a copy that no longer takes part in writes) is not rebuilt. Repair only marks its shard as
-            // missing, which keeps it from being asked again.
-            bool isStray = copy != _pg.Whoami && !_pg.Replicas.Contains(copy);
-            if (isStray)
+            // A copy that no longer takes part in writes is never rebuilt, so it needs no dry run.
+            if (!TakesPartInWrites(copy))
             {
-                _backend.Locator.Repair(copy, shard.Object, shard.Version);
+                MarkMissing(shard);
                 continue;
             }
 
-            // Checks run one at a time. When this one ends, it calls OnRebuildChecked, which continues with the queue.
             bool isNewDamage = _backend.Reader.RecordDamage(shard);
             if (isNewDamage)
             {
-                RebuildCheck check = new(_backend, shard, this);
-                check.Start();
+                RebuildCheck dryRun = new(_backend, shard, this);
+                dryRun.Start();
                 return;
             }
         }
 
         _phase = Phase.Done;
-        Advance();
+        _observer.OnGathered(_result!);
     }
+
+    private bool TakesPartInWrites(PeerId copy) => copy == _pg.Whoami || _pg.Replicas.Contains(copy);
+
+    /// <summary>
+    /// Keeps a shard from being read again. Recovery then rebuilds it, if its copy takes part in writes.
+    /// </summary>
+    private void MarkMissing(ObjectShard shard) => _backend.Locator.Repair(shard.Copy, shard.Object, shard.Version);
 }

@@ -17,15 +17,16 @@ namespace Cairn.Pg.Backends.Erasure;
 internal static class ShardChoice
 {
     /// <summary>
-    /// Chooses the authoritative log, one copy of each shard for the acting set, and the backfill targets.
+    /// Decides how an erasure-coded PG resumes after its OSDs have changed: whose log of writes is authoritative, which
+    /// copy serves each shard (the acting set), and which copies must be filled from scratch (backfilled).
     /// </summary>
     /// <param name="copies">The known copies of the PG, with their infos.</param>
     /// <param name="whoami">This copy, which is preferred among those with equal logs.</param>
-    /// <param name="interval">The current interval.</param>
+    /// <param name="interval">The current period with an unchanged set of OSDs.</param>
     /// <param name="pool">The PG's pool.</param>
-    /// <param name="applied">The newest write that any shard is known to have applied.</param>
-    /// <param name="commitPoint">The commit point of the latest interval for which it is known, if any.</param>
-    /// <returns>Null if fewer than k shards can serve.</returns>
+    /// <param name="applied">The newest write that any shard is known to have applied to its data.</param>
+    /// <param name="commitPoint">How far a primary has last been known to acknowledge writes, if at all.</param>
+    /// <returns>Null if no log can be authoritative, or if too few shards are left to decode the data.</returns>
     public static ActingChoice? Calculate(
         IReadOnlyList<(PeerId Osd, PgInfo Info)> copies,
         PeerId whoami,
@@ -35,15 +36,12 @@ internal static class ShardChoice
         CommitPoint? commitPoint
     )
     {
-        (Epoch Epoch, Epoch Interval) latestActivation = ActingChoice.GetMaxLastEpochStarted(copies);
-        Eversion? lastAcknowledged = FindLastAcknowledged(commitPoint, latestActivation.Interval, interval);
-        List<(PeerId Osd, PgInfo Info)> eligible = ListEligibleAuthorities(
-            copies,
-            latestActivation.Epoch,
-            pool.MinSize,
-            applied,
-            lastAcknowledged
-        );
+        // The authoritative log must be from the last time that the PG was active, and have every write worth keeping.
+        (Epoch activatedIn, Epoch activeIntervalStart) = ActingChoice.GetMaxLastEpochStarted(copies);
+        List<(PeerId Osd, PgInfo Info)> lastActive = ListCompleteCopiesActiveIn(copies, activatedIn);
+        Eversion acknowledgedLimit = GetAcknowledgedLimit(commitPoint, activeIntervalStart, interval);
+        Eversion newestToKeep = FindNewestWriteToKeep(lastActive, pool.MinSize, applied, acknowledgedLimit);
+        List<(PeerId Osd, PgInfo Info)> eligible = lastActive.FindAll(c => c.Info.LastUpdate >= newestToKeep);
         if (eligible.Count == 0)
         {
             return null;
@@ -54,47 +52,34 @@ internal static class ShardChoice
 
         List<(PeerId Osd, PgInfo Info)> usable = RankUsableCopies(copies, authoritativeInfo, interval);
         ImmutableArray<PeerId> acting = ChooseActingSet(usable, pool.Size);
-        int filledPositions = acting.Count(static copy => copy.IsValid);
-        if (filledPositions < pool.DataShards)
+        int availableShards = acting.Count(static copy => copy.IsValid);
+        if (availableShards < pool.DataShards)
         {
             return null;
         }
 
         ImmutableSortedSet<PeerId> backfill = [.. interval.Up.Where(copy => copy.IsValid && !acting.Contains(copy))];
-        return new ActingChoice(authority, acting, backfill, latestActivation);
+        return new ActingChoice(authority, acting, backfill, (activatedIn, activeIntervalStart));
     }
 
-    /// <summary>
-    /// Lists the copies whose log may become the authoritative one: those that are complete, took part when the PG last
-    /// became active, and have every write that must be kept.
-    /// </summary>
-    private static List<(PeerId Osd, PgInfo Info)> ListEligibleAuthorities(
+    /// <summary>Lists the copies that are complete, and took part when the PG became active in an epoch.</summary>
+    private static List<(PeerId Osd, PgInfo Info)> ListCompleteCopiesActiveIn(
         IReadOnlyList<(PeerId Osd, PgInfo Info)> copies,
-        Epoch lastActivatedIn,
-        int minSize,
-        Eversion applied,
-        Eversion? lastAcknowledged
-    )
-    {
-        List<(PeerId Osd, PgInfo Info)> activatedCopies = copies
-            .Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= lastActivatedIn)
-            .ToList();
-        Eversion newestToKeep = FindNewestWriteToKeep(activatedCopies, minSize, applied, lastAcknowledged);
-        return activatedCopies.FindAll(c => c.Info.LastUpdate >= newestToKeep);
-    }
+        Epoch activatedIn
+    ) => [.. copies.Where(c => !c.Info.IsIncomplete && c.Info.LastEpochStarted >= activatedIn)];
 
     /// <summary>
-    /// Returns the newest write that the latest activation can have acknowledged, or null if that is unknown. A commit
-    /// point counts only if it belongs to that activation, and is final only once its interval has ended.
+    /// Returns the newest write that the latest activation can have acknowledged. That may be any write, unless a
+    /// commit point belongs to that activation and is final, because its interval has ended.
     /// </summary>
-    private static Eversion? FindLastAcknowledged(CommitPoint? commitPoint, Epoch activatedInterval, Interval current)
+    private static Eversion GetAcknowledgedLimit(CommitPoint? commitPoint, Epoch activeIntervalStart, Interval current)
     {
-        if (commitPoint is { } point && point.Interval == activatedInterval && point.Interval < current.Since)
+        if (commitPoint is { } point && point.Interval == activeIntervalStart && point.Interval < current.Since)
         {
             return point.Version;
         }
 
-        return null;
+        return Eversion.Max;
     }
 
     /// <summary>Picks a copy for each position from the usable ones, which are ranked best first.</summary>
@@ -109,35 +94,33 @@ internal static class ShardChoice
         return Spread(candidates);
     }
 
-    /// <summary>Returns the version that the authoritative log must reach, or zero if any log will do.</summary>
-    /// <param name="copies">The complete copies of the latest activation.</param>
-    /// <param name="minSize">The pool's min_size.</param>
+    /// <summary>
+    /// Returns the newest write that must survive when the shards agree on one log. A shard first logs a write, which
+    /// can then still be discarded, and later applies it to its data, which cannot be undone.
+    /// </summary>
+    /// <param name="copies">The complete copies from the last time that the PG was active.</param>
+    /// <param name="minSize">The number of shards on which a write counts as durable.</param>
     /// <param name="applied">The newest write that any shard is known to have applied.</param>
-    /// <param name="lastAcknowledged">The newest write that can have been acknowledged, or null if unknown.</param>
+    /// <param name="acknowledgedLimit">No write after this one has been acknowledged to a client.</param>
     private static Eversion FindNewestWriteToKeep(
         List<(PeerId Osd, PgInfo Info)> copies,
         int minSize,
         Eversion applied,
-        Eversion? lastAcknowledged
+        Eversion acknowledgedLimit
     )
     {
-        Eversion kept = FindNewestWriteOnEnoughShards(copies, minSize);
+        // A durable write is kept only if a client may rely on it, because the shards that lack it must be recovered.
+        Eversion durable = FindNewestWriteOnEnoughShards(copies, minSize);
+        Eversion neededByClients = Older(durable, acknowledgedLimit);
 
-        // A write that some shards lack leaves its object with less redundancy until they are recovered, so it is kept
-        // only if it may have been acknowledged.
-        if (lastAcknowledged is { } limit && limit < kept)
-        {
-            kept = limit;
-        }
-
-        // An applied write cannot be discarded, so it is kept if any of these logs has it.
-        if (applied > kept && copies.Exists(c => c.Info.LastUpdate >= applied))
-        {
-            return applied;
-        }
-
-        return kept;
+        // An applied write is kept as well, provided that some log still has it.
+        bool isAppliedWriteLogged = copies.Exists(c => c.Info.LastUpdate >= applied);
+        return isAppliedWriteLogged ? Newer(neededByClients, applied) : neededByClients;
     }
+
+    private static Eversion Older(Eversion a, Eversion b) => b < a ? b : a;
+
+    private static Eversion Newer(Eversion a, Eversion b) => b > a ? b : a;
 
     /// <summary>Returns the newest write that at least min_size shards have, or zero if there is none.</summary>
     private static Eversion FindNewestWriteOnEnoughShards(List<(PeerId Osd, PgInfo Info)> copies, int minSize)

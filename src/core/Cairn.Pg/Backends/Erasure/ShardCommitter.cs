@@ -133,18 +133,16 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
     }
 
     /// <summary>
-    /// Before a message from the primary is handled, applies the pending (stored but unapplied) writes that it shows to
-    /// be committed, so that its handler sees them.
+    /// Applies the pending writes that a message shows to be committed, so that its handler sees them. A write is
+    /// pending once this shard has stored it, committed once all shards have, and applied once it changes its object.
     /// </summary>
     /// <returns>
-    /// Whether any write was applied or discarded. If so, the catalog does not show the result until the next input.
+    /// Whether any write has stopped being pending. The message must then wait, because the result can be read only
+    /// when the PG handles its next event.
     /// </returns>
     public bool ApplyWritesBefore(PgMessage message)
     {
-        if (pg.State is ReplicaActive && message.CommittedThrough is not null)
-        {
-            AdvanceCommitted(message.CommittedThrough.Value);
-        }
+        RecordCommittedVersion(message);
 
         // A replicated write applies the committed writes in its own transaction, and a lease request does not read any
         // object, so neither needs them to be applied first.
@@ -154,19 +152,36 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
         }
 
         StoreTransaction transaction = new();
-        bool hasApplied = false;
-        if (Committed is not null)
-        {
-            hasApplied = pending.Commit(transaction, Committed.Value, isScanning: message is BackfillScan);
-        }
-
-        hasApplied |= CommitVersionRequestedBy(transaction, message);
+        bool hasApplied = ApplyCommittedWrites(transaction, message);
+        hasApplied |= ApplyWriteRequestedBy(transaction, message);
         if (hasApplied)
         {
             pg.Durability.Persist(transaction, callback: null);
         }
 
         return hasApplied;
+    }
+
+    /// <summary>On an active replica, records how far the primary's message reports writes as committed.</summary>
+    private void RecordCommittedVersion(PgMessage message)
+    {
+        if (pg.State is ReplicaActive && message.CommittedThrough is not null)
+        {
+            AdvanceCommitted(message.CommittedThrough.Value);
+        }
+    }
+
+    /// <summary>Applies the pending writes up to <see cref="Committed"/>, and discards obsolete ones.</summary>
+    /// <returns>Whether any write was applied or discarded.</returns>
+    private bool ApplyCommittedWrites(StoreTransaction transaction, PgMessage message)
+    {
+        if (Committed is null)
+        {
+            return false;
+        }
+
+        // Writes that are older than the log may be kept pending, but only until backfill lists the objects.
+        return pending.Commit(transaction, Committed.Value, isScanning: message is BackfillScan);
     }
 
     /// <summary>Raises the committed version, unless it is already newer, and returns it.</summary>
@@ -185,22 +200,22 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
     /// not reach back to a write, learns only from such a request that the write is committed.
     /// </summary>
     /// <returns>Whether a write was applied.</returns>
-    private bool CommitVersionRequestedBy(StoreTransaction transaction, PgMessage message)
+    private bool ApplyWriteRequestedBy(StoreTransaction transaction, PgMessage message)
     {
         if (message is ShardRead read)
         {
-            return CommitRequestedVersion(transaction, read.State.HeadId, read.Version);
+            return ApplyRequestedVersion(transaction, read.State.HeadId, read.Version);
         }
 
         if (message is Pull pull)
         {
-            return CommitRequestedVersion(transaction, pull.Object, pull.Version);
+            return ApplyRequestedVersion(transaction, pull.Object, pull.Version);
         }
 
         return false;
     }
 
-    private bool CommitRequestedVersion(StoreTransaction transaction, ObjectId id, Eversion requested) =>
+    private bool ApplyRequestedVersion(StoreTransaction transaction, ObjectId id, Eversion requested) =>
         pending.Commit(transaction, id, version => version == requested);
 
     /// <summary>Whether a write is part of the log after a merge.</summary>

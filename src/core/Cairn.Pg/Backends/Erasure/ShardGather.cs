@@ -111,32 +111,27 @@ internal sealed class ShardGather(
         }
     }
 
-    /// <summary>Repeats requests that may have been lost, and asks further shards in place of slow ones.</summary>
+    /// <summary>Follows up on each read that has no reply yet, and then continues the gather.</summary>
     public void OnTick()
     {
         List<Read> unanswered = _reads.FindAll(static r => r.Reply is null);
         foreach (Read read in unanswered)
         {
-            if (read.Copy != pg.Whoami && !pg.Peers.Contains(read.Copy))
+            if (IsUnreachable(read.Copy))
             {
-                // The copy is a stray whose OSD is down, which does not end the interval.
-                _reads.Remove(read);
-                candidates.Remove(read.Copy);
+                Abandon(read);
             }
-            else if (pg.NowMs - read.SentAtMs >= pg.Options.ResendMs)
+            else if (MayBeLost(read))
             {
-                // The request or its reply may have been lost.
-                read.SentAtMs = pg.NowMs;
-                backend.Reader.SendRead(read.Copy, read.Message, this);
+                Resend(read);
             }
-            else if (pg.NowMs < read.StartedAtMs + HedgeMs)
+            else
             {
-                // A tick is needed when the read may become slow. The shell keeps only the earliest request for a tick,
-                // so each tick must repeat this one.
-                pg.WakeAt(read.StartedAtMs + HedgeMs);
+                WakeWhenSlow(read);
             }
         }
 
+        // This asks other shards in place of those whose reads are slow or were abandoned.
         Advance();
     }
 
@@ -185,6 +180,40 @@ internal sealed class ShardGather(
     }
 
     private bool HasCandidate(int shard) => candidates.Exists(copy => copy.Shard.Value == shard);
+
+    /// <summary>
+    /// Whether a copy has left the peer table, as it does when its OSD goes down. That happens during a gather only to
+    /// a stray (a copy outside the acting set), because the loss of a member ends the interval.
+    /// </summary>
+    private bool IsUnreachable(PeerId copy) => copy != pg.Whoami && !pg.Peers.Contains(copy);
+
+    /// <summary>Stops waiting for a read, and does not ask its copy again.</summary>
+    private void Abandon(Read read)
+    {
+        _reads.Remove(read);
+        candidates.Remove(read.Copy);
+    }
+
+    private bool MayBeLost(Read read) => pg.NowMs - read.LastSentAtMs >= pg.Options.ResendMs;
+
+    private void Resend(Read read)
+    {
+        read.LastSentAtMs = pg.NowMs;
+        backend.Reader.SendRead(read.Copy, read.Message, this);
+    }
+
+    /// <summary>
+    /// Requests a tick for the time at which a read may become slow. Only the PG's earliest request for a tick is kept,
+    /// so each tick must repeat this one.
+    /// </summary>
+    private void WakeWhenSlow(Read read)
+    {
+        long slowAtMs = read.FirstSentAtMs + HedgeMs;
+        if (pg.NowMs < slowAtMs)
+        {
+            pg.WakeAt(slowAtMs);
+        }
+    }
 
     private void RecordFailure(PeerId copy, string error)
     {
@@ -266,36 +295,46 @@ internal sealed class ShardGather(
     private bool IsSlow(Read read)
     {
         long limitMs = request.IsRecovery ? HedgeMs * RecoveryHedgeFactor : HedgeMs;
-        return read.Reply is null && pg.NowMs - read.StartedAtMs >= limitMs;
+        return read.Reply is null && pg.NowMs - read.FirstSentAtMs >= limitMs;
     }
 
-    /// <summary>Sends reads for decoding until k different shards are covered, or no candidate is left.</summary>
+    /// <summary>
+    /// Asks further copies until enough different shards are covered to decode the others, or no candidate is left. A
+    /// shard can have several copies, and is covered while one of them has a read for decoding that is not slow.
+    /// </summary>
     private void RequestForDecoding()
     {
-        // Decoding needs the same offsets from every shard, so the first call merges the requested ranges into one list
-        // for all of these reads.
         if (_phase == Phase.ReadingDirectly)
         {
-            _phase = Phase.ReadingForDecoding;
-            _decodedRanges = ByteRange.Merge(request.Ranges.Select(static r => r.Range));
+            StartDecodingPhase();
         }
 
         foreach (PeerId copy in RankCandidates())
         {
-            // A shard is covered if it has a read for decoding that is not slow, so each read that is sent adds one.
-            int coveredShards = Enumerable.Range(0, pg.Pool.Size).Count(IsCovered);
-            if (coveredShards >= backend.DataShards)
+            if (CountCoveredShards() >= backend.DataShards)
             {
                 return;
             }
 
-            if (!IsCovered(copy.Shard.Value) && !HasReadForDecoding(copy))
+            if (WouldCoverAnotherShard(copy))
             {
                 Invariant.Require(_decodedRanges is not null, "the ranges to decode must be chosen first");
                 Send(copy, _decodedRanges, isForDecoding: true);
             }
         }
     }
+
+    /// <summary>Decoding needs the same offsets from every shard, so the requested ranges become one list.</summary>
+    private void StartDecodingPhase()
+    {
+        _phase = Phase.ReadingForDecoding;
+        _decodedRanges = ByteRange.Merge(request.Ranges.Select(static r => r.Range));
+    }
+
+    private int CountCoveredShards() => Enumerable.Range(0, pg.Pool.Size).Count(IsCovered);
+
+    /// <summary>Whether the copy's shard is not covered, and the copy has not been asked already.</summary>
+    private bool WouldCoverAnotherShard(PeerId copy) => !IsCovered(copy.Shard.Value) && !HasReadForDecoding(copy);
 
     /// <summary>
     /// Lists the candidates, best first. Slow copies come last. Among the others, strays come last, and the wanted
@@ -342,7 +381,8 @@ internal sealed class ShardGather(
             Epoch = pg.Map.Epoch,
         };
 
-        _reads.Add(new Read(copy, message, ranges, isForDecoding, StartedAtMs: pg.NowMs) { SentAtMs = pg.NowMs });
+        Read read = new(copy, message, ranges, isForDecoding, FirstSentAtMs: pg.NowMs) { LastSentAtMs = pg.NowMs };
+        _reads.Add(read);
         backend.Reader.SendRead(copy, message, this);
         pg.WakeAt(pg.NowMs + HedgeMs);
     }
@@ -494,12 +534,12 @@ internal sealed class ShardGather(
         ShardRead Message,
         List<ByteRange> Ranges,
         bool IsForDecoding,
-        long StartedAtMs
+        long FirstSentAtMs
     )
     {
         public int Shard => Copy.Shard.Value;
 
-        public long SentAtMs { get; set; }
+        public long LastSentAtMs { get; set; }
 
         public ShardReadReply? Reply { get; set; }
     }

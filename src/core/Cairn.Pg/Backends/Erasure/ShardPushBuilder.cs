@@ -3,6 +3,7 @@ using Cairn.Objects.Transactions;
 using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Recovery;
+using HeadOrClone = (Cairn.Objects.ObjectId Id, Cairn.Objects.ObjectStat Stat);
 using Entries = System.Collections.Generic.IReadOnlyList<System.Collections.Generic.KeyValuePair<string, byte[]>>;
 
 namespace Cairn.Pg.Backends.Erasure;
@@ -15,15 +16,30 @@ namespace Cairn.Pg.Backends.Erasure;
 internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
 {
     /// <summary>
-    /// Describes the recovery chunk that starts at a cursor: its metadata and ranges, but not its data, which is
-    /// decoded later. If the target has the version <paramref name="since"/> and little has changed, a single chunk (a
-    /// delta) covers only the changes.
+    /// Describes one chunk of an object's transfer to a shard that is being recovered: its metadata and ranges, but not
+    /// its data, which is decoded later.
     /// </summary>
-    /// <returns>Null if this shard does not have the version.</returns>
+    /// <param name="version">The version to transfer.</param>
+    /// <param name="since">The version that the receiver already has; zero if it has none.</param>
+    /// <param name="from">Where the chunk starts.</param>
+    /// <returns>Null if this shard does not have the version to transfer.</returns>
     public Push? Outline(ObjectId id, Eversion version, Eversion since, TransferCursor from)
     {
-        // An object's states are its snapshot clones, which are sent oldest first, and then its current head.
-        var states = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Reverse().ToArray();
+        ChunkPosition? position = FindPosition(id, version, from);
+        if (position is null)
+        {
+            return null;
+        }
+
+        // A delta is the only chunk of its transfer, so it is an option only at the start.
+        Push? delta = from == TransferCursor.Start ? OutlineDelta(position, since) : null;
+        return delta ?? OutlineChunk(position);
+    }
+
+    /// <returns>Null if this shard lacks the version, or the clone that the cursor points into.</returns>
+    private ChunkPosition? FindPosition(ObjectId id, Eversion version, TransferCursor from)
+    {
+        HeadOrClone[] states = ObjectCloneQuery.ListHeadAndClones(pg.Catalog, pg.Id, id).Reverse().ToArray();
         if (states.Length == 0)
         {
             return null;
@@ -32,92 +48,70 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         ObjectStat head = states[^1].Stat;
         int index = FindStateIndex(states, from);
         bool hasRequestedState = index >= 0 && head.Version == version && !pg.Missing.Contains(id);
-        if (!hasRequestedState)
-        {
-            return null;
-        }
-
-        // A delta is the only chunk of its transfer, so it is an option only at the start.
-        DataRange[]? delta = from == TransferCursor.Start ? FindDelta(id, head, since) : null;
-        if (delta is null)
-        {
-            return OutlineChunk(id, states, index, from);
-        }
-
-        Push outline = CreateEmptyOutline(id, head, state: states[^1], from, next: null);
-        return outline with { Since = since, Extents = delta, Xattrs = pg.Catalog.GetXattrs(pg.Id, id) };
+        return hasRequestedState ? new ChunkPosition(id, states, index, from) : null;
     }
 
     /// <summary>Returns the index of the clone or head that a cursor points into, or -1 if it does not exist.</summary>
-    private static int FindStateIndex((ObjectId Id, ObjectStat Stat)[] states, TransferCursor cursor)
+    private static int FindStateIndex(HeadOrClone[] states, TransferCursor cursor)
     {
         bool isAtOldestState = cursor.Snapshot == 0;
         return isAtOldestState ? 0 : Array.FindIndex(states, s => s.Id.Snapshot == cursor.Snapshot);
     }
 
-    /// <summary>
-    /// Describes the next recovery chunk of the state (a snapshot clone or the head) at an index, without its data. A
-    /// state is sent in this order: xattrs with the first chunk, the data, and then the omap, which starts in the chunk
-    /// that ends the data.
-    /// </summary>
-    private Push OutlineChunk(ObjectId id, (ObjectId Id, ObjectStat Stat)[] states, int index, TransferCursor from)
+    /// <summary>Describes a single chunk with only the changes to the head since the receiver's version.</summary>
+    /// <returns>Null if such a chunk is not enough, for example because the receiver also lacks a clone.</returns>
+    private Push? OutlineDelta(ChunkPosition position, Eversion since)
     {
-        ObjectStat head = states[^1].Stat;
-        ObjectId stateId = states[index].Id;
-
-        ulong dataEnd = FindEndOfShardData(states, index);
-        ulong chunkEnd = FindEndOfChunk(from.DataOffset, dataEnd);
-        DataRange[] extents = chunkEnd > from.DataOffset ? [new DataRange(from.DataOffset, chunkEnd)] : [];
-
-        // A push with snapshot history overwrites the previous clone. An empty list would clear its xattrs or omap,
-        // whereas null leaves them unchanged.
-        Entries? nothingToSend = head.HasSnapshotHistory ? null : [];
-        bool isFirstChunk = from.DataOffset == 0 && !from.DataDone;
-        Entries? xattrs = isFirstChunk ? pg.Catalog.GetXattrs(pg.Id, stateId) : nothingToSend;
-
-        // The next chunk continues this state's data, or else its omap, or else starts the next state. After the last
-        // state, there is none.
-        TransferCursor afterData = new(chunkEnd, DataDone: chunkEnd == dataEnd, from.OmapAfter)
-        {
-            Snapshot = head.HasSnapshotHistory ? stateId.Snapshot : 0,
-        };
-        TransferCursor? next = afterData;
-        Entries? omap = nothingToSend;
-        if (afterData.DataDone)
-        {
-            OmapBatch batch = OmapBatch.Read(pg, stateId, changedKeys: null, xattrs, afterData);
-            omap = batch.Entries;
-            next = batch.Next;
-        }
-
-        next ??= FindStartOfNextState(states, index);
-        Push outline = CreateEmptyOutline(id, head, states[index], from, next);
-        return outline with { Extents = extents, Xattrs = xattrs, Omap = omap };
-    }
-
-    /// <summary>Returns the cursor of the clone or head after the one at an index, or null after the last.</summary>
-    private static TransferCursor? FindStartOfNextState((ObjectId Id, ObjectStat Stat)[] states, int index)
-    {
-        if (index + 1 >= states.Length)
+        DataRange[]? changed = FindDelta(position.Object, position.Head.Stat, since);
+        if (changed is null)
         {
             return null;
         }
 
-        return TransferCursor.Start with
+        Push outline = CreateEmptyOutline(position, position.Head, next: null);
+        return outline with { Since = since, Extents = changed, Xattrs = pg.Catalog.GetXattrs(pg.Id, position.Object) };
+    }
+
+    /// <summary>
+    /// Describes the next chunk of a snapshot clone or the head (a state), without its data. The first chunk of a state
+    /// carries its xattrs. Its omap (key-value entries) starts in the chunk that ends its data.
+    /// </summary>
+    private Push OutlineChunk(ChunkPosition position)
+    {
+        HeadOrClone state = position.Current;
+        Entries? xattrs = position.IsFirstChunk ? pg.Catalog.GetXattrs(pg.Id, state.Id) : position.NoEntries;
+
+        TransferCursor afterData = FindCursorAfterData(position);
+        ulong start = position.From.DataOffset;
+        ulong end = afterData.DataOffset;
+        DataRange[] extents = end > start ? [new DataRange(start, end)] : [];
+        if (!afterData.DataDone)
         {
-            Snapshot = states[index + 1].Id.Snapshot,
+            Push dataChunk = CreateEmptyOutline(position, state, next: afterData);
+            return dataChunk with { Extents = extents, Xattrs = xattrs, Omap = position.NoEntries };
+        }
+
+        // The omap gets the room that the xattrs leave. After its last batch, the next state begins.
+        OmapBatch omap = OmapBatch.Read(pg, state.Id, changedKeys: null, xattrs, afterData);
+        TransferCursor? next = omap.Next ?? position.GetStartOfNextState();
+        Push omapChunk = CreateEmptyOutline(position, state, next);
+        return omapChunk with { Extents = extents, Xattrs = xattrs, Omap = omap.Entries };
+    }
+
+    /// <summary>Returns the cursor after a chunk's data, which ends at its size limit or with the data.</summary>
+    private TransferCursor FindCursorAfterData(ChunkPosition position)
+    {
+        ulong dataEnd = FindEndOfShardData(position.States, position.Index);
+        ulong maxChunkBytes = (ulong)Math.Max(1, pg.Options.RecoveryChunkBytes / 2);
+        ulong chunkEnd = Math.Min(dataEnd, position.From.DataOffset + maxChunkBytes);
+        return new TransferCursor(chunkEnd, DataDone: chunkEnd == dataEnd, position.From.OmapAfter)
+        {
+            Snapshot = position.HasSnapshotHistory ? position.Current.Id.Snapshot : 0,
         };
     }
 
-    /// <summary>Returns where a chunk's data ends: at its size limit, or at the end of the data.</summary>
-    private ulong FindEndOfChunk(ulong chunkStart, ulong dataEnd)
-    {
-        ulong maxChunkBytes = (ulong)Math.Max(1, pg.Options.RecoveryChunkBytes / 2);
-        return Math.Min(dataEnd, chunkStart + maxChunkBytes);
-    }
-
     /// <summary>Returns the offset up to which a shard of the clone or head at an index must be rebuilt.</summary>
-    private ulong FindEndOfShardData((ObjectId Id, ObjectStat Stat)[] states, int index)
+    private ulong FindEndOfShardData(HeadOrClone[] states, int index)
     {
         ulong size = states[index].Stat.Size;
 
@@ -128,27 +122,21 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
     }
 
     /// <summary>Creates a push that describes a clone or head, but has no extents, xattrs or omap yet.</summary>
-    private Push CreateEmptyOutline(
-        ObjectId id,
-        ObjectStat head,
-        (ObjectId Id, ObjectStat Stat) state,
-        TransferCursor from,
-        TransferCursor? next
-    )
+    private Push CreateEmptyOutline(ChunkPosition position, HeadOrClone state, TransferCursor? next)
     {
         PushedClone? cloneInfo = null;
-        if (head.HasSnapshotHistory)
+        if (position.HasSnapshotHistory)
         {
             cloneInfo = ClonePushBuilder.GetCloneInfo(pg, state, state.Id.Snapshot, isLast: next is null);
         }
 
         ObjectStat stat = state.Stat;
         return new Push(
-            id,
-            head.Version,
+            position.Object,
+            position.Head.Stat.Version,
             stat.ModifiedUnixMs,
             stat.Size,
-            from,
+            position.From,
             next,
             Data: [],
             Xattrs: null,
@@ -192,5 +180,41 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         long maxBytes = Math.Min(pg.Options.RecoveryChunkBytes / 2, shardBytes);
         long changedBytes = ranges.Sum(static r => (long)r.Length);
         return changedBytes > maxBytes ? null : ranges;
+    }
+
+    /// <summary>The place of one chunk in the transfer of an object.</summary>
+    /// <param name="States">The object's clones, oldest first, and then its head. They are sent in this order.</param>
+    /// <param name="Index">The index of the state that the chunk belongs to.</param>
+    /// <param name="From">Where the chunk starts.</param>
+    private sealed record ChunkPosition(ObjectId Object, HeadOrClone[] States, int Index, TransferCursor From)
+    {
+        public HeadOrClone Current => States[Index];
+
+        public HeadOrClone Head => States[^1];
+
+        public bool HasSnapshotHistory => Head.Stat.HasSnapshotHistory;
+
+        /// <summary>Whether the chunk is the first of its state.</summary>
+        public bool IsFirstChunk => From.DataOffset == 0 && !From.DataDone;
+
+        /// <summary>
+        /// The xattrs or omap of a chunk that carries none. With snapshot history, the receiver writes over what it
+        /// has, and would clear its entries for an empty list, whereas null leaves them unchanged.
+        /// </summary>
+        public Entries? NoEntries => HasSnapshotHistory ? null : [];
+
+        /// <summary>Returns the cursor at the start of the next state, or null after the head.</summary>
+        public TransferCursor? GetStartOfNextState()
+        {
+            if (Index + 1 >= States.Length)
+            {
+                return null;
+            }
+
+            return TransferCursor.Start with
+            {
+                Snapshot = States[Index + 1].Id.Snapshot,
+            };
+        }
     }
 }

@@ -102,6 +102,12 @@ internal sealed class ShardedOp : IGatherObserver
     /// <summary>Whether the latest execution must wait for memory, before anything is gathered for it.</summary>
     public bool NeedsMemory => _bytesToReserve > 0;
 
+    /// <summary>Whether the latest execution asked for extents that the shards have not listed yet.</summary>
+    private bool NeedsExtents => _unansweredQueries.Count > 0;
+
+    /// <summary>Whether the planned write's parity depends on old data that has not been gathered yet.</summary>
+    private bool NeedsOldData => _plan is not null && _plan.Reads.Count > 0 && _oldData is null;
+
     public void BeginExecution()
     {
         _phase = Phase.Executing;
@@ -125,35 +131,34 @@ internal sealed class ShardedOp : IGatherObserver
         return [];
     }
 
-    /// <summary>
-    /// Ends one attempt to execute the operation. If the attempt had everything it needed, this plans the write to the
-    /// shards, which may need old data to compute parity. It also reserves a write's memory.
-    /// </summary>
+    /// <summary>Ends one attempt to execute the operation: plans its write, and reserves memory for that.</summary>
     /// <returns>Whether the operation must wait for the shards or for memory, and then be executed again.</returns>
     public bool EndExecution(OpOutcome outcome, StoreTransaction changes)
     {
-        bool needsExtents = _unansweredQueries.Count > 0;
-        if (needsExtents || outcome.NeedsData || changes.IsEmpty)
-        {
-            // The execution was incomplete or has changed nothing, so there is no write to plan.
-            _plan = null;
-            _oldData = null;
-        }
-        else
-        {
-            // An existing plan is kept, because the old data has been gathered for it.
-            _plan ??= CreatePlan(changes);
-        }
+        UpdatePlan(outcome, changes);
 
-        // NeedsMemory is true while bytes remain to be reserved. RequestMemory resets them, unless it is refused.
         _bytesToReserve = _op.IsWrite ? EstimateWriteMemory(outcome) : 0;
-        if (NeedsMemory)
+        if (_bytesToReserve > 0)
         {
             RequestMemory();
         }
 
-        bool needsOldData = _plan is not null && _plan.Reads.Count > 0 && _oldData is null;
-        return needsExtents || needsOldData || NeedsMemory;
+        return NeedsExtents || NeedsOldData || NeedsMemory;
+    }
+
+    /// <summary>Plans the write if the execution is complete and has made changes, or else drops any plan.</summary>
+    private void UpdatePlan(OpOutcome outcome, StoreTransaction changes)
+    {
+        bool isIncomplete = NeedsExtents || outcome.NeedsData;
+        if (isIncomplete || changes.IsEmpty)
+        {
+            _plan = null;
+            _oldData = null;
+            return;
+        }
+
+        // An existing plan is kept, because the old data has been gathered for it.
+        _plan ??= CreatePlan(changes);
     }
 
     /// <summary>Asks the shell to reserve memory. If it refuses, <see cref="NeedsMemory"/> stays true.</summary>
@@ -184,7 +189,7 @@ internal sealed class ShardedOp : IGatherObserver
     {
         RequirePhase(Phase.Executing);
 
-        _phase = _unansweredQueries.Count > 0 ? Phase.ListingExtents : Phase.ReadingOldData;
+        _phase = NeedsExtents ? Phase.ListingExtents : Phase.ReadingOldData;
         _gatherCallback = callback;
 
         IReadOnlyList<ShardRange> ranges = _phase == Phase.ReadingOldData ? _plan!.Reads : [];
