@@ -54,10 +54,7 @@ public sealed class WritePlan
     /// <summary>The shard ranges in which parity becomes zero, because no data shard has data there any more.</summary>
     private readonly List<ByteRange> _zeroedParityRanges;
 
-    /// <summary>
-    /// Whether the new parity is derived from the old data and the old parity, rather than encoded from whole stripes.
-    /// </summary>
-    private readonly bool _updatesParity;
+    private readonly ParityMethod _parityMethod;
 
     /// <summary>
     /// Works out which ranges of the shards change, and chooses the cheaper way to compute their parity. A stripe is
@@ -84,23 +81,41 @@ public sealed class WritePlan
 
         // Parity changes at every offset at which any data shard changes.
         List<ByteRange> changed = ByteRange.Merge(_shards.SelectMany(static shard => shard.Changed));
+
+        // The rest of the stripes is the old data that the other data shards keep at those offsets.
         List<ShardRange> restOfStripes = FindRestOfStripes(changed);
 
         // Where any data shard has new or kept data, parity must be computed. Elsewhere it becomes zero.
-        _encodedRanges = FindRangesWithData(restOfStripes);
+        _encodedRanges = FindRangesWithData(_shards, restOfStripes);
         _zeroedParityRanges = [.. changed.SelectMany(range => range.Except(_encodedRanges))];
 
-        // There are two ways to compute it: read the rest of the stripes and encode them, or read the old data and
-        // parity and update that. If the stripes keep no old data, encoding needs no reads and always wins.
-        List<ShardRange> oldDataAndParity = restOfStripes.Count == 0 ? [] : FindOldDataAndParity();
-        _updatesParity = GetCost(oldDataAndParity, isAvailable) < GetCost(restOfStripes, isAvailable);
-        Reads = _updatesParity ? oldDataAndParity : restOfStripes;
+        ParityChoice cheapest = ChooseParityMethod(_encodedRanges, restOfStripes, isAvailable);
+        _parityMethod = cheapest.Method;
+        Reads = cheapest.Reads;
+    }
+
+    /// <summary>Returns the way to compute parity whose reads cost less, together with those reads.</summary>
+    private ParityChoice ChooseParityMethod(
+        List<ByteRange> encodedRanges,
+        List<ShardRange> restOfStripes,
+        Func<int, bool> isAvailable
+    )
+    {
+        var encode = new ParityChoice(ParityMethod.EncodeStripes, restOfStripes);
+        if (encode.Reads.Count == 0)
+        {
+            return encode;
+        }
+
+        var update = new ParityChoice(ParityMethod.UpdateOldParity, FindOldDataAndParity(encodedRanges));
+        bool isUpdateCheaper = GetCost(update.Reads, isAvailable) < GetCost(encode.Reads, isAvailable);
+        return isUpdateCheaper ? update : encode;
     }
 
     /// <summary>Returns the ranges in which any data shard gets new data or keeps old data.</summary>
-    private List<ByteRange> FindRangesWithData(List<ShardRange> restOfStripes)
+    private static List<ByteRange> FindRangesWithData(ShardChanges[] shards, List<ShardRange> restOfStripes)
     {
-        IEnumerable<ByteRange> newData = _shards.SelectMany(static shard => shard.Written);
+        IEnumerable<ByteRange> newData = shards.SelectMany(static shard => shard.Written);
         IEnumerable<ByteRange> keptData = restOfStripes.Select(static kept => kept.Range);
         return ByteRange.Merge(newData.Concat(keptData));
     }
@@ -119,7 +134,7 @@ public sealed class WritePlan
             long encodedBytes = _encodedRanges.Sum(static range => (long)range.Length);
 
             // A parity update holds both the old and the new content.
-            int buffersPerShard = _updatesParity ? 2 : 1;
+            int buffersPerShard = _parityMethod == ParityMethod.UpdateOldParity ? 2 : 1;
             return readBytes + (encodedBytes * _code.Shards * buffersPerShard);
         }
     }
@@ -159,11 +174,12 @@ public sealed class WritePlan
     )
     {
         // A parity update needs only the data shards that change, whereas encoding needs all of them.
-        int[] dataShards = [.. _updatesParity ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
+        bool isUpdate = _parityMethod == ParityMethod.UpdateOldParity;
+        int[] dataShards = [.. isUpdate ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
         ReadOnlyMemory<byte>[] newData = BuildNewData(dataShards, range, readResults, allocate);
 
         Memory<byte>[] newParity = AllocateParity(range.Length, allocate);
-        if (_updatesParity)
+        if (isUpdate)
         {
             CodingMatrix updater = _code.GetParityUpdater(dataShards);
             ReadOnlyMemory<byte>[] inputs = LoadUpdaterInputs(dataShards, newData, range, readResults, allocate);
@@ -349,10 +365,10 @@ public sealed class WritePlan
     /// Returns the reads that a parity update needs: the old content of the changed data shards and of all parity
     /// shards.
     /// </summary>
-    private List<ShardRange> FindOldDataAndParity()
+    private List<ShardRange> FindOldDataAndParity(List<ByteRange> encodedRanges)
     {
         List<ShardRange> reads = [];
-        foreach (ByteRange range in _encodedRanges)
+        foreach (ByteRange range in encodedRanges)
         {
             foreach (int shard in GetChangedShards(range).Concat(GetParityShards()))
             {
@@ -405,7 +421,8 @@ public sealed class WritePlan
 
         // The buffer may have any content. Clearing it is skipped if writes will cover the entire range, unless this is
         // a parity update, which also needs the old content.
-        bool needsClearing = _updatesParity || range.Except(_shards[shard].Written).Any();
+        bool isUpdate = _parityMethod == ParityMethod.UpdateOldParity;
+        bool needsClearing = isUpdate || range.Except(_shards[shard].Written).Any();
         if (needsClearing)
         {
             bytes.Span.Clear();
@@ -442,6 +459,18 @@ public sealed class WritePlan
             }
         }
     }
+
+    private enum ParityMethod
+    {
+        /// <summary>Reads the rest of the stripes, and encodes them whole.</summary>
+        EncodeStripes,
+
+        /// <summary>Reads the old data and the old parity, and applies the difference to that parity.</summary>
+        UpdateOldParity,
+    }
+
+    /// <summary>A way to compute parity, and the old content that it needs.</summary>
+    private readonly record struct ParityChoice(ParityMethod Method, List<ShardRange> Reads);
 
     /// <summary>The changes to one data shard.</summary>
     /// <param name="Changed">The ranges that change.</param>

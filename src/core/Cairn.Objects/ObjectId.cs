@@ -97,6 +97,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     /// </summary>
     public override int GetHashCode() => (int)Hash;
 
+    /// <summary>Orders by pool, bit-reversed hash, namespace, name and snapshot. Null sorts first.</summary>
     public int CompareTo(ObjectId? other)
     {
         if (other is null)
@@ -109,6 +110,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
             return Pool.CompareTo(other.Pool);
         }
 
+        // SortHash is Hash with its bits reversed, so it needs to be computed only if the hashes differ.
         if (Hash != other.Hash)
         {
             return SortHash.CompareTo(other.SortHash);

@@ -33,93 +33,95 @@ internal static class FoldingCrc32C
     private static readonly (ulong Low, ulong High) ShiftBy128Bytes = Crc32CPolynomial.GetFoldConstants(128);
 
     /// <summary>
-    /// Adds one or more full groups of 256 bytes to a CRC state, using 512-bit registers, and advances the span past
-    /// them.
+    /// Adds one or more full groups of 256 bytes to a CRC state, and advances the span past them. It first folds them
+    /// into 64 bytes that have the same CRC, so that the slower CRC instruction has to process only those.
     /// </summary>
     /// <returns>The new state.</returns>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update512(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte start = ref MemoryMarshal.GetReference(data);
-        Vector512<ulong> shiftByGroup = Broadcast512(ShiftBy256Bytes.Low, ShiftBy256Bytes.High);
+        Vector512<ulong> shiftByGroup = Broadcast512(ShiftBy256Bytes);
 
-        // The first group fills the four registers, and the incoming state is added to its first bytes.
+        // The first group fills four registers. Continuing a CRC from a state is the same as XORing that state into
+        // the first bytes and starting from 0.
         Vector512<ulong> a = Load512(ref start, 0) ^ Vector512.CreateScalar((ulong)state);
         Vector512<ulong> b = Load512(ref start, 64);
         Vector512<ulong> c = Load512(ref start, 128);
         Vector512<ulong> d = Load512(ref start, 192);
 
-        // A CRC is the remainder of a polynomial division. Folding multiplies a register by a constant that is
-        // equivalent to appending one group of zeros, so that the next group can be added (XORed) to it.
+        // Shift returns bytes that have the same effect on the CRC when they are XORed into later data. Each register
+        // is folded in this way into its counterpart in the next group.
         int consumed = 256;
         for (; data.Length - consumed >= 256; consumed += 256)
         {
-            a = Fold(a, shiftByGroup) ^ Load512(ref start, consumed);
-            b = Fold(b, shiftByGroup) ^ Load512(ref start, consumed + 64);
-            c = Fold(c, shiftByGroup) ^ Load512(ref start, consumed + 128);
-            d = Fold(d, shiftByGroup) ^ Load512(ref start, consumed + 192);
+            a = Shift(a, shiftByGroup) ^ Load512(ref start, consumed);
+            b = Shift(b, shiftByGroup) ^ Load512(ref start, consumed + 64);
+            c = Shift(c, shiftByGroup) ^ Load512(ref start, consumed + 128);
+            d = Shift(d, shiftByGroup) ^ Load512(ref start, consumed + 192);
         }
 
-        // The four registers are folded into the last one.
-        Vector512<ulong> shiftByRegister = Broadcast512(ShiftBy64Bytes.Low, ShiftBy64Bytes.High);
-        b ^= Fold(a, shiftByRegister);
-        c ^= Fold(b, shiftByRegister);
-        d ^= Fold(c, shiftByRegister);
+        // Each register is folded into its neighbor, until the last one stands for all consumed bytes.
+        Vector512<ulong> shiftByRegister = Broadcast512(ShiftBy64Bytes);
+        b ^= Shift(a, shiftByRegister);
+        c ^= Shift(b, shiftByRegister);
+        d ^= Shift(c, shiftByRegister);
 
         data = data[consumed..];
 
-        // That register has the same remainder as all consumed bytes, so its CRC is theirs.
-        uint lowerState = Reduce(0, d.GetLower());
-        return Reduce(lowerState, d.GetUpper());
+        // The incoming state is already part of that register, so its CRC starts from 0.
+        uint lowerState = UpdateSerially(state: 0, d.GetLower());
+        return UpdateSerially(lowerState, d.GetUpper());
     }
 
     /// <summary>
-    /// Adds one or more full groups of 128 bytes to a CRC state, using 256-bit registers, and advances the span past
-    /// them.
+    /// Adds one or more full groups of 128 bytes to a CRC state, and advances the span past them. It first folds them
+    /// into 32 bytes that have the same CRC, so that the slower CRC instruction has to process only those.
     /// </summary>
     /// <returns>The new state.</returns>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update256(uint state, ref ReadOnlySpan<byte> data)
     {
         ref byte start = ref MemoryMarshal.GetReference(data);
-        Vector256<ulong> shiftByGroup = Vector256.Create(Vector128.Create(ShiftBy128Bytes.Low, ShiftBy128Bytes.High));
+        Vector256<ulong> shiftByGroup = Broadcast256(ShiftBy128Bytes);
 
-        // The first group fills the four registers, and the incoming state is added to its first bytes.
+        // The first group fills four registers. Continuing a CRC from a state is the same as XORing that state into
+        // the first bytes and starting from 0.
         Vector256<ulong> a = Load256(ref start, 0) ^ Vector256.CreateScalar((ulong)state);
         Vector256<ulong> b = Load256(ref start, 32);
         Vector256<ulong> c = Load256(ref start, 64);
         Vector256<ulong> d = Load256(ref start, 96);
 
-        // A CRC is the remainder of a polynomial division. Folding multiplies a register by a constant that is
-        // equivalent to appending one group of zeros, so that the next group can be added (XORed) to it.
+        // Shift returns bytes that have the same effect on the CRC when they are XORed into later data. Each register
+        // is folded in this way into its counterpart in the next group.
         int consumed = 128;
         for (; data.Length - consumed >= 128; consumed += 128)
         {
-            a = Fold(a, shiftByGroup) ^ Load256(ref start, consumed);
-            b = Fold(b, shiftByGroup) ^ Load256(ref start, consumed + 32);
-            c = Fold(c, shiftByGroup) ^ Load256(ref start, consumed + 64);
-            d = Fold(d, shiftByGroup) ^ Load256(ref start, consumed + 96);
+            a = Shift(a, shiftByGroup) ^ Load256(ref start, consumed);
+            b = Shift(b, shiftByGroup) ^ Load256(ref start, consumed + 32);
+            c = Shift(c, shiftByGroup) ^ Load256(ref start, consumed + 64);
+            d = Shift(d, shiftByGroup) ^ Load256(ref start, consumed + 96);
         }
 
-        // The four registers are folded into the last one.
-        Vector256<ulong> shiftByRegister = Vector256.Create(Vector128.Create(ShiftBy32Bytes.Low, ShiftBy32Bytes.High));
-        b ^= Fold(a, shiftByRegister);
-        c ^= Fold(b, shiftByRegister);
-        d ^= Fold(c, shiftByRegister);
+        // Each register is folded into its neighbor, until the last one stands for all consumed bytes.
+        Vector256<ulong> shiftByRegister = Broadcast256(ShiftBy32Bytes);
+        b ^= Shift(a, shiftByRegister);
+        c ^= Shift(b, shiftByRegister);
+        d ^= Shift(c, shiftByRegister);
 
         data = data[consumed..];
 
-        // That register has the same remainder as all consumed bytes, so its CRC is theirs.
-        return Reduce(0, d);
+        // The incoming state is already part of that register, so its CRC starts from 0.
+        return UpdateSerially(state: 0, d);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector512<ulong> Fold(Vector512<ulong> value, Vector512<ulong> factors) =>
+    private static Vector512<ulong> Shift(Vector512<ulong> value, Vector512<ulong> factors) =>
         Pclmulqdq.V512.CarrylessMultiply(value, factors, LowHalves)
         ^ Pclmulqdq.V512.CarrylessMultiply(value, factors, HighHalves);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector256<ulong> Fold(Vector256<ulong> value, Vector256<ulong> factors) =>
+    private static Vector256<ulong> Shift(Vector256<ulong> value, Vector256<ulong> factors) =>
         Pclmulqdq.V256.CarrylessMultiply(value, factors, LowHalves)
         ^ Pclmulqdq.V256.CarrylessMultiply(value, factors, HighHalves);
 
@@ -132,13 +134,14 @@ internal static class FoldingCrc32C
         Vector256.LoadUnsafe(ref start, (nuint)offset).AsUInt64();
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector512<ulong> Broadcast512(ulong low, ulong high)
-    {
-        Vector128<ulong> pair = Vector128.Create(low, high);
-        return Vector512.Create(Vector256.Create(pair));
-    }
+    private static Vector512<ulong> Broadcast512((ulong Low, ulong High) factors) =>
+        Vector512.Create(Broadcast256(factors));
 
-    private static uint Reduce(uint state, Vector256<ulong> value)
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector256<ulong> Broadcast256((ulong Low, ulong High) factors) =>
+        Vector256.Create(Vector128.Create(factors.Low, factors.High));
+
+    private static uint UpdateSerially(uint state, Vector256<ulong> value)
     {
         for (int i = 0; i < Vector256<ulong>.Count; i++)
         {

@@ -46,14 +46,21 @@ internal static class InterleavedCrc32C
                 thirdState = Sse42.X64.Crc32(thirdState, third[i]);
             }
 
-            // The states are combined by shifting the first two past the segments that follow them. The CRC instruction
-            // reduces that 64-bit product to 32 bits.
-            ulong shifted = Multiply(firstState, TwoSegmentShift) ^ Multiply(secondState, OneSegmentShift);
-            state = (uint)(Sse42.X64.Crc32(0, shifted) ^ thirdState);
+            state = CombineStates(firstState, secondState, thirdState);
             data = data[MinBytes..];
         }
 
         return state;
+    }
+
+    /// <summary>Returns the CRC state after three consecutive segments, given the state of each one.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static uint CombineStates(ulong first, ulong second, ulong third)
+    {
+        // A CRC is linear, so the states can be XORed once each is shifted past the segments that follow it. The CRC
+        // instruction reduces the 64-bit products to 32 bits.
+        ulong shifted = Multiply(first, TwoSegmentShift) ^ Multiply(second, OneSegmentShift);
+        return (uint)(Sse42.X64.Crc32(0, shifted) ^ third);
     }
 
     private static ulong Multiply(ulong remainder, ulong factor) =>

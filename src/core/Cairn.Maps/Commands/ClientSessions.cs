@@ -57,7 +57,10 @@ public sealed class ClientSessions
         return sent;
     }
 
-    /// <summary>Processes the reply to a command.</summary>
+    /// <summary>
+    /// Keeps the stamp of a reply for later commands, and adds it to a command that was refused for having none. A
+    /// stamp is a point in the monitors' history before which the command cannot have been executed.
+    /// </summary>
     /// <param name="sentAtMs">When the first copy of <paramref name="sent"/> was sent.</param>
     /// <returns>The command to send instead, or null if the reply is its result.</returns>
     public Command? OnReply(Command sent, long sentAtMs, CommandResult reply)
@@ -67,11 +70,7 @@ public sealed class ClientSessions
             return null;
         }
 
-        if (sentAtMs >= _stampRequestedAtMs)
-        {
-            _stamp = reply.Stamp;
-            _stampRequestedAtMs = sentAtMs;
-        }
+        KeepStampIfNewest(reply.Stamp, requestedAtMs: sentAtMs);
 
         // A command that has had a stamp may have been executed, and a newer stamp would make it appear new.
         bool needsStamp = reply.Status == CommandStatus.StampRequired && sent.Session.Stamp is null;
@@ -91,6 +90,15 @@ public sealed class ClientSessions
         if (sent.Session.Sequence != OnlyCommand)
         {
             _idle.Push(sent.Session);
+        }
+    }
+
+    private void KeepStampIfNewest(SessionStamp stamp, long requestedAtMs)
+    {
+        if (requestedAtMs >= _stampRequestedAtMs)
+        {
+            _stamp = stamp;
+            _stampRequestedAtMs = requestedAtMs;
         }
     }
 

@@ -21,8 +21,9 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
     private const int MaxEntries = 32;
 
     /// <summary>
-    /// Returns a namespace's previous servers, newest first, after a writer has acquired its lock. These are the former
-    /// lock holders whose clients may reconnect. One is taken over once those clients' caches may be stale.
+    /// Returns a namespace's previous servers, newest first, after a writer has acquired its lock. A previous server is
+    /// a former writer whose clients may reconnect, and its name is the endpoint at which they do. It is marked as
+    /// taken over if what those clients have cached can no longer be trusted.
     /// </summary>
     /// <param name="state">The namespace's state before the takeover.</param>
     /// <param name="writer">The writer that acquires the namespace.</param>
@@ -33,14 +34,14 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
         ImmutableArray<NamespaceWriter> others
     )
     {
-        // The writers that are displaced become the newest previous servers.
+        // A displaced writer loses the lock without releasing it, so it is taken over even if it allowed sharing.
         List<PreviousServer> servers = [];
-        foreach (NamespaceWriter replaced in state.Writers.Except(others))
+        foreach (NamespaceWriter displaced in state.Writers.Except(others))
         {
-            servers.Add(new PreviousServer(replaced.Endpoint, replaced.IsShared, IsTakenOver: true));
+            servers.Add(new PreviousServer(displaced.Endpoint, displaced.IsShared, IsTakenOver: true));
         }
 
-        // The new writer takes over from the earlier servers too, unless both allow concurrent writers.
+        // The new writer also makes the caches of earlier clients stale, unless both sides expect concurrent writers.
         foreach (PreviousServer server in state.PreviousServers)
         {
             bool canShare = server.IsShared && writer.IsShared;

@@ -5,7 +5,7 @@ namespace Cairn.Maps.Snapshots;
 
 /// <summary>
 /// Decides which snapshots of a namespace the monitors create and remove automatically. The logic is pure: the time is
-/// passed in.
+/// passed in. Backup policies apply the same rules to their backups.
 /// </summary>
 /// <remarks>
 /// No snapshot is removed because of its age. Each rule keeps a number of the most recent periods that have a snapshot,

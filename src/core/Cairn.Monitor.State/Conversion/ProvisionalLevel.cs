@@ -62,7 +62,7 @@ internal static class ProvisionalLevel
         }
 
         OsdMap before = draft.Map;
-        ChangeResult result = isProvisional ? ApplyAtLevel(draft, command, apply) : apply(command);
+        ChangeResult result = isProvisional ? ApplyAtProvisionalLevel(draft, command, apply) : apply(command);
         draft.Map = draft.Map with { Revocations = before.Revocations, PoolIdentities = before.PoolIdentities };
         return result;
     }
@@ -83,17 +83,21 @@ internal static class ProvisionalLevel
         };
     }
 
-    /// <summary>Applies a command, and then undoes the effects that it did not have at the provisional level.</summary>
-    private static ChangeResult ApplyAtLevel(Draft draft, Command command, Func<Command, ChangeResult> apply)
+    /// <summary>
+    /// Replays a command that release 0.1 logged while a new cluster was starting, at a provisional feature level at
+    /// which commands had fewer effects. The replay must reach the same state, but <paramref name="apply"/> knows only
+    /// the current rules, so the additional effects are undone afterward.
+    /// </summary>
+    private static ChangeResult ApplyAtProvisionalLevel(Draft draft, Command command, Func<Command, ChangeResult> apply)
     {
         var configBefore = draft.Config;
         var osdsBefore = draft.Osds;
 
         // New pools were not autoscaled at this level.
-        Command reduced = command.Clone();
-        reduced.PoolCreate?.Autoscale = false;
-        ChangeResult result = apply(reduced);
-        if (MayHaveHadOtherEffect(command, result))
+        Command withoutAutoscale = command.Clone();
+        withoutAutoscale.PoolCreate?.Autoscale = false;
+        ChangeResult result = apply(withoutAutoscale);
+        if (MayDifferFromRelease01(command, result))
         {
             throw UnsupportedFeatureLevelException.CreateNotReplayable(
                 Level,
@@ -121,7 +125,7 @@ internal static class ProvisionalLevel
     /// Whether the current rules may have decided a command differently than release 0.1 did. At the provisional level,
     /// some pool options were free text, and some names, limits and preconditions were not checked.
     /// </summary>
-    private static bool MayHaveHadOtherEffect(Command command, ChangeResult result)
+    private static bool MayDifferFromRelease01(Command command, ChangeResult result)
     {
         if (result.Code is ErrorCode.InvalidName or ErrorCode.CrushMapTooComplex or ErrorCode.ConcurrentChange)
         {

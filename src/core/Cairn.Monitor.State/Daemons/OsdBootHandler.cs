@@ -150,25 +150,27 @@ internal static class OsdBootHandler
     /// </summary>
     private static void MarkUp(Draft draft, OsdId osd, OsdState state, OsdRecord record, OsdBooted boot)
     {
-        bool canMarkIn = !draft.Map.Flags.HasFlag(OsdMapFlags.NoIn);
-        uint weight = canMarkIn ? GetWeightAfterBoot(state, record) : state.Weight;
-
-        OsdState newState = state with
+        OsdState newState = WithLastCleanRun(state, boot) with
         {
             Up = true,
             UpFrom = draft.NextEpoch,
             New = false,
-            Weight = weight,
-            AutoOut = state.AutoOut && !canMarkIn,
             DataAddress = boot.DataAddress,
             HeartbeatAddress = boot.HeartbeatAddress,
             AdminAddress = boot.AdminAddress,
         };
-        draft.SetOsd(osd, WithCleanInterval(newState, boot));
+
+        bool canMarkIn = !draft.Map.Flags.HasFlag(OsdMapFlags.NoIn);
+        if (canMarkIn)
+        {
+            // An OSD is in (it is assigned data) if its weight is positive.
+            newState = newState with { Weight = GetWeightAfterBoot(state, record), AutoOut = false };
+        }
+
+        draft.SetOsd(osd, newState);
 
         // Once the OSD is in, the weight that was saved when it was marked out is no longer needed.
-        bool isMarkedIn = canMarkIn && weight > 0;
-        uint weightBeforeOut = isMarkedIn ? 0 : record.WeightBeforeOut;
+        uint weightBeforeOut = canMarkIn && newState.In ? 0 : record.WeightBeforeOut;
         RecordBoot(draft, osd, record with { WeightBeforeOut = weightBeforeOut }, boot);
 
         draft.SetChangeReason(osd, DescribeBoot(state, record, boot));
@@ -178,7 +180,7 @@ internal static class OsdBootHandler
     /// Records the epochs during which the OSD last ran before it stopped cleanly. An OSD that crashed reports no such
     /// interval, so the previous one is kept.
     /// </summary>
-    private static OsdState WithCleanInterval(OsdState state, OsdBooted boot)
+    private static OsdState WithLastCleanRun(OsdState state, OsdBooted boot)
     {
         bool hasCleanInterval = boot.CleanEnd >= boot.CleanBegin && boot.CleanBegin > 0;
         if (!hasCleanInterval)

@@ -49,8 +49,8 @@ internal static class ClockHealth
             clocks.Add(new ClockSkew($"mon.{name}", Members: "", aheadMs));
         }
 
-        // The OSDs of one host share a clock. The report with the lowest latency measures the offset best, and it is
-        // the one with the largest guaranteed difference.
+        // The OSDs of one host share a clock. Each reports only a lower bound on its skew, because it discounts the
+        // network latency. The report with the largest magnitude is therefore the closest to the truth.
         var hosts = input.GetUpOsdStats().GroupBy(stat => GetHostLabel(input.Map, stat.Osd));
         foreach (IGrouping<string, OsdStat> host in hosts)
         {

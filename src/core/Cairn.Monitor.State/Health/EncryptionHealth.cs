@@ -100,13 +100,19 @@ internal static class EncryptionHealth
     /// <summary>Reports the encrypted OSDs whose disk keys are missing from the monitors or are out of date.</summary>
     private static void CheckDiskKeys(OsdMap map, SecretStore secrets, HealthCheckCollector checks)
     {
-        bool holdsRecoveryKey = !secrets.Of(SecretStore.Monitors).IsEmpty;
+        // After a monitor recovery, the monitors hold the recovery key, which can unlock any disk, until all OSDs have
+        // new disk keys.
+        bool holdsRecoveryKey = !secrets.Of(owner: SecretStore.Monitors).IsEmpty;
+
+        // For these OSDs, the monitors have either an outdated key or none at all.
+        IEnumerable<OsdId> osdsNeedingNewKeys = secrets.GetOsdsWithOldKeys(map);
+
         List<string> missingKeys = [];
         List<string> pendingRotations = [];
-        foreach (OsdId osd in secrets.GetOsdsWithOldKeys(map))
+        foreach (OsdId osd in osdsNeedingNewKeys)
         {
-            bool cannotBeUnlocked = !holdsRecoveryKey && secrets.Of($"{osd}").IsEmpty;
-            if (cannotBeUnlocked)
+            bool isDiskKeyMissing = secrets.Of(owner: $"{osd}").IsEmpty;
+            if (isDiskKeyMissing && !holdsRecoveryKey)
             {
                 missingKeys.Add($"on the host of {osd}, run 'cairn-osd unlock --id {osd.Value} --recovery-key FILE'");
             }

@@ -82,7 +82,7 @@ internal static class CatalogInvariants
         }
     }
 
-    /// <summary>Checks that no clone has lost its parent snapshot.</summary>
+    /// <summary>Checks that a log entry has not removed a snapshot that a clone still has as its parent.</summary>
     public static void CheckParents(MonitorState before, MonitorState after)
     {
         if (before.Map is null || after.Map is null)
@@ -90,7 +90,7 @@ internal static class CatalogInvariants
             return; // The cluster has not been initialized yet.
         }
 
-        // Loading a pool may add clones whose parents were lost.
+        // A pool that is not loaded yet may have clones of any snapshot, and loading it may add some without a parent.
         if (before.Volumes.GetPendingPools(before.Map).Any())
         {
             return;
@@ -100,18 +100,29 @@ internal static class CatalogInvariants
         foreach ((VolumeSnapshotKey parent, ImmutableSortedSet<VolumeKey> remainingClones) in after.Volumes.Children)
         {
             bool wasParentRemoved = Exists(before.Map, parent) && !Exists(after.Map, parent);
-            if (!wasParentRemoved)
+            if (wasParentRemoved)
             {
-                continue;
+                CheckNoIntactCloneRemains(earlier, parent, remainingClones);
             }
+        }
+    }
 
-            foreach (CatalogVolume clone in earlier.GetClones(parent.Volume, parent.Snapshot))
-            {
-                Invariant.Require(
-                    !remainingClones.Contains(clone.Key),
-                    $"snapshot {parent.Snapshot} must be kept for its clone {clone.Key}"
-                );
-            }
+    /// <summary>
+    /// Checks the clones that still refer to a removed snapshot. Only those that were intact before the entry count,
+    /// because a damaged clone does not keep its parent from being removed.
+    /// </summary>
+    private static void CheckNoIntactCloneRemains(
+        CatalogView earlier,
+        VolumeSnapshotKey parent,
+        ImmutableSortedSet<VolumeKey> remainingClones
+    )
+    {
+        foreach (CatalogVolume intactClone in earlier.GetClones(parent.Volume, parent.Snapshot))
+        {
+            Invariant.Require(
+                !remainingClones.Contains(intactClone.Key),
+                $"snapshot {parent.Snapshot} must be kept for its clone {intactClone.Key}"
+            );
         }
     }
 

@@ -34,11 +34,12 @@ internal static class CertificateHandler
     }
 
     /// <summary>Revokes the entity's other certificates unless they are kept, and records the new one.</summary>
-    /// <returns>The generation of the new certificate.</returns>
+    /// <param name="certificate">The record by which the new certificate is listed, or null to list nothing.</param>
+    /// <returns>The generation of the new certificate. A revocation invalidates the lower generations.</returns>
     public static uint Register(Draft draft, string entity, bool keepsExisting, CertificateRecord? certificate)
     {
-        // A thief who has filled the entity's list of certificates must not be able to prevent their revocation. The
-        // certificate that prepares it is then not listed.
+        // If the list of certificates is full, the one that prepares a revocation is issued without being listed.
+        // Otherwise the thief of a key could prevent its replacement and revocation by filling the list.
         bool canList = draft.Certificates.HasRoom(entity, keepsExisting, draft.Map.Revocations);
 
         uint generation;

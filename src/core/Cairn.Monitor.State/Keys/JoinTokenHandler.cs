@@ -207,10 +207,7 @@ internal static class JoinTokenHandler
     private static bool IsOrphan(OsdMap map, JoinTokenEntry token) =>
         !token.ParentHash.IsEmpty && !map.Revocations.JoinTokens.Any(parent => parent.TokenHash == token.ParentHash);
 
-    /// <summary>
-    /// Whether the client that created the token would still be allowed to create it. A host's token for a new OSD
-    /// becomes invalid once that OSD has been up.
-    /// </summary>
+    /// <summary>Whether the creator of the token would still be allowed to create it.</summary>
     private static bool IsCreatorAuthorized(OsdMap map, JoinTokenEntry token)
     {
         // Only clients have capabilities that can be taken away.
@@ -219,21 +216,34 @@ internal static class JoinTokenHandler
             return true;
         }
 
-        // A token that was created through a gateway also needs that gateway to still be allowed to act for the
-        // creator.
-        bool hasGateway = token.Via.Length > 0;
-        if (hasGateway && MonCaps.GetActAsDenial(map, token.Via, token.CreatedBy) is not null)
-        {
-            return false;
-        }
+        return IsGatewayAuthorized(map, token) && CanCreatorIssueIdentity(map, token);
+    }
 
-        MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);
-        if (caps.Allows(Access.All) || caps.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity)))
+    /// <summary>Whether the gateway through which a token was created, if any, can still act for the creator.</summary>
+    private static bool IsGatewayAuthorized(OsdMap map, JoinTokenEntry token)
+    {
+        if (token.Via.Length == 0)
         {
             return true;
         }
 
-        return caps.Has(Role.OsdHost) && IsForNewOsd(map, token);
+        string? denial = MonCaps.GetActAsDenial(map, gateway: token.Via, user: token.CreatedBy);
+        return denial is null;
+    }
+
+    /// <summary>
+    /// Whether the creator's capabilities cover the identity that the token grants. An administrator can issue any
+    /// identity, an issuer of volume hosts those that its role names, and an OSD host that of an OSD that was never up.
+    /// </summary>
+    private static bool CanCreatorIssueIdentity(OsdMap map, JoinTokenEntry token)
+    {
+        MonCaps creator = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);
+        if (creator.Allows(Access.All) || creator.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity)))
+        {
+            return true;
+        }
+
+        return creator.Has(Role.OsdHost) && IsForNewOsd(map, token);
     }
 
     private static bool IsForNewOsd(OsdMap map, JoinTokenEntry token)

@@ -88,6 +88,8 @@ internal static class OpenVolumeGuard
         return ancestors.Any(ancestor => Loses(ancestor.Key, Access.Read));
     }
 
+    /// <summary>Lists "VOLUME on HOST" for each handle of an affected process. Entries may repeat.</summary>
+    /// <param name="isAffected">Takes a process of a client, and a volume that it has open.</param>
     private static List<string> ListHandles(
         Draft draft,
         CatalogView view,
@@ -95,13 +97,12 @@ internal static class OpenVolumeGuard
     )
     {
         List<string> open = [];
-        foreach ((VolumeSession session, IEnumerable<VolumeKey> keys) in draft.Volumes.Sessions)
+        foreach ((VolumeSession process, IEnumerable<VolumeKey> openVolumes) in draft.Volumes.Sessions)
         {
-            foreach (VolumeKey key in keys.Where(key => isAffected(session, key)))
+            foreach (VolumeKey key in openVolumes.Where(key => isAffected(process, key)))
             {
                 CatalogVolume volume = draft.Volumes.Find(key)!;
-                IEnumerable<VolumeHandle> handles = volume.LiveHandles.Where(h => h.Entity == session.Entity);
-                foreach (VolumeHandle handle in handles.Where(h => isAffected(VolumeSession.Of(h), key)))
+                foreach (VolumeHandle handle in FindAffectedHandles(volume, process.Entity, isAffected))
                 {
                     open.Add($"{view.GetPath(volume)} on {handle.Client.Host}");
                 }
@@ -109,6 +110,17 @@ internal static class OpenVolumeGuard
         }
 
         return open;
+    }
+
+    /// <summary>Returns the handles by which the affected processes of one client have a volume open.</summary>
+    private static IEnumerable<VolumeHandle> FindAffectedHandles(
+        CatalogVolume volume,
+        string client,
+        Func<VolumeSession, VolumeKey, bool> isAffected
+    )
+    {
+        IEnumerable<VolumeHandle> ofClient = volume.LiveHandles.Where(handle => handle.Entity == client);
+        return ofClient.Where(handle => isAffected(VolumeSession.Of(handle), volume.Key));
     }
 
     /// <summary>

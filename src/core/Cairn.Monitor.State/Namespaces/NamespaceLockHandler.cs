@@ -42,13 +42,15 @@ internal static class NamespaceLockHandler
     }
 
     /// <summary>
-    /// Adds the caller to the writers, unless that exceeds their limit or the space for locks in the map.
+    /// Makes the caller a writer of a namespace, and evicts the other writers unless the command keeps them. It refuses
+    /// if there would be too many writers, or if the pool's locks would take too much space in the cluster map.
     /// </summary>
     private static ChangeResult GrantLock(Draft draft, NamespaceState state, NamespaceAcquire command, bool hasCatalog)
     {
-        // Handles, preserved content and the map budget apply only in pools that have a volume catalog.
+        // A handle is the catalog's record that a process has a volume open. Not every pool has a volume catalog.
+        bool hasHandle = hasCatalog && command.HasOpenedVersion;
         NamespaceId id = state.Id;
-        NamespaceWriter writer = CreateWriter(draft, command, hasHandle: hasCatalog && command.HasOpenedVersion);
+        NamespaceWriter writer = CreateWriter(draft, command, hasHandle);
         ImmutableArray<NamespaceWriter> keptWriters = command.KeepWriters ? GetOtherWriters(state, writer) : [];
         if (keptWriters.Length >= MaxWriters)
         {
@@ -58,6 +60,7 @@ internal static class NamespaceLockHandler
             );
         }
 
+        // A writer may promise to leave the content as it is, so that the caches of earlier clients stay valid.
         bool preservesContent = hasCatalog && command.PreservesContent;
         NamespaceState next = AddWriter(state, writer, keptWriters, preservesContent);
         if (hasCatalog && !MapBudget.AllowsLockChange(draft.Map, state, next))
@@ -70,7 +73,9 @@ internal static class NamespaceLockHandler
 
         draft.SetNamespace(next);
         string message = $"{writer} acquired the lock on {NamespaceValidator.FormatName(draft.Map, id)}";
-        VolumeReply? reply = CloneReadLeases.EndForNewOwner(draft, state, command);
+
+        // Other processes may be reading a clone from their caches. The reply says whether the writer must wait.
+        VolumeReply? reply = CloneReadLeases.EndForNewOwner(draft, lockBefore: state, command);
         return ChangeResult.Ok(message) with { Volume = reply };
     }
 
@@ -176,24 +181,29 @@ internal static class NamespaceLockHandler
     private static ChangeResult? CheckAcquire(Draft draft, NamespaceState state, NamespaceAcquire command)
     {
         NamespaceId id = state.Id;
-        ChangeResult? refusal = VolumeLockHandler.CheckMove(draft, id)
+
+        // A namespace may hold a volume. The checks of VolumeLockHandler pass for one that does not.
+        return VolumeLockHandler.CheckMove(draft, id)
             ?? NamespaceValidator.Validate(draft, id.Pool, id.Name)
             ?? ValidateOwner(command)
             ?? NamespaceValidator.CheckConcurrentChange(draft, id, command.SeenEpoch)
-            ?? NamespaceValidator.CheckNotInTrash(draft, id);
-        if (refusal is not null)
-        {
-            return refusal;
-        }
+            ?? NamespaceValidator.CheckNotInTrash(draft, id)
+            ?? CheckStillWriterIfResuming(state, command)
+            ?? VolumeLockHandler.CheckAcquire(draft, command);
+    }
 
-        // The check of the epoch does not prove that a suspended writer still holds the lock, because an empty state is
-        // dropped from the map together with its generation.
+    /// <summary>
+    /// Refuses a process that resumes writing after a volume move suspended it, if it has lost the lock since. The
+    /// check for concurrent changes can miss that, because the map keeps no trace of a namespace whose state is empty.
+    /// </summary>
+    private static ChangeResult? CheckStillWriterIfResuming(NamespaceState state, NamespaceAcquire command)
+    {
         if (command.Resumes && state.FindWriter(command.Entity, command.Incarnation) is null)
         {
             return ChangeResult.Refused(ErrorCode.VolumeFenced, "the lock has been taken over or broken");
         }
 
-        return VolumeLockHandler.CheckAcquire(draft, command);
+        return null;
     }
 
     private static ChangeResult? ValidateOwner(NamespaceAcquire command)

@@ -34,22 +34,32 @@ public static class OperationPolicy
         OsdId[] osds = OperationTable.GetOsds(map, operation);
         int pgsLeft = CountPgs(osds, seen);
 
-        // A host cannot be removed if its set of OSDs has changed, or while a monitor runs on it.
-        string? hostBlocker = OperationHandler.FindHostChange(map, operation)
-            ?? CheckNoMonitorOnHost(map, operation.Host, osds, seen);
+        string? hostBlocker = FindHostRemovalBlocker(map, operation, osds, seen);
         if (hostBlocker is not null)
         {
             return new OperationPlan(GetProgress(operation, pgsLeft), hostBlocker);
         }
 
         // The operation first waits until its OSDs are drained. That completes a drain; all other kinds then stop them.
-        if (operation.Phase == OperationPhase.Running)
+        bool isDraining = operation.Phase == OperationPhase.Running;
+        if (isDraining)
         {
             return PlanDrainPhase(state, operation, osds, pgsLeft, seen);
         }
 
         return PlanStoppingPhase(state, operation, osds, pgsLeft, seen, isShuttingDown);
     }
+
+    /// <summary>
+    /// Returns the reason why a host cannot be removed now: its set of OSDs has changed, or a monitor runs on it.
+    /// Returns null if there is none, or if the operation does not remove a host.
+    /// </summary>
+    private static string? FindHostRemovalBlocker(
+        OsdMap map,
+        OperationRecord operation,
+        OsdId[] osds,
+        ClusterObservation seen
+    ) => OperationHandler.FindHostChange(map, operation) ?? CheckNoMonitorOnHost(map, operation.Host, osds, seen);
 
     /// <summary>Waits until the operation's OSDs are drained, and then moves it to its next phase.</summary>
     private static OperationPlan PlanDrainPhase(
@@ -141,20 +151,20 @@ public static class OperationPolicy
             return null;
         }
 
-        return CheckNewOperation(state, command, osds, trial, seen);
+        return PrepareNewOperation(state, command, osds, trial.Map, seen);
     }
 
     /// <summary>
     /// Checks that an operation removes no host that runs a monitor, and that the data of its OSDs can be drained or
-    /// discarded. It may set <c>ZeroWeight</c> in the command.
+    /// discarded. For a replacement, it also completes the command.
     /// </summary>
-    /// <param name="trial">The result of a trial run of the command.</param>
+    /// <param name="trialMap">The map after a trial run of the command.</param>
     /// <returns>The refusal, or null if the operation can start.</returns>
-    private static ChangeResult? CheckNewOperation(
+    private static ChangeResult? PrepareNewOperation(
         MonitorState state,
         Command command,
         OsdId[] osds,
-        Draft trial,
+        OsdMap trialMap,
         ClusterObservation seen
     )
     {
@@ -169,58 +179,75 @@ public static class OperationPolicy
             );
         }
 
-        // A replacement has exactly one OSD. If that is down, the drain is skipped even though that was not requested.
-        if (start.Kind == OperationKind.Replace && !start.SkipDrain)
+        if (start.Kind == OperationKind.Replace)
         {
-            ChangeResult? refusal = CheckNotDownOnPurpose(state, osds[0]);
-            if (refusal is not null)
-            {
-                return refusal;
-            }
+            // A replacement has exactly one OSD.
+            return PrepareReplacement(state, command, osds[0], trialMap, seen);
         }
 
-        if (OperationHandler.SkipsDrain(map, start, osds))
-        {
-            return CheckReplaceWithoutDrain(state, osds[0], seen);
-        }
-
-        return CheckDrainAndChooseWeight(state, command, osds, trial, seen);
-    }
-
-    /// <summary>
-    /// Checks that the remaining OSDs can take over the PGs of those that are drained. If a replacement needs a CRUSH
-    /// weight of zero for that, it sets <c>ZeroWeight</c> in the command.
-    /// </summary>
-    /// <param name="trial">The result of a trial run of the command.</param>
-    /// <returns>The refusal, or null if the drain can start.</returns>
-    private static ChangeResult? CheckDrainAndChooseWeight(
-        MonitorState state,
-        Command command,
-        OsdId[] osds,
-        Draft trial,
-        ClusterObservation seen
-    )
-    {
-        OperationStart start = command.OperationStart;
-
-        // CRUSH gives up on a PG after too many attempts hit an OSD that is out, which happens if that OSD has much of
-        // the weight. A replacement then has to set the OSD's CRUSH weight to zero as well.
-        bool needsZeroWeight =
-            start.Kind == OperationKind.Replace
-            && DrainChecker.CheckPlacement(state.RequireMap(), trial.Map, mustBecomeClean: true) is not null;
-        if (needsZeroWeight)
-        {
-            start.ZeroWeight = true;
-            trial = SafetyPolicy.TryApply(state, command) ?? trial;
-        }
-
+        // A host without OSDs has nothing to drain.
         bool isForcedDrain = start.Kind == OperationKind.Drain && start.Force;
         if (isForcedDrain || osds.Length == 0)
         {
             return null;
         }
 
-        return CheckRemainingOsds(state, trial.Map, start.Kind, seen);
+        return CheckRemainingOsds(state, trialMap, start.Kind, seen);
+    }
+
+    /// <summary>
+    /// Checks that an OSD can be replaced, with or without first draining its data to other OSDs. For a drain, it also
+    /// sets <c>ZeroWeight</c> in the command if that is needed.
+    /// </summary>
+    /// <param name="trialMap">The map after a trial run of the command.</param>
+    /// <returns>The refusal, or null if the replacement can start.</returns>
+    private static ChangeResult? PrepareReplacement(
+        MonitorState state,
+        Command command,
+        OsdId osd,
+        OsdMap trialMap,
+        ClusterObservation seen
+    )
+    {
+        OperationStart start = command.OperationStart;
+
+        // An OSD that is down cannot be drained. If it is down on purpose, skipping the drain must be requested.
+        if (!start.SkipDrain)
+        {
+            ChangeResult? refusal = CheckNotDownOnPurpose(state, osd);
+            if (refusal is not null)
+            {
+                return refusal;
+            }
+        }
+
+        if (OperationHandler.SkipsDrain(state.RequireMap(), start, [osd]))
+        {
+            return CheckReplaceWithoutDrain(state, osd, seen);
+        }
+
+        OsdMap drainingMap = SetZeroWeightIfNeeded(state, command, trialMap);
+        return CheckRemainingOsds(state, drainingMap, start.Kind, seen);
+    }
+
+    /// <summary>
+    /// Sets <c>ZeroWeight</c> in a replacement if marking its OSD out is not enough. CRUSH still picks an OSD that is
+    /// out and then retries, and gives up on a PG if that happens too often. With a weight of zero, it is not picked.
+    /// </summary>
+    /// <returns>The map after a trial run of the final command.</returns>
+    private static OsdMap SetZeroWeightIfNeeded(MonitorState state, Command command, OsdMap trialMap)
+    {
+        string? placementProblem = DrainChecker.CheckPlacement(state.RequireMap(), trialMap, mustBecomeClean: true);
+        if (placementProblem is null)
+        {
+            return trialMap;
+        }
+
+        command.OperationStart.ZeroWeight = true;
+
+        // If the changed command cannot be applied, the first map stays, and the caller's check reports its problem.
+        Draft? secondTrial = SafetyPolicy.TryApply(state, command);
+        return secondTrial?.Map ?? trialMap;
     }
 
     private static OperationPlan PlanCaRotation(OsdMap map)

@@ -48,9 +48,15 @@ public sealed class HealthLogPolicy
         var changes = ImmutableArray.CreateBuilder<HealthRecord>();
         foreach (string code in codes)
         {
-            HealthRecord? change = GetChange(log, code, checks.GetValueOrDefault(code), report.IsProvisional, nowMs);
+            HealthCheck? check = checks.GetValueOrDefault(code);
+            IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
+            CountUnloggedEpisodes(code, GetNewest(recent), check, nowMs);
+
+            CheckHistory history = GetHistory(code, recent, nowMs);
+            HealthRecord? change = GetChange(history, check, report.IsProvisional, nowMs);
             if (change is not null)
             {
+                change.IsFlapping = history.IsFlapping;
                 changes.Add(change);
             }
         }
@@ -58,43 +64,43 @@ public sealed class HealthLogPolicy
         return changes.ToImmutable();
     }
 
-    /// <summary>
-    /// Returns the record that brings the log up to date with one health check, or null if none is due. It also counts
-    /// the episodes that the log omits. An episode lasts from when the check is raised until it clears.
-    /// </summary>
+    private static ClusterRecord? GetNewest(IReadOnlyList<ClusterRecord> records) =>
+        records.Count > 0 ? records[^1] : null;
+
+    private CheckHistory GetHistory(string code, IReadOnlyList<ClusterRecord> recent, long nowMs)
+    {
+        ClusterRecord? last = GetNewest(recent);
+        HealthRecord? logged = last?.Health;
+        bool isLoggedAsRaised = logged is not null && logged.Severity != HealthSeverity.HealthOk;
+        bool isFlapping = code != NeverFlappingCode && IsFlapping(recent, nowMs);
+        bool wasLoggedRecently = last is not null && nowMs - last.ClockMs < FlapLogIntervalMs;
+        return new CheckHistory(
+            RaisedRecord: isLoggedAsRaised ? logged : null,
+            Unlogged: _unlogged.GetValueOrDefault(code),
+            IsFlapping: isFlapping,
+            IsRateLimited: isFlapping && wasLoggedRecently
+        );
+    }
+
+    /// <summary>Returns the record that brings the log up to date with one check, or null if none is needed.</summary>
     /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
     /// <param name="isProvisional">
     /// Whether the report is from a new leader, and may lack checks that are still raised.
     /// </param>
-    private HealthRecord? GetChange(ClusterLog log, string code, HealthCheck? check, bool isProvisional, long nowMs)
+    private static HealthRecord? GetChange(CheckHistory history, HealthCheck? check, bool isProvisional, long nowMs)
     {
-        IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
-        ClusterRecord? last = recent.Count > 0 ? recent[^1] : null;
-
-        // A flapping check is rate limited for a while after each of its records.
-        bool isFlapping = code != NeverFlappingCode && IsFlapping(recent, nowMs);
-        bool wasLoggedRecently = last is not null && nowMs - last.ClockMs < FlapLogIntervalMs;
-        bool isRateLimited = isFlapping && wasLoggedRecently;
-
-        UnloggedEpisodes? unlogged = TrackEpisodes(code, last, check, nowMs);
-
-        HealthRecord? logged = last?.Health;
-        HealthRecord? change = null;
-        if (logged is not null && logged.Severity != HealthSeverity.HealthOk)
+        if (check is null)
         {
-            change = GetChangeIfLoggedAsRaised(logged, check, isProvisional, isRateLimited);
-        }
-        else if (unlogged is not null)
-        {
-            change = GetChangeIfLoggedAsCleared(unlogged, check, isProvisional, isRateLimited, nowMs);
+            return isProvisional ? null : GetChangeIfCleared(history);
         }
 
-        if (change is not null)
+        if (history.RaisedRecord is not null)
         {
-            change.IsFlapping = isFlapping;
+            return GetChangeIfStillRaised(history.RaisedRecord, check, isProvisional, history.IsRateLimited);
         }
 
-        return change;
+        // The check is raised and the log does not show that, so its current episode is among the unlogged ones.
+        return GetChangeIfNewlyRaised(history.Unlogged!, check, history.IsRateLimited, nowMs);
     }
 
     /// <param name="recent">Up to <see cref="FlapThreshold"/> of the check's newest records, oldest first.</param>
@@ -116,60 +122,53 @@ public sealed class HealthLogPolicy
         return last.Health.IsFlapping || hasReachedThreshold;
     }
 
-    /// <summary>Returns the record to log for a check that the log shows as raised, or null.</summary>
-    /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
-    /// <param name="isProvisional">
-    /// Whether the report is from a new leader, and may lack checks that are still raised.
-    /// </param>
-    /// <param name="isRateLimited">Whether the check is flapping and was logged recently.</param>
-    private static HealthRecord? GetChangeIfLoggedAsRaised(
+    /// <summary>Returns the record to log for a check that is not raised now, or null.</summary>
+    private static HealthRecord? GetChangeIfCleared(CheckHistory history)
+    {
+        if (history.RaisedRecord is not null)
+        {
+            return CreateClearedRecord(history.RaisedRecord);
+        }
+
+        if (history.Unlogged is null || history.IsRateLimited)
+        {
+            return null;
+        }
+
+        return CreateRecordOfEndedEpisodes(history.Unlogged);
+    }
+
+    /// <summary>Returns the record to log for a check that is raised both now and in the log, or null.</summary>
+    /// <param name="isProvisional">Whether the report is from a new leader, whose start times are unreliable.</param>
+    /// <param name="isRateLimited">Whether the check changes so often that raising it is not logged for now.</param>
+    private static HealthRecord? GetChangeIfStillRaised(
         HealthRecord logged,
-        HealthCheck? check,
+        HealthCheck check,
         bool isProvisional,
         bool isRateLimited
     )
     {
-        if (check is null)
+        // A later start time shows that the check has cleared and was raised again between two reports.
+        bool wasRaisedAgain = !isProvisional && check.SinceUnixMs > logged.SinceUnixMs;
+        if (isRateLimited)
         {
-            return isProvisional ? null : CreateClearedRecord(logged);
-        }
-
-        // If a check cleared and was raised again between two polls, its start time shows that. The time is trusted
-        // only once the leader has received all reports.
-        bool isNewEpisode = !isProvisional && check.SinceUnixMs > logged.SinceUnixMs;
-        if (isNewEpisode)
-        {
-            // The end of the logged episode is recorded even if the rate limit omits the new one.
-            return isRateLimited ? CreateClearedRecord(logged) : CreateRecord(check);
+            // The limit omits that it was raised again, but never that it cleared in between.
+            return wasRaisedAgain ? CreateClearedRecord(logged) : null;
         }
 
         bool hasSeverityChanged = check.Severity != logged.Severity;
-        return hasSeverityChanged && !isRateLimited ? CreateRecord(check) : null;
+        return wasRaisedAgain || hasSeverityChanged ? CreateRecord(check) : null;
     }
 
-    /// <summary>
-    /// Returns the record to log for a check that the log does not show as raised, but that has had episodes since its
-    /// last record. Returns null if they are omitted for now.
-    /// </summary>
-    /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
-    /// <param name="isProvisional">
-    /// Whether the report is from a new leader, and may lack checks that are still raised.
-    /// </param>
-    /// <param name="isRateLimited">Whether the check is flapping and was logged recently.</param>
-    private static HealthRecord? GetChangeIfLoggedAsCleared(
+    /// <summary>Returns the record to log for a check that is raised now but not in the log, or null.</summary>
+    private static HealthRecord? GetChangeIfNewlyRaised(
         UnloggedEpisodes unlogged,
-        HealthCheck? check,
-        bool isProvisional,
+        HealthCheck check,
         bool isRateLimited,
         long nowMs
     )
     {
-        if (check is null)
-        {
-            return isRateLimited || isProvisional ? null : CreateRecordOfEndedEpisodes(unlogged);
-        }
-
-        bool isShortEpisode = nowMs - unlogged.LatestEpisodeSeenAtMs < LongEpisodeMs;
+        bool isShortEpisode = nowMs - unlogged.LatestEpisodeFirstSeenMs < LongEpisodeMs;
         if (isRateLimited && isShortEpisode)
         {
             return null;
@@ -220,10 +219,7 @@ public sealed class HealthLogPolicy
     /// </summary>
     /// <param name="last">The check's newest record in the log, or null if it has none.</param>
     /// <param name="check">The check as it is reported now, or null if it is not raised.</param>
-    /// <returns>
-    /// The episodes that began after the check's last record, including the current one, or null if there are none.
-    /// </returns>
-    private UnloggedEpisodes? TrackEpisodes(string code, ClusterRecord? last, HealthCheck? check, long nowMs)
+    private void CountUnloggedEpisodes(string code, ClusterRecord? last, HealthCheck? check, long nowMs)
     {
         ulong lastRecordNumber = last?.Number ?? 0;
         ForgetEpisodesIfLogged(code, lastRecordNumber);
@@ -235,8 +231,6 @@ public sealed class HealthLogPolicy
         {
             CountEpisodeIfNew(code, check, lastRecordNumber, nowMs);
         }
-
-        return _unlogged.GetValueOrDefault(code);
     }
 
     /// <summary>
@@ -278,13 +272,25 @@ public sealed class HealthLogPolicy
         }
     }
 
+    /// <summary>What is known about the past of one check.</summary>
+    /// <param name="RaisedRecord">Its newest record if that shows it as raised, and otherwise null.</param>
+    /// <param name="Unlogged">The episodes that began after its newest record, or null if there are none.</param>
+    /// <param name="IsFlapping">See <see cref="FlapThreshold"/>.</param>
+    /// <param name="IsRateLimited">Whether it is flapping and was logged recently.</param>
+    private sealed record CheckHistory(
+        HealthRecord? RaisedRecord,
+        UnloggedEpisodes? Unlogged,
+        bool IsFlapping,
+        bool IsRateLimited
+    );
+
     /// <summary>The episodes of a check that began after the record with the number <c>AfterRecord</c>.</summary>
-    /// <param name="LatestEpisodeSeenAtMs">The cluster time at which the latest episode was first seen.</param>
+    /// <param name="LatestEpisodeFirstSeenMs">The cluster time at which the latest episode was first seen.</param>
     private sealed record UnloggedEpisodes(
         ulong AfterRecord,
         uint Count,
         long FirstSinceUnixMs,
         HealthCheck Last,
-        long LatestEpisodeSeenAtMs
+        long LatestEpisodeFirstSeenMs
     );
 }

@@ -34,33 +34,42 @@ public static class QuorumLossPolicy
         long nowUnixMs
     )
     {
+        // A witness is a monitor that had no leader at the moment when the leader's own period ended.
         LeaderlessPeriod[] witnesses = [own, .. others.Where(other => IncludesEndOf(other, own))];
-        if (2 * witnesses.Length <= monitorCount || IsLogged(own, log, clockMs))
+        bool areWitnessesMajority = 2 * witnesses.Length > monitorCount;
+        if (!areWitnessesMajority || IsLogged(own, log, clockMs))
         {
             return null;
         }
 
+        HealthRecord lost = DescribeOutage(own, witnesses, nowUnixMs);
+        HealthRecord restored = new(lost) { Severity = HealthSeverity.HealthOk };
+        return new HealthUpdate { Changes = { lost, restored } };
+    }
+
+    /// <summary>Returns the record of an outage that ended with the leader's own period without a leader.</summary>
+    /// <param name="witnesses">The periods of the monitors that had no leader then, including the leader's own.</param>
+    private static HealthRecord DescribeOutage(LeaderlessPeriod own, LeaderlessPeriod[] witnesses, long nowUnixMs)
+    {
         // Monitors that were running know when the quorum was lost. Those that have restarted know only a lower bound.
         LeaderlessPeriod[] running = [.. witnesses.Where(static period => !period.BeganAtStartup)];
-        long beganMsAgo = running.Length > 0 ? running.Min(static period => period.BeganMsAgo) : own.BeganMsAgo;
+        bool isStartKnown = running.Length > 0;
+        long beganMsAgo = isStartKnown ? running.Min(static period => period.BeganMsAgo) : own.BeganMsAgo;
         long sinceUnixMs = nowUnixMs - beganMsAgo;
 
         string since = Timestamp.FormatUtc(sinceUnixMs);
         string until = Timestamp.FormatUtc(nowUnixMs - own.EndedMsAgo);
-        string summary =
-            running.Length > 0
-                ? $"the monitors had no quorum from {since} until {until}"
-                : $"the monitors had no quorum until {until}, because a majority of them were not running";
+        string summary = isStartKnown
+            ? $"the monitors had no quorum from {since} until {until}"
+            : $"the monitors had no quorum until {until}, because a majority of them were not running";
 
-        HealthRecord lost = new()
+        return new HealthRecord
         {
             Code = Code,
             Severity = HealthSeverity.HealthErr,
             Summary = summary,
             SinceUnixMs = sinceUnixMs,
         };
-        HealthRecord restored = new(lost) { Severity = HealthSeverity.HealthOk };
-        return new HealthUpdate { Changes = { lost, restored } };
     }
 
     private static bool IncludesEndOf(LeaderlessPeriod period, LeaderlessPeriod own) =>

@@ -42,10 +42,10 @@ public sealed class MonitorRecoveryPlan
     private readonly MonitorState _saved;
     private readonly RecoveredMaps? _osdMaps;
 
-    private MonitorRecoveryPlan(MonitorState saved, RecoveredMaps? maps, bool isDivergent)
+    private MonitorRecoveryPlan(MonitorState saved, RecoveredMaps? osdMaps, bool isDivergent)
     {
         _saved = saved;
-        _osdMaps = maps;
+        _osdMaps = osdMaps;
         IsDivergent = isDivergent;
     }
 
@@ -77,92 +77,93 @@ public sealed class MonitorRecoveryPlan
     private bool HasDiskKeys => Map.Encryption.EncryptedOsds.Count > 0;
 
     /// <summary>
-    /// Plans a recovery that continues from the newest map, which is either the saved one or that of an OSD.
+    /// Plans the recovery of lost monitors. It continues from the saved state or from the maps that the OSDs have,
+    /// whichever is newer. If the two belong to different histories, the OSDs' maps are used.
     /// </summary>
     /// <param name="saved">
     /// The state from a backup or a surviving monitor, or <see cref="MonitorState.Empty"/> if none is left.
     /// </param>
-    /// <param name="newest">The newest maps that any OSD has, or null if no OSD was reached.</param>
-    /// <param name="others">The newest map of each OSD that was reached.</param>
+    /// <param name="osdMaps">The maps of the OSD that has the newest one, or null if no OSD was reached.</param>
+    /// <param name="newestPerOsd">The newest map of each OSD that was reached.</param>
     /// <returns>The plan, or null if neither the saved state nor any OSD has a map.</returns>
     /// <exception cref="DivergentMapException">
-    /// The OSDs' maps belong to different histories, and only an administrator can decide which is correct.
+    /// The OSDs disagree about the history, and only an administrator can decide which of them is correct.
     /// </exception>
     public static MonitorRecoveryPlan? Create(
         MonitorState saved,
-        RecoveredMaps? newest,
-        IEnumerable<(string Where, MapVersion Map)> others
+        RecoveredMaps? osdMaps,
+        IEnumerable<(string Where, MapVersion Map)> newestPerOsd
     )
     {
-        if (newest is null)
+        if (osdMaps is null)
         {
-            return saved.Map is null ? null : new MonitorRecoveryPlan(saved, maps: null, isDivergent: false);
+            return saved.Map is null ? null : ContinueFromSavedState(saved);
         }
 
-        // The saved state is preferred only if it is a later state of the same history as the OSDs' newest map.
-        var newestMapOnOsds = newest.Newest;
-        bool isSavedNewer = saved.Epoch > newestMapOnOsds.Epoch && IsConsistentWith(saved, newestMapOnOsds.Version);
-        if (isSavedNewer)
+        if (IsLaterInSameHistory(saved, osdMaps.Newest))
         {
-            RequireOneHistory(newest, others, isInHistory: map => IsConsistentWith(saved, map));
-            return new MonitorRecoveryPlan(saved, maps: null, isDivergent: false);
+            RequireOneHistory(osdMaps, newestPerOsd, isInHistory: map => MayDescendFrom(saved, map));
+            return ContinueFromSavedState(saved);
         }
 
-        RequireOneHistory(newest, others, isInHistory: map => newest.DescendsFrom(map));
-
-        // The OSDs' maps are used. If they do not descend from the saved map, much of the saved state is discarded.
-        bool isDivergent = saved.Map is not null && !newest.DescendsFrom(saved.Map.Version);
-        return new MonitorRecoveryPlan(saved, newest, isDivergent);
+        RequireOneHistory(osdMaps, newestPerOsd, isInHistory: map => osdMaps.DescendsFrom(map));
+        return ContinueFromOsdMaps(saved, osdMaps);
     }
 
-    /// <summary>Builds the state for a single monitor, with a new epoch that lists it as the only member.</summary>
+    /// <summary>
+    /// Builds the state with which a single monitor replaces the lost ones. Each part of the saved state is updated to
+    /// match the recovered <see cref="Map"/>, and one more map is added, which lists this monitor as the only one.
+    /// </summary>
     /// <param name="recoveryKeys">
     /// The private recovery keys, with which the monitor unseals the keys that OSDs present.
     /// </param>
     public MonitorState BuildState(MonitorEntry monitor, IEnumerable<ByteString>? recoveryKeys = null)
     {
-        OsdMap map = Map;
-        long clockMs = IsClockLost ? EstimateClock(map) : _saved.ClockMs;
-        OsdMap next = BuildNextMap(monitor);
-
-        // The catalog is marked as not loaded below, because the volume directories on the OSDs may be newer.
-        VolumeCatalog savedCatalog = IsDivergent ? VolumeCatalog.Empty : _saved.Volumes;
-
-        // Saved operations continue only if no map is newer than the saved one, because they may have been canceled
-        // since.
-        bool isSavedCurrent = _saved.Map?.Version == map.Version;
+        long clockMs = IsClockLost ? EstimateClock(Map) : _saved.ClockMs;
+        OsdMap nextMap = BuildNextMap(monitor);
         return _saved with
         {
-            Map = next,
-            History = BuildHistory().Append(map, next).TrimToLimit(),
-            Digests = BuildDigests().WithMap(next),
+            Map = nextMap,
+            History = BuildHistory().Append(Map, nextMap).TrimToLimit(),
+            Digests = BuildDigests().WithMap(nextMap),
             Osds = BuildOsdRecords(clockMs),
-            Secrets = BuildSecrets(next.Epoch, recoveryKeys ?? []),
-            Volumes = savedCatalog.Unload(map),
-            Operations = isSavedCurrent ? _saved.Operations : CancelOperations(map),
-
-            // The maps may contain the effects of commands whose results are lost, so no earlier stamp stays valid.
-            Sessions = CommandSessionTable.CreateGeneration(next.Digest),
-            StampUnixMs = map.ModifiedUnixMs,
+            Secrets = BuildSecrets(nextMap.Epoch, recoveryKeys ?? []),
+            Volumes = BuildVolumeCatalog(),
+            Operations = BuildOperations(),
+            Sessions = BuildSessions(nextMap),
+            StampUnixMs = Map.ModifiedUnixMs,
             ClockMs = clockMs,
-            ActiveFeatureLevel = Math.Max(_saved.ActiveFeatureLevel, map.RequiredOsdLevel),
+            ActiveFeatureLevel = Math.Max(_saved.ActiveFeatureLevel, Map.RequiredOsdLevel),
         };
     }
 
+    private static MonitorRecoveryPlan ContinueFromSavedState(MonitorState saved) =>
+        new(saved, osdMaps: null, isDivergent: false);
+
+    /// <summary>If the OSDs' maps do not descend from the saved map, the plan discards much of that state.</summary>
+    private static MonitorRecoveryPlan ContinueFromOsdMaps(MonitorState saved, RecoveredMaps osdMaps)
+    {
+        bool isDivergent = saved.Map is not null && !osdMaps.DescendsFrom(saved.Map.Version);
+        return new MonitorRecoveryPlan(saved, osdMaps, isDivergent);
+    }
+
+    private static bool IsLaterInSameHistory(MonitorState saved, OsdMap map) =>
+        saved.Epoch > map.Epoch && MayDescendFrom(saved, map.Version);
+
     /// <summary>Requires that the map of every OSD is part of the history that the recovery continues.</summary>
     private static void RequireOneHistory(
-        RecoveredMaps newest,
-        IEnumerable<(string Where, MapVersion Map)> osdMaps,
+        RecoveredMaps osdMaps,
+        IEnumerable<(string Where, MapVersion Map)> newestPerOsd,
         Func<MapVersion, bool> isInHistory
     )
     {
-        foreach ((string where, MapVersion map) in osdMaps)
+        foreach ((string where, MapVersion map) in newestPerOsd)
         {
             if (!isInHistory(map))
             {
                 throw new DivergentMapException(
-                    $"{where} has map {map}, which diverges from the map history of {newest.Source} "
-                        + $"(latest map {newest.Newest.Version})"
+                    $"{where} has map {map}, which diverges from the map history of {osdMaps.Source} "
+                        + $"(latest map {osdMaps.Newest.Version})"
                 );
             }
         }
@@ -178,7 +179,7 @@ public sealed class MonitorRecoveryPlan
     }
 
     /// <summary>Whether the saved state has the same digest for the map's epoch, or has none for it.</summary>
-    private static bool IsConsistentWith(MonitorState saved, MapVersion map)
+    private static bool MayDescendFrom(MonitorState saved, MapVersion map)
     {
         ulong digest = saved.Digests.Find(map.Epoch);
         return digest == 0 || digest == map.Digest;
@@ -374,6 +375,29 @@ public sealed class MonitorRecoveryPlan
         uint currentOwnerEpoch = Map.Encryption.SecretOwners.GetValueOrDefault(secret.Owner);
         uint savedOwnerEpoch = _saved.Map!.Encryption.SecretOwners.GetValueOrDefault(secret.Owner);
         return currentOwnerEpoch == savedOwnerEpoch;
+    }
+
+    /// <summary>
+    /// Builds a catalog whose pools are marked as not loaded, because the volume directories on the OSDs may be newer.
+    /// </summary>
+    private VolumeCatalog BuildVolumeCatalog()
+    {
+        VolumeCatalog savedCatalog = IsDivergent ? VolumeCatalog.Empty : _saved.Volumes;
+        return savedCatalog.Unload(Map);
+    }
+
+    /// <summary>
+    /// Builds a session table that accepts no stamp from before the recovery. The maps may contain the effects of
+    /// commands whose results are lost, and those commands must not be executed again.
+    /// </summary>
+    private static CommandSessionTable BuildSessions(OsdMap nextMap) =>
+        CommandSessionTable.CreateGeneration(nextMap.Digest);
+
+    /// <summary>Lets the saved operations continue only if the recovery continues from the saved map.</summary>
+    private OperationTable BuildOperations()
+    {
+        bool isSavedCurrent = _saved.Map?.Version == Map.Version;
+        return isSavedCurrent ? _saved.Operations : CancelOperations(Map);
     }
 
     /// <summary>

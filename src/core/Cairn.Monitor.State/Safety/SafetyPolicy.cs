@@ -22,50 +22,83 @@ namespace Cairn.Monitor.State.Safety;
 /// </remarks>
 public static class SafetyPolicy
 {
+    /// <summary>What the leader must do about a command before it proposes it.</summary>
+    private enum SafetyClass
+    {
+        /// <summary>The command is not destructive.</summary>
+        Harmless,
+
+        /// <summary>The command is destructive, and must pass a safety check.</summary>
+        Checked,
+
+        /// <summary>The command is destructive, but its sender has accepted the risk, so it is not checked.</summary>
+        Forced,
+    }
+
     /// <summary>Classifies a command for the leader's safety check.</summary>
     /// <returns>
     /// Null if the command is not destructive; otherwise whether it has the flag that skips its check.
     /// </returns>
-    public static bool? IsForced(Command command)
+    public static bool? IsForced(Command command) =>
+        Classify(command) switch
+        {
+            SafetyClass.Harmless => null,
+            SafetyClass.Checked => false,
+            _ => true,
+        };
+
+    /// <summary>
+    /// Decides whether a command needs a safety check. Most destructive commands do, unless their sender has set a flag
+    /// that forces them.
+    /// </summary>
+    private static SafetyClass Classify(Command command)
     {
+        // Moving PGs can leave them without running OSDs, and these commands have no flag to skip the check.
         if (OnlyMovesPgs(command))
         {
-            return false;
+            return SafetyClass.Checked;
         }
 
         return command.ActionCase switch
         {
-            Action.OsdOut => command.OsdOut.Force,
-            Action.OsdIn => command.OsdIn.Force,
-            Action.OsdDown => command.OsdDown.Force,
-            Action.OsdReweight => command.OsdReweight.Force,
-            Action.OsdDestroy => command.OsdDestroy.Confirm,
-            Action.OsdRemove => command.OsdRemove.Confirm,
-            Action.OsdLost or Action.AuthRevoke => true, // These affect OSDs only if they are confirmed.
-            Action.OsdMaintenance when command.OsdMaintenance.Maintenance => command.OsdMaintenance.Force,
-            Action.OperationStart => false,
-            Action.OperationCancel => command.OperationCancel.Force,
-            Action.MonRemove => false,
-            Action.PoolRemove => command.PoolRemove.Confirm || command.PoolRemove.Force,
-            Action.PoolSet when AffectsPgs(command.PoolSet) => command.PoolSet.Force,
-            Action.CrushAdd => command.CrushAdd.Force,
-            Action.CrushCreateOrMove => command.CrushCreateOrMove.Force,
-            Action.CrushMove => command.CrushMove.Force,
-            Action.CrushLink => command.CrushLink.Force,
-            Action.CrushReweightAll => command.CrushReweightAll.Force,
-            Action.CrushWeightSetRemove => command.CrushWeightSetRemove.Force,
-            Action.CrushRemove => command.CrushRemove.Force,
-            Action.CrushReweight => command.CrushReweight.Force,
-            Action.CrushReweightSubtree => command.CrushReweightSubtree.Force,
-            Action.CrushSwapBuckets => command.CrushSwapBuckets.Force,
-            Action.CrushSetDeviceClass => command.CrushSetDeviceClass.Force,
-            Action.CrushRemoveDeviceClass => command.CrushRemoveDeviceClass.Force,
-            Action.CrushSetTunables => command.CrushSetTunables.Force,
-            Action.CrushWeightSetReweight => command.CrushWeightSetReweight.Force,
-            Action.CrushSetMap => command.CrushSetMap.Force,
-            _ => null,
+            // These commands are always checked.
+            Action.OperationStart or Action.MonRemove => SafetyClass.Checked,
+
+            // These commands cannot harm an OSD unless they are confirmed, which counts as forcing them.
+            Action.OsdLost or Action.AuthRevoke => SafetyClass.Forced,
+
+            Action.OsdOut => CheckedUnless(command.OsdOut.Force),
+            Action.OsdIn => CheckedUnless(command.OsdIn.Force),
+            Action.OsdDown => CheckedUnless(command.OsdDown.Force),
+            Action.OsdReweight => CheckedUnless(command.OsdReweight.Force),
+            Action.OsdDestroy => CheckedUnless(command.OsdDestroy.Confirm),
+            Action.OsdRemove => CheckedUnless(command.OsdRemove.Confirm),
+            Action.OsdMaintenance when command.OsdMaintenance.Maintenance => CheckedUnless(
+                command.OsdMaintenance.Force
+            ),
+            Action.OperationCancel => CheckedUnless(command.OperationCancel.Force),
+            Action.PoolRemove => CheckedUnless(command.PoolRemove.Confirm || command.PoolRemove.Force),
+            Action.PoolSet when AffectsPgs(command.PoolSet) => CheckedUnless(command.PoolSet.Force),
+            Action.CrushAdd => CheckedUnless(command.CrushAdd.Force),
+            Action.CrushCreateOrMove => CheckedUnless(command.CrushCreateOrMove.Force),
+            Action.CrushMove => CheckedUnless(command.CrushMove.Force),
+            Action.CrushLink => CheckedUnless(command.CrushLink.Force),
+            Action.CrushReweightAll => CheckedUnless(command.CrushReweightAll.Force),
+            Action.CrushWeightSetRemove => CheckedUnless(command.CrushWeightSetRemove.Force),
+            Action.CrushRemove => CheckedUnless(command.CrushRemove.Force),
+            Action.CrushReweight => CheckedUnless(command.CrushReweight.Force),
+            Action.CrushReweightSubtree => CheckedUnless(command.CrushReweightSubtree.Force),
+            Action.CrushSwapBuckets => CheckedUnless(command.CrushSwapBuckets.Force),
+            Action.CrushSetDeviceClass => CheckedUnless(command.CrushSetDeviceClass.Force),
+            Action.CrushRemoveDeviceClass => CheckedUnless(command.CrushRemoveDeviceClass.Force),
+            Action.CrushSetTunables => CheckedUnless(command.CrushSetTunables.Force),
+            Action.CrushWeightSetReweight => CheckedUnless(command.CrushWeightSetReweight.Force),
+            Action.CrushSetMap => CheckedUnless(command.CrushSetMap.Force),
+            _ => SafetyClass.Harmless,
         };
     }
+
+    private static SafetyClass CheckedUnless(bool isForced) => isForced ? SafetyClass.Forced : SafetyClass.Checked;
 
     /// <summary>
     /// Checks a destructive command, and stamps the change with the revision of the state that it was checked against.
@@ -77,7 +110,7 @@ public static class SafetyPolicy
         Command command = change.Command;
 
         change.ClearCheckedRevision();
-        if (!IsDestructiveAndNotForced(command))
+        if (Classify(command) != SafetyClass.Checked)
         {
             return null;
         }
@@ -106,12 +139,6 @@ public static class SafetyPolicy
             Action.PoolRemove => CheckPoolRemoval(state, command.PoolRemove, seen),
             _ => CheckEffect(state, command, seen),
         };
-    }
-
-    private static bool IsDestructiveAndNotForced(Command command)
-    {
-        // The result of IsForced is null for a command that is not destructive.
-        return IsForced(command) == false;
     }
 
     /// <summary>
@@ -361,26 +388,22 @@ public static class SafetyPolicy
         );
     }
 
-    /// <summary>Refuses to remove a pool without confirmation, unless it is known to be empty.</summary>
+    /// <summary>
+    /// Refuses to remove a pool that may contain objects. A removal with --yes-i-really-mean-it skips this check.
+    /// </summary>
+    /// <returns>The refusal, or null to pass the command on to the state machine.</returns>
     private static ChangeResult? CheckPoolRemoval(MonitorState state, PoolRemove command, ClusterObservation seen)
     {
-        // The state machine has more specific refusals for the cases in these two guards.
         Pool? pool = state.RequireMap().FindPool(command.Name);
-        if (pool is null || command.ConfirmName != command.Name)
+        if (pool is null || HasMoreSpecificRefusal(state, pool, command))
         {
             return null;
         }
-
-        bool hasVolumes = state.Volumes.Pools.GetValueOrDefault(pool.Id) is { Volumes.IsEmpty: false };
-        if (hasVolumes || pool.Flags.HasFlag(PoolFlags.NoDelete))
-        {
-            return null;
-        }
-
-        long objects = CountReportedObjects(pool, seen);
 
         // Statistics may be late or missing, so the sender must also have listed the pool and found it empty.
-        if (objects <= 0 && command.ListedEmpty)
+        long objects = CountReportedObjects(pool, seen);
+        bool isKnownToBeEmpty = objects <= 0 && command.ListedEmpty;
+        if (isKnownToBeEmpty)
         {
             return null;
         }
@@ -390,6 +413,14 @@ public static class SafetyPolicy
             ErrorCode.ConfirmationRequired,
             $"pool '{pool.Name}' {contents}; use --yes-i-really-mean-it to delete them permanently"
         );
+    }
+
+    /// <summary>Whether the state machine will refuse to remove the pool by itself, with a better reason.</summary>
+    private static bool HasMoreSpecificRefusal(MonitorState state, Pool pool, PoolRemove command)
+    {
+        bool isNameRepeated = command.ConfirmName == command.Name;
+        bool hasVolumes = state.Volumes.Pools.GetValueOrDefault(pool.Id) is { Volumes.IsEmpty: false };
+        return !isNameRepeated || hasVolumes || pool.Flags.HasFlag(PoolFlags.NoDelete);
     }
 
     private static long CountReportedObjects(Pool pool, ClusterObservation seen)

@@ -70,13 +70,26 @@ public sealed class ServiceTracker
         return reports;
     }
 
-    /// <summary>Returns a change for each instance whose silence the registry does not reflect yet.</summary>
+    /// <summary>
+    /// Updates this tracker from the registry, and returns a change for each service instance that has stopped
+    /// reporting and has yet to be marked down or removed.
+    /// </summary>
     public IReadOnlyList<Change> FindSilent(ServiceRegistry registry, OsdMap map, long nowMs)
     {
         ForgetUnregistered(registry);
         ForgetRefilledBursts(nowMs);
+        TrackRegistered(registry, nowMs);
 
-        List<Change> changes = [];
+        IEnumerable<ServiceInstance> silent = registry.All.Where(instance => NeedsChange(instance, map, nowMs));
+        return [.. silent.Select(static instance => new Change { ServiceSilent = instance.Id })];
+    }
+
+    /// <summary>
+    /// Starts to measure the silence of the instances that are new to this leader, and records the latest contact with
+    /// a running backup service.
+    /// </summary>
+    private void TrackRegistered(ServiceRegistry registry, long nowMs)
+    {
         foreach (ServiceInstance instance in registry.All)
         {
             _contacts.TryAdd(instance.Id, new Contact(nowMs, Condition: null));
@@ -84,14 +97,7 @@ public sealed class ServiceTracker
             {
                 _backupReportedAtMs = Math.Max(_backupReportedAtMs ?? 0, _contacts[instance.Id].AtMs);
             }
-
-            if (NeedsChange(instance, map, nowMs))
-            {
-                changes.Add(new Change { ServiceSilent = instance.Id });
-            }
         }
-
-        return changes;
     }
 
     private bool NeedsChange(ServiceInstance instance, OsdMap map, long nowMs)

@@ -107,6 +107,17 @@ public sealed record CommandSessionTable
             return new ChangeResult(CommandStatus.StampRequired, message) { Code = ErrorCode.Refused };
         }
 
+        return RefuseIfResultMayBeLost(entity, command);
+    }
+
+    /// <summary>Refuses a command without a stored result if it may have been executed nevertheless.</summary>
+    /// <remarks>
+    /// The command's stamp is a count of executed commands from before it could first be executed. The horizon is the
+    /// count up to which the entity's results may have been discarded.
+    /// </remarks>
+    /// <returns>A reply that the outcome is unknown, or null if the command may be new.</returns>
+    private ChangeResult? RefuseIfResultMayBeLost(string entity, CommandSession command)
+    {
         if (command.Stamp.Generation != Generation)
         {
             return CreateUnknownOutcome("its stamp is from before the monitors were recovered");

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Diagnostics.CodeAnalysis;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Services;
@@ -101,6 +102,8 @@ public sealed class ClusterStats
     {
         OsdId id = new(osd.Osd);
         OsdState? state = map.GetOsd(id);
+
+        // UpFrom is the epoch (version) of the map in which the OSD was marked up, so it grows with each restart.
         bool isFromEarlierIncarnation = state is not null && state.UpFrom.Value > osd.UpFrom;
         if (state is null || isFromEarlierIncarnation)
         {
@@ -199,8 +202,8 @@ public sealed class ClusterStats
     }
 
     /// <summary>
-    /// Returns the current view of a PG, and caches it. Most PGs have not changed since the last call, and reusing
-    /// their views saves hundreds of thousands of allocations.
+    /// Returns the current view of a PG: its last report, its OSDs and its state. The cached view is reused if none of
+    /// the three has changed, which saves hundreds of thousands of allocations.
     /// </summary>
     private PgView RefreshView(
         OsdMap map,
@@ -210,23 +213,16 @@ public sealed class ClusterStats
         bool[] hasOsdReportedRecently
     )
     {
-        PgStat? stat = reports.Stats[pg.Seed];
         PgView? cached = reports.Views[pg.Seed];
+        PgStat? stat = reports.Stats[pg.Seed];
         PgMapping mapping = GetMappingReusingCached(mappings, pg, cached);
-        PgView? reusable = IsBuiltFrom(cached, stat, mapping) ? cached : null;
+        string state = stat is null
+            ? "unknown"
+            : GetEffectivePgState(map, mapping, stat, hasOsdReportedRecently, cached);
 
-        string state = "unknown";
-        if (stat is not null)
+        if (IsBuiltFrom(cached, stat, mapping) && cached.State == state)
         {
-            // A report whose up set or acting set differs from the mapping is shown as peering. If the cached view has
-            // any other state, this report need not be compared with this mapping again.
-            bool areOsdSetsKnownToMatch = reusable is not null && reusable.State != Peering;
-            state = GetEffectivePgState(map, mapping, stat, hasOsdReportedRecently, areOsdSetsKnownToMatch);
-        }
-
-        if (reusable is not null && reusable.State == state)
-        {
-            return reusable;
+            return cached;
         }
 
         PgView view = new(pg, stat, state, _stateParser.Parse(state), mapping);
@@ -246,9 +242,17 @@ public sealed class ClusterStats
     }
 
     /// <summary>Whether a view exists, and was built from this very report and mapping.</summary>
-    private static bool IsBuiltFrom(PgView? view, PgStat? stat, PgMapping mapping)
+    private static bool IsBuiltFrom([NotNullWhen(true)] PgView? view, PgStat? stat, PgMapping mapping)
     {
         return view is not null && ReferenceEquals(view.Stat, stat) && ReferenceEquals(view.Mapping, mapping);
+    }
+
+    /// <summary>Like <see cref="HasSameSets"/>, but takes the answer from the cached view if possible.</summary>
+    private static bool HasSameSetsUsingCache(PgMapping mapping, PgStat stat, PgView? cached)
+    {
+        // Different sets would have given the cached view the state "peering".
+        bool wereFoundEqual = IsBuiltFrom(cached, stat, mapping) && cached.State != Peering;
+        return wereFoundEqual || HasSameSets(mapping, stat);
     }
 
     private PoolPgStats GetReports(Pool pool)
@@ -266,15 +270,13 @@ public sealed class ClusterStats
     /// <summary>
     /// Returns the reported state of a PG, unless the map or the report's age shows it to be outdated.
     /// </summary>
-    /// <param name="areOsdSetsKnownToMatch">
-    /// Whether the sets in this report were already verified against this mapping, and need not be compared again.
-    /// </param>
+    /// <param name="cached">The PG's previous view, if any. It only saves work.</param>
     private string GetEffectivePgState(
         OsdMap map,
         PgMapping mapping,
         PgStat stat,
         bool[] hasOsdReportedRecently,
-        bool areOsdSetsKnownToMatch
+        PgView? cached
     )
     {
         if (!mapping.ActingPrimary.IsValid)
@@ -289,7 +291,7 @@ public sealed class ClusterStats
             return Peering;
         }
 
-        if (!areOsdSetsKnownToMatch && !HasSameSets(mapping, stat))
+        if (!HasSameSetsUsingCache(mapping, stat, cached))
         {
             return Peering;
         }

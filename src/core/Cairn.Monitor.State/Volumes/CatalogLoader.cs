@@ -403,34 +403,47 @@ public static class CatalogLoader
     }
 
     /// <summary>
-    /// Makes the catalog agree with what the map says about one volume that has a lock, snapshots or a schedule.
+    /// Makes a newly loaded catalog agree with the cluster map, for one volume that the map mentions. A volume belongs
+    /// in the catalog, even while it is in the trash. Once the OSDs are purging its data, it belongs only in the map.
     /// </summary>
     private static void ReconcileNamespace(CatalogEditor editor, VolumeKey key)
     {
-        NamespaceTrashInfo? removal = editor.Map.Namespaces.GetValueOrDefault(key.Namespace)?.Removal;
-        bool isInCatalog = editor.Catalog.Find(key) is not null;
-
-        // A volume that the OSDs are purging is listed only in the map.
-        if (removal is { IsBeingDeleted: true })
+        NamespaceTrashInfo? removalInMap = editor.Map.Namespaces.GetValueOrDefault(key.Namespace)?.Removal;
+        bool isBeingPurged = removalInMap is { IsBeingDeleted: true };
+        if (isBeingPurged)
         {
-            if (isInCatalog)
-            {
-                editor.EditCatalog(catalog => catalog.Without(key));
-            }
-
+            RemoveIfListed(editor, key);
             return;
         }
 
+        // No release has created a volume with an invalid ID, and no command could name it.
         if (!VolumeNames.IsValidId(key.Id))
         {
-            // No release has created a volume with such an ID, and no command could name it, so it is purged.
-            NamespaceTrashInfo purgeNow = new(PurgeAtMs: 0, editor.Draft.StampUnixMs, Label: "");
-            editor.SetLock(new NamespaceState(key.Namespace) { Removal = purgeNow });
+            SchedulePurge(editor, key);
             return;
         }
 
-        // The volume may have data although its record is lost. It is listed as damaged, so that it can be removed.
-        if (!isInCatalog)
+        AddAsDamagedIfMissing(editor, key);
+
+        bool isInTrashOfMap = removalInMap is not null;
+        if (isInTrashOfMap)
+        {
+            ClearStateInMap(editor, key);
+        }
+    }
+
+    private static void RemoveIfListed(CatalogEditor editor, VolumeKey key)
+    {
+        if (editor.Catalog.Find(key) is not null)
+        {
+            editor.EditCatalog(catalog => catalog.Without(key));
+        }
+    }
+
+    /// <summary>Lists a volume whose record is lost as damaged, so that its data can be removed.</summary>
+    private static void AddAsDamagedIfMissing(CatalogEditor editor, VolumeKey key)
+    {
+        if (editor.Catalog.Find(key) is null)
         {
             VolumeRecord damaged = VolumeDirectory.CreateDamagedRecord(
                 key.Id,
@@ -438,13 +451,18 @@ public static class CatalogLoader
             );
             Add(editor, new CatalogVolume(key.Pool, damaged));
         }
-
-        // The trash is part of the catalog, so the map does not keep a removed volume that is not being purged yet.
-        if (removal is not null)
-        {
-            editor.SetLock(new NamespaceState(key.Namespace));
-        }
     }
+
+    /// <summary>Replaces the state of a volume's namespace in the map with a removal that is due now.</summary>
+    private static void SchedulePurge(CatalogEditor editor, VolumeKey key)
+    {
+        NamespaceTrashInfo purgeNow = new(PurgeAtMs: 0, editor.Draft.StampUnixMs, Label: "");
+        editor.SetLock(new NamespaceState(key.Namespace) { Removal = purgeNow });
+    }
+
+    /// <summary>Drops the state of a volume's namespace from the map, including its lock and its removal.</summary>
+    private static void ClearStateInMap(CatalogEditor editor, VolumeKey key) =>
+        editor.SetLock(new NamespaceState(key.Namespace));
 
     /// <summary>
     /// Drops the records of snapshots that are not in the map, and removes the temporary snapshots that no handle has

@@ -98,7 +98,7 @@ public sealed record VolumeCatalog
             PoolCatalog restored = pool.WithVersion(saved.Version) with
             {
                 IsLoaded = saved.Loaded,
-                IsUntrusted = saved.Migrating,
+                IsUntrusted = saved.Migrating, // The snapshot format has another name for the same flag.
                 GraceEndsMs = saved.GraceEndsMs,
             };
             catalog = catalog.WithPool(saved.Pool, _ => restored);

@@ -56,7 +56,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
         foreach (ReportedHandle handle in handles)
         {
             bool isReplyFull = recordBytes >= MaxRecordBytes;
-            HandleStatus? status = CheckValidity(view, handle, host) ?? CheckForUpdate(handle, isReplyFull);
+            HandleStatus? status = FindProblem(view, handle, host) ?? CheckForUpdate(handle, isReplyFull);
             if (status is not null)
             {
                 status.Number = handle.Report.Number;
@@ -98,13 +98,11 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     }
 
     /// <summary>
-    /// Checks whether the client may keep using a handle. The status <c>Unknown</c> withholds the answer for now,
-    /// whereas <c>Invalid</c> is permanent.
+    /// Finds what keeps a client from using a volume that it reports as open. <c>Invalid</c> ends its handle for good,
+    /// <c>Unknown</c> makes it ask again later, and <c>Unregistered</c> makes it add the handle to the catalog again.
     /// </summary>
-    /// <returns>
-    /// The status of a handle that cannot be confirmed, or null if it is valid and its volume exists.
-    /// </returns>
-    private static HandleStatus? CheckValidity(CatalogView view, in ReportedHandle handle, string host)
+    /// <returns>The problem, or null if there is none.</returns>
+    private static HandleStatus? FindProblem(CatalogView view, in ReportedHandle handle, string host)
     {
         // Until the pool's catalog has been loaded, a missing volume proves nothing.
         if (view.IsLoading(handle.Key.Pool))
@@ -112,12 +110,9 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return new HandleStatus { Unknown = true };
         }
 
-        // An unpublished host has lost the volume for good. Any other client may still be granted access.
         if (!handle.IsRegistered && IsDenied(view, handle))
         {
-            return view.IsVolumeHost
-                ? new HandleStatus { Invalid = $"the volume is no longer published to {view.Entity}" }
-                : new HandleStatus { Unknown = true };
+            return CreateDeniedStatus(view);
         }
 
         HandleReport report = handle.Report;
@@ -127,21 +122,28 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return new HandleStatus { Invalid = reason };
         }
 
-        // While a move has paused the volume, its handles are not confirmed, so that all I/O waits.
-        if (handle.Pace is { Paused: true })
+        // All I/O must wait while the volume is paused for its move to another pool.
+        if (handle.IsPausedForMove)
         {
             return new HandleStatus { Unknown = true };
         }
 
-        // The handle is valid, but the catalog does not list it, so the client must register it again. If the volume
-        // has moved, the client must first learn its new location.
-        if (!handle.IsRegistered && !handle.HasMoved)
+        if (handle.MustRegisterAgain)
         {
             return new HandleStatus { Unregistered = true };
         }
 
         return null;
     }
+
+    /// <summary>
+    /// Answers a caller without access. A volume host, which can use only the volumes that are published to it, has
+    /// lost the volume for good. Any other client may still be granted access.
+    /// </summary>
+    private static HandleStatus CreateDeniedStatus(CatalogView view) =>
+        view.IsVolumeHost
+            ? new HandleStatus { Invalid = $"the volume is no longer published to {view.Entity}" }
+            : new HandleStatus { Unknown = true };
 
     /// <summary>Whether the volume's pool exists, and the caller has no access to the volume.</summary>
     private static bool IsDenied(CatalogView view, in ReportedHandle handle) =>
@@ -223,5 +225,10 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     )
     {
         public bool HasMoved => Key.Id != Report.Volume.Id;
+
+        public bool IsPausedForMove => Pace is { Paused: true };
+
+        /// <summary>If the volume has moved, the client must learn its new location before it can register.</summary>
+        public bool MustRegisterAgain => !IsRegistered && !HasMoved;
     }
 }

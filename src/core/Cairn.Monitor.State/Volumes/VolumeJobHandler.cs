@@ -15,6 +15,9 @@ internal static class VolumeJobHandler
 {
     private const string BeforeImportPrefix = "before-import-";
 
+    /// <summary>The snapshot ID that stands for the volume itself.</summary>
+    private const ulong CurrentContent = 0;
+
     public static string Begin(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
@@ -44,7 +47,7 @@ internal static class VolumeJobHandler
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
         RequireCanBegin(editor, volume, new VolumeBeginJob { Kind = VolumeJobKind.Flatten });
         RequireSettled(editor, volume);
-        editor.RequireReadable(volume, snapshot: 0);
+        editor.RequireReadable(volume, CurrentContent);
         editor.Reply.Id = volume.Record.Id;
 
         // The writer of a flat volume has nothing to copy, and would never complete the job.
@@ -80,40 +83,26 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>
-    /// Completes a job: sets the volume's final sizes, removes the job from its record, and closes the handle that ran
-    /// it. A writer that has flattened a clone in the background sends this command too, even without a recorded job.
+    /// Completes a job, such as a restore or an import, whose data the calling client has finished writing. The caller
+    /// must have held the volume's write lock throughout.
     /// </summary>
     /// <returns>The result message.</returns>
     public static string Finish(CatalogEditor editor, VolumeCommand command)
     {
-        VolumeFinishJob finish = command.FinishJob;
-        CatalogVolume volume = editor.Find(
-            command.Volumes[0],
-            VolumeAccess.Use,
-            "change this volume",
-            orIfPublished: finish.Kind == VolumeJobKind.Flatten
-        );
-        editor.RequireValidHandle(volume, snapshot: 0, finish.OpenedVersion, command.Client.Host);
+        CatalogVolume volume = FindVolumeToFinish(editor, command);
+        NamespaceWriter caller = RequireUninterruptedWriter(editor, command, volume);
 
-        NamespaceState lockState = editor.GetLock(volume);
-        NamespaceWriter writer = RequireUninterruptedWriter(editor, command, volume);
-
-        // The job is null after a flatten that nobody has requested. Any other recorded job then stays unfinished.
-        VolumeJob? job = FindJobToFinish(volume.Record, finish.Kind);
-        volume = StoreFinalRecord(editor, volume, finish.Kind, job);
+        VolumeJobKind kind = command.FinishJob.Kind;
+        volume = HasJobToFinish(volume.Record, kind)
+            ? FinishRecordedJob(editor, volume)
+            : FinishUnrecordedFlatten(editor, volume, kind);
 
         // Readers must fetch the new record: after a flatten, a missing object no longer means that the data is in the
         // parent.
         editor.FenceReaders(volume);
+        CloseJobHandle(editor, command, volume, caller);
+
         editor.Reply.Id = volume.Record.Id;
-        if (job is not null)
-        {
-            volume = CompleteSnapshots(editor, volume, job);
-        }
-
-        NamespaceState lockWithoutCaller = lockState with { Writers = lockState.Writers.Remove(writer) };
-        CloseJobHandle(editor, command, volume, lockWithoutCaller);
-
         return $"completed the operation on volume '{editor.GetPath(volume)}'";
     }
 
@@ -133,28 +122,55 @@ internal static class VolumeJobHandler
     {
         string action = $"{verb} volume '{editor.GetPath(volume)}'";
         editor.RequireUnpublished(volume, command.Force, action);
-        editor.RequireClosed(volume, static h => h.Snapshot == 0, command.Force, action);
+        editor.RequireClosed(volume, static h => h.Snapshot == CurrentContent, command.Force, action);
         return editor.Invalidate(volume);
     }
 
-    /// <summary>Stores the volume with its final sizes and without the finished job, and returns it.</summary>
-    /// <param name="job">The recorded job that has finished, or null to leave the record's job as it is.</param>
-    private static CatalogVolume StoreFinalRecord(
-        CatalogEditor editor,
-        CatalogVolume volume,
-        VolumeJobKind kind,
-        VolumeJob? job
-    )
+    /// <summary>Finds the volume whose job is to be completed. The caller's handle on it must still be valid.</summary>
+    private static CatalogVolume FindVolumeToFinish(CatalogEditor editor, VolumeCommand command)
     {
+        // A host that can use the volume only through a publication may still flatten it in the background.
+        VolumeFinishJob finish = command.FinishJob;
+        CatalogVolume volume = editor.Find(
+            command.Volumes[0],
+            VolumeAccess.Use,
+            "change this volume",
+            orIfPublished: finish.Kind == VolumeJobKind.Flatten
+        );
+        editor.RequireValidHandle(volume, CurrentContent, finish.OpenedVersion, command.Client.Host);
+        return volume;
+    }
+
+    /// <summary>Whether the record has a job of this kind. The import of a move cannot be completed as a job.</summary>
+    private static bool HasJobToFinish(VolumeRecord record, VolumeJobKind kind) =>
+        record.Job is not null && record.Job.Kind == kind && record.Job.MoveSource is null;
+
+    /// <summary>Stores the volume with its final sizes and snapshots and without its job, and returns it.</summary>
+    private static CatalogVolume FinishRecordedJob(CatalogEditor editor, CatalogVolume volume)
+    {
+        VolumeJob job = volume.Record.Job;
         SnapshotSet snapshots = editor.GetSnapshots(volume);
-        return editor.Update(volume, record =>
+        volume = editor.Update(volume, record =>
         {
-            SetFinalSizes(record, snapshots, kind);
-            if (job is not null)
-            {
-                record.Job = null;
-            }
+            SetFinalSizes(record, snapshots, job.Kind);
+            record.Job = null;
         });
+        return CompleteSnapshots(editor, volume, job);
+    }
+
+    /// <summary>
+    /// Stores a clone that its writer has flattened because of its depth, and returns it. No job is recorded for that,
+    /// so any job in the record stays unfinished. No other kind of job can be completed without being recorded.
+    /// </summary>
+    private static CatalogVolume FinishUnrecordedFlatten(CatalogEditor editor, CatalogVolume volume, VolumeJobKind kind)
+    {
+        if (kind != VolumeJobKind.Flatten || volume.Record.IsInconsistent)
+        {
+            throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the volume has no such job");
+        }
+
+        SnapshotSet snapshots = editor.GetSnapshots(volume);
+        return editor.Update(volume, record => SetFinalSizes(record, snapshots, kind));
     }
 
     /// <summary>
@@ -165,13 +181,14 @@ internal static class VolumeJobHandler
         CatalogEditor editor,
         VolumeCommand command,
         CatalogVolume volume,
-        NamespaceState lockWithoutCaller
+        NamespaceWriter caller
     )
     {
         bool hasJobHandle = volume.Handles.Any(h => h.RunsJob && VolumeOpenHandler.IsSame(editor, command, h));
         if (hasJobHandle)
         {
-            editor.SetLock(lockWithoutCaller);
+            NamespaceState state = editor.GetLock(volume);
+            editor.SetLock(state with { Writers = state.Writers.Remove(caller) });
             editor.DropHandles(volume, h => VolumeOpenHandler.IsSame(editor, command, h));
         }
     }
@@ -188,24 +205,34 @@ internal static class VolumeJobHandler
         }
 
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
-        VolumeUpdateHandler.RequireSizeHistoryCapacity(editor, volume);
 
-        // A secondary copy accepts a diff or a shrink only from the synchronization of its mirror.
-        bool isFromMirror = begin.MirrorId.Length > 0;
-        if (isFromMirror)
+        // A job may resize the volume, whose record must then keep the old size for the existing snapshots.
+        VolumeUpdateHandler.RequireSizeHistoryCapacity(editor, volume);
+        RequireMirrorAllows(editor, volume, begin);
+
+        // A full pool allows a job after an interrupted import or restore, because undoing that may need no space.
+        bool writesData = begin.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff;
+        bool isPartlyWritten = volume.Record.IsInconsistent;
+        if (writesData && !isPartlyWritten)
         {
-            RequireStandby(editor, volume, begin.MirrorId);
+            RequireQuota(editor, volume);
+        }
+    }
+
+    /// <summary>
+    /// Requires that the volume's role in a mirror allows the job. Synchronization may change only the standby, and
+    /// users may import into or shrink only the primary. A restore is allowed on any copy, to roll back its changes.
+    /// </summary>
+    private static void RequireMirrorAllows(CatalogView view, CatalogVolume volume, VolumeBeginJob begin)
+    {
+        bool isSynchronization = begin.MirrorId.Length > 0;
+        if (isSynchronization)
+        {
+            RequireStandby(view, volume, begin.MirrorId);
         }
         else if (begin.Kind is VolumeJobKind.ImportDiff or VolumeJobKind.Shrink)
         {
-            editor.RequirePrimary(volume);
-        }
-
-        // Undoing an interrupted job is allowed in a full pool, because it may need no space.
-        bool writesData = begin.Kind is VolumeJobKind.Restore or VolumeJobKind.ImportDiff;
-        if (writesData && !volume.Record.IsInconsistent)
-        {
-            RequireQuota(editor, volume);
+            view.RequirePrimary(volume);
         }
     }
 
@@ -264,33 +291,53 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>
-    /// Prepares the restore of a snapshot: invalidates the volume's handles, and gives it the sizes that it had at that
-    /// snapshot. The job gets the snapshot to restore, and an undo snapshot, which has the last consistent content.
+    /// Prepares the restore of a snapshot, whose data the client then copies into the volume. The new job records that
+    /// snapshot, and an undo snapshot, to which the volume can return if the job is interrupted.
     /// </summary>
-    /// <returns>The stored volume.</returns>
+    /// <returns>The stored volume, which has the sizes that it had at the restored snapshot.</returns>
     private static CatalogVolume BeginRestore(
         CatalogEditor editor,
         VolumeCommand command,
         CatalogVolume volume,
-        VolumeJob job
+        VolumeJob newJob
     )
     {
-        // After an interrupted job, the last consistent content is in that job's undo snapshot.
-        VolumeRecord before = volume.Record;
-        bool hasInterruptedJob = before.IsInconsistent;
-        job.UndoSnapshot = hasInterruptedJob ? before.Job.UndoSnapshot : 0;
+        newJob.Snapshot = FindSnapshotToRestore(editor, command, volume);
+        SizeHistoryEntry restoredSizes = SizeHistory.GetAtSnapshot(volume.Record, newJob.Snapshot);
 
-        // A restore that names no snapshot undoes the interrupted job.
-        string snapshotNameOrId = command.Snapshot.Length > 0 ? command.Snapshot : $"{job.UndoSnapshot}";
-        job.Snapshot = editor.FindSnapshot(volume, snapshotNameOrId);
-
+        // The content is about to change, so all other clients lose their handles on it.
         volume = TakeOver(editor, command, volume, "restore");
-        if (!hasInterruptedJob)
+
+        if (volume.Record.IsInconsistent)
         {
-            volume = AddUndoSnapshot(editor, volume, job, VolumeDirectory.BeforeRestorePrefix);
+            // An interrupted job has left mixed content, so the last good content is in that job's undo snapshot.
+            VolumeJob interruptedJob = volume.Record.Job;
+            newJob.UndoSnapshot = interruptedJob.UndoSnapshot;
+        }
+        else
+        {
+            newJob.UndoSnapshot = TakeSnapshot(editor, volume);
+            volume = NameUndoSnapshot(editor, volume, newJob.UndoSnapshot, VolumeDirectory.BeforeRestorePrefix);
         }
 
-        SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(before, job.Snapshot);
+        return SetSizes(editor, volume, restoredSizes);
+    }
+
+    /// <summary>Returns the snapshot that the command names, or else the undo snapshot of an interrupted job.</summary>
+    private static ulong FindSnapshotToRestore(CatalogView view, VolumeCommand command, CatalogVolume volume)
+    {
+        if (command.Snapshot.Length > 0)
+        {
+            return view.FindSnapshot(volume, command.Snapshot);
+        }
+
+        // No snapshot has the ID 0, so the command is refused if no job was interrupted.
+        ulong undoSnapshot = volume.Record.IsInconsistent ? volume.Record.Job.UndoSnapshot : 0;
+        return view.FindSnapshot(volume, $"{undoSnapshot}");
+    }
+
+    private static CatalogVolume SetSizes(CatalogEditor editor, CatalogVolume volume, SizeHistoryEntry sizes)
+    {
         SnapshotSet snapshots = editor.GetSnapshots(volume);
         return editor.Update(volume, r =>
             SizeHistory.Set(r, snapshots, sizes.Size, sizes.PreviousSize, sizes.ParentSize)
@@ -298,8 +345,8 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>
-    /// Prepares the import of a diff: fills in the job, invalidates the volume's handles, and takes the undo snapshot.
-    /// The client compares that snapshot with the diff's base. Both are immutable, so the result remains valid.
+    /// Prepares the import of a diff, which the client then writes into the volume. The present content is saved in an
+    /// undo snapshot. The volume can return to that snapshot, and the client verifies it against the diff's base.
     /// </summary>
     /// <returns>The stored volume.</returns>
     private static CatalogVolume BeginDiffImport(
@@ -309,21 +356,42 @@ internal static class VolumeJobHandler
         VolumeJob job
     )
     {
+        CopyDiffParametersToJob(editor, command, volume, job);
+        RequireCanImportDiff(editor, volume, job);
+
+        // The content is about to change, so all other clients lose their handles on it.
+        volume = TakeOver(editor, command, volume, "import a diff into");
+
+        job.UndoSnapshot = TakeSnapshot(editor, volume);
+        volume = NameUndoSnapshot(editor, volume, job.UndoSnapshot, BeforeImportPrefix);
+
+        // The volume grows now, but shrinks only when the job completes. No data is left beyond its end yet.
+        ulong sizeDuringImport = Math.Max(volume.Record.Size, job.Size);
+        return editor.Resize(volume, sizeDuringImport, previousSize: 0);
+    }
+
+    /// <summary>Sets a job's final size, the name of the snapshot that it ends with, and its base snapshot.</summary>
+    private static void CopyDiffParametersToJob(
+        CatalogView view,
+        VolumeCommand command,
+        CatalogVolume volume,
+        VolumeJob job
+    )
+    {
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(command.BeginJob.Size));
         job.Size = VolumeNames.AlignSize(command.BeginJob.Size);
         job.NewSnapshot = command.BeginJob.NewSnapshot;
-        job.Snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
 
+        bool hasBaseSnapshot = command.Snapshot.Length > 0;
+        job.Snapshot = hasBaseSnapshot ? view.FindSnapshot(volume, command.Snapshot) : 0;
+    }
+
+    private static void RequireCanImportDiff(CatalogEditor editor, CatalogVolume volume, VolumeJob job)
+    {
         editor.RequireSnapshotName(volume, job.NewSnapshot);
         RequireSettled(editor, volume);
-        editor.RequireReadable(volume, snapshot: 0);
+        editor.RequireReadable(volume, CurrentContent);
         editor.RequireReadable(volume, job.Snapshot);
-
-        volume = TakeOver(editor, command, volume, "import a diff into");
-        volume = AddUndoSnapshot(editor, volume, job, BeforeImportPrefix);
-
-        // If the diff makes the volume smaller, the new size is set only when the job completes.
-        return editor.Resize(volume, Math.Max(volume.Record.Size, job.Size), previousSize: 0);
     }
 
     private static CatalogVolume BeginShrink(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
@@ -344,7 +412,7 @@ internal static class VolumeJobHandler
     private static CatalogVolume BeginFlatten(CatalogEditor editor, CatalogVolume volume)
     {
         RequireSettled(editor, volume);
-        editor.RequireReadable(volume, snapshot: 0);
+        editor.RequireReadable(volume, CurrentContent);
 
         RequireNoWritersForFlatten(editor, volume);
         return volume;
@@ -370,42 +438,23 @@ internal static class VolumeJobHandler
         }
     }
 
-    /// <summary>Creates a named snapshot of the current content, and sets it as the job's undo snapshot.</summary>
-    private static CatalogVolume AddUndoSnapshot(
-        CatalogEditor editor,
-        CatalogVolume volume,
-        VolumeJob job,
-        string prefix
-    )
+    /// <summary>Creates an unnamed snapshot of the current content, and returns its ID.</summary>
+    private static ulong TakeSnapshot(CatalogEditor editor, CatalogVolume volume)
     {
         editor.RequireSnapshotCapacity([volume.Pool]);
-        job.UndoSnapshot = editor.AddSnapshot([volume]);
+        return editor.AddSnapshot([volume]);
+    }
 
+    /// <summary>Names an undo snapshot after the present time, and returns the stored volume.</summary>
+    private static CatalogVolume NameUndoSnapshot(CatalogEditor editor, CatalogVolume volume, ulong id, string prefix)
+    {
         string name = prefix + CatalogView.FormatTime(editor.Draft.StampUnixMs, "yyyy-MM-dd'T'HH.mm.ss.fff'Z'");
         if (volume.Snapshots.Values.Any(s => s.Name == name))
         {
-            name = $"{name}-{job.UndoSnapshot}";
+            name = $"{name}-{id}";
         }
 
-        return editor.Put(volume.WithSnapshot(job.UndoSnapshot, s => s.Name = name));
-    }
-
-    /// <summary>Returns the recorded job of this kind. The import of a move cannot be completed as a job.</summary>
-    /// <returns>Null if a writer has flattened the volume because of its depth, which records no job.</returns>
-    private static VolumeJob? FindJobToFinish(VolumeRecord record, VolumeJobKind kind)
-    {
-        VolumeJob? job = record.Job;
-        if (job is not null && job.Kind == kind && job.MoveSource is null)
-        {
-            return job;
-        }
-
-        if (kind == VolumeJobKind.Flatten && !record.IsInconsistent)
-        {
-            return null;
-        }
-
-        throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the volume has no such job");
+        return editor.Put(volume.WithSnapshot(id, s => s.Name = name));
     }
 
     /// <summary>Sets the sizes that the volume has after its job. The job must still be in the record.</summary>

@@ -3,7 +3,6 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
-using Publication = Cairn.Maps.Wire.Publication;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -74,26 +73,9 @@ internal static class VolumeLockHandler
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "break the lock of this volume");
         editor.Reply.Id = volume.Record.Id;
-        if (command.BreakLock.Host.Length > 0)
-        {
-            return FenceHost(editor, volume, command.BreakLock.Host);
-        }
 
-        string path = editor.GetPath(volume);
-        NamespaceState state = editor.GetLock(volume);
-
-        // A client that resumes is refused if its server has exported another volume under this path before. Removing
-        // the path from the handles of all other volumes lifts that refusal too.
-        VolumeOpenHandler.ForgetExportName(editor, volume, path, isSelected: static _ => true);
-        if (state.Writers.IsEmpty)
-        {
-            ForgetFormerServers(editor, volume, state);
-            return $"volume '{path}' was not locked; fenced clients can write again once they have been restarted";
-        }
-
-        editor.FenceWriters(volume, static _ => true);
-        DropFencedHandles(editor, volume, state, h => IsOwner(state, h));
-        return $"broke the lock on volume '{path}'";
+        string host = command.BreakLock.Host;
+        return host.Length > 0 ? FenceHost(editor, volume, host) : BreakWriteLock(editor, volume);
     }
 
     /// <summary>
@@ -127,34 +109,38 @@ internal static class VolumeLockHandler
     {
         CatalogVolume? volume = editor.GetPool(key.Pool).Volumes.GetValueOrDefault(key.Id);
         editor.RequireValidHandle(volume, snapshot: 0, command.OpenedVersion, command.Host);
-        RequireCanWrite(editor, key, volume, command);
+        RequireHostStillMayWrite(editor, key, volume);
+        RequireNotPublishedToOthers(editor, volume, command);
         RequireLockAvailable(editor, volume, command);
     }
 
-    /// <summary>Requires that the volume's publications, which assign it to hosts, allow the caller to write.</summary>
-    private static void RequireCanWrite(
-        CatalogEditor editor,
-        VolumeKey key,
-        CatalogVolume volume,
-        NamespaceAcquire command
-    )
+    /// <summary>
+    /// Checks the access of a volume host again. Such a client is given its volumes through publications, and its
+    /// publication may have been withdrawn while the command was entering the log.
+    /// </summary>
+    private static void RequireHostStillMayWrite(CatalogView view, VolumeKey key, CatalogVolume volume)
     {
-        // The caller's access was checked before the command entered the log, and the volume may have been unpublished
-        // since.
-        Publication? publication = editor.FindPublication(volume);
-        bool isPublishedForWriting = publication is { ReadOnly: false };
-        if (editor.IsVolumeHost && !isPublishedForWriting)
+        bool isPublishedToCallerForWriting = view.FindPublication(volume) is { ReadOnly: false };
+        if (view.IsVolumeHost && !isPublishedToCallerForWriting)
         {
-            editor.Require(VolumeAccess.Use, key.Pool, key.Id, "write to this volume");
+            // Without the publication, the host needs ordinary access to the volume.
+            view.Require(VolumeAccess.Use, key.Pool, key.Id, "write to this volume");
         }
+    }
 
-        // Only its hosts may change the content of a published volume. A flatten job does not change it.
-        bool isPublishedToOthers = publication is null && editor.GetPublications(volume).Any();
-        if (isPublishedToOthers && !command.PreservesContent)
+    /// <summary>
+    /// Only the hosts to which a volume is published may change its content. Other clients may still lock it for work
+    /// that preserves the content, such as a flatten job.
+    /// </summary>
+    private static void RequireNotPublishedToOthers(CatalogView view, CatalogVolume volume, NamespaceAcquire command)
+    {
+        bool isPublishedToCaller = view.FindPublication(volume) is not null;
+        bool isPublishedOnlyToOthers = !isPublishedToCaller && view.GetPublications(volume).Any();
+        if (isPublishedOnlyToOthers && !command.PreservesContent)
         {
             throw new VolumeRefusedException(
                 ErrorCode.VolumeInUse,
-                $"cannot write to volume '{editor.GetPath(volume)}': {editor.DescribePublications(volume)}"
+                $"cannot write to volume '{view.GetPath(volume)}': {view.DescribePublications(volume)}"
             );
         }
     }
@@ -218,10 +204,39 @@ internal static class VolumeLockHandler
     }
 
     /// <summary>
+    /// Takes a volume's write lock from its owners, and drops their handles. If the volume is not locked, this instead
+    /// readmits the clients that were refused because their cached data may be stale.
+    /// </summary>
+    /// <returns>The result message.</returns>
+    private static string BreakWriteLock(CatalogEditor editor, CatalogVolume volume)
+    {
+        string path = editor.GetPath(volume);
+        NamespaceState writeLock = editor.GetLock(volume);
+
+        AllowResumingAtPath(editor, volume, path);
+        if (writeLock.Writers.IsEmpty)
+        {
+            ReadmitClientsOfFormerServers(editor, volume, writeLock);
+            return $"volume '{path}' was not locked; fenced clients can write again once they have been restarted";
+        }
+
+        editor.FenceWriters(volume, static _ => true);
+        DropFencedHandles(editor, volume, writeLock, h => IsOwner(writeLock, h));
+        return $"broke the lock on volume '{path}'";
+    }
+
+    /// <summary>
+    /// A client that resumes is refused if its server has exported another volume under this path before. Removing the
+    /// path from the handles of all other volumes lifts that refusal.
+    /// </summary>
+    private static void AllowResumingAtPath(CatalogEditor editor, CatalogVolume volume, string path) =>
+        VolumeOpenHandler.ForgetExportName(editor, volume, path, isSelected: static _ => true);
+
+    /// <summary>
     /// Allows the clients of former servers to reconnect. Only the caller can judge whether those clients know what has
     /// been written since.
     /// </summary>
-    private static void ForgetFormerServers(CatalogEditor editor, CatalogVolume volume, NamespaceState state)
+    private static void ReadmitClientsOfFormerServers(CatalogEditor editor, CatalogVolume volume, NamespaceState state)
     {
         editor.DropHandles(volume, static h => h.Lapsed && h.Endpoint.Length > 0);
         if (!state.IsEmpty)
@@ -274,20 +289,19 @@ internal static class VolumeLockHandler
     }
 
     /// <summary>
-    /// Requires that fencing a host invalidates no handle of another host. That can happen if the list of fences is
-    /// full, because making room invalidates every handle that was opened before <paramref name="validFrom"/>.
+    /// Refuses to fence a host (to invalidate its open handles) if that would invalidate those of other hosts too. A
+    /// volume records a limited number of fences. To make room, the oldest is replaced by a cutoff for all hosts.
     /// </summary>
+    /// <param name="cutoffVersion">The fence invalidates the older handles on the current content.</param>
     private static void RequireNoBystanders(
         CatalogView view,
         CatalogVolume volume,
         string host,
-        ulong validFrom,
+        ulong cutoffVersion,
         Func<VolumeHandle, bool> isToBeFenced
     )
     {
-        VolumeHandle[] bystanders = volume
-            .LiveHandles.Where(h => h.Snapshot == 0 && h.OpenedVersion < validFrom && !isToBeFenced(h))
-            .ToArray();
+        VolumeHandle[] bystanders = [.. volume.LiveHandles.Where(h => IsCutOff(h, cutoffVersion) && !isToBeFenced(h))];
         if (bystanders.Length > 0)
         {
             string path = view.GetPath(volume);
@@ -298,6 +312,10 @@ internal static class VolumeLockHandler
             );
         }
     }
+
+    /// <summary>Whether a cutoff invalidates a handle. It does not apply to handles on snapshots.</summary>
+    private static bool IsCutOff(VolumeHandle handle, ulong cutoffVersion) =>
+        handle.Snapshot == 0 && handle.OpenedVersion < cutoffVersion;
 
     /// <summary>
     /// Returns the <see cref="VolumeRecord.ValidFrom"/> that the volume needs after a host is fenced. If the list of

@@ -22,8 +22,8 @@ internal static class VolumeMoveHandler
     private const ulong RetentionMs = 60_000;
 
     /// <summary>
-    /// Opens or replaces the handle with which the mover throttles or pauses the clients of the source. The command's
-    /// targets are the source and the destination.
+    /// Sets the pace of a volume that is being moved, which throttles or pauses its clients. The pace is stored in a
+    /// handle of the moving process, and ends with it. The command's targets are the source and the destination.
     /// </summary>
     /// <returns>An empty result message.</returns>
     public static string Pace(CatalogEditor editor, VolumeCommand command)
@@ -44,14 +44,9 @@ internal static class VolumeMoveHandler
 
         VolumeCommandHandler.RequireValidLimits(requested.OperationsPerSecond, requested.BytesPerSecond);
 
-        // Pausing stops all I/O, so it is refused if the move could not be committed afterward.
         if (requested.Paused)
         {
-            RequireMovable(editor, source, destination.Pool, isBlockingHandle: h =>
-                !IsCallersTemporarySnapshot(editor, command, h)
-            );
-            VolumeCreateHandler.RequireUnusedName(editor, destination.Pool, destination.Name);
-            SuspendClients(editor, source);
+            Pause(editor, command, source, destination);
         }
 
         if (requested.EndsReadLeases)
@@ -62,6 +57,21 @@ internal static class VolumeMoveHandler
         VolumeHandle moverHandle = new() { RunsJob = true, Pace = CopyKnownFields(requested) };
         VolumeOpenHandler.Register(editor, command, source, moverHandle);
         return "";
+    }
+
+    /// <summary>Stops all I/O to the source. That is refused if the move could not be committed afterward.</summary>
+    private static void Pause(
+        CatalogEditor editor,
+        VolumeCommand command,
+        CatalogVolume source,
+        VolumeTarget destination
+    )
+    {
+        RequireMovable(editor, source, destination.Pool, isBlockingHandle: h =>
+            !IsCallersTemporarySnapshot(editor, command, h)
+        );
+        VolumeCreateHandler.RequireUnusedName(editor, destination.Pool, destination.Name);
+        SuspendClients(editor, source);
     }
 
     /// <summary>Copies a pace, so that unknown fields in the caller's message do not enter the catalog.</summary>
@@ -125,7 +135,8 @@ internal static class VolumeMoveHandler
     }
 
     /// <summary>
-    /// Replaces the paused source by the copy, which takes over its record, snapshots, handles, lock and schedule.
+    /// Completes the move of a volume to another pool, once a client has paused the source and copied all of its data.
+    /// The copy takes the place of the source, which is moved to the trash. All steps are one transaction.
     /// </summary>
     /// <returns>The result message.</returns>
     public static string Commit(CatalogEditor editor, VolumeCommand command)
@@ -135,18 +146,12 @@ internal static class VolumeMoveHandler
         RequireCanCommit(editor, command, source, copy, snapshots);
 
         string oldPath = editor.GetPath(source);
-        string newName = copy.Record.Job.MoveSource.Name;
-        VolumeCreateHandler.ClaimName(editor, copy.Pool, newName);
-
-        // Claiming the name has changed the source's record if the source had that name before an earlier move.
-        CatalogVolume? reloaded = editor.Catalog.Find(source.Key);
-        Invariant.Require(reloaded is not null, "claiming a name must not remove a volume");
-        source = reloaded;
-
-        // The mover's handle ends here, and handles on snapshots cannot follow the volume.
-        source = editor.DropHandles(source, static h => h.Pace is not null || h.Snapshot != 0);
+        source = ClaimDestinationName(editor, source, copy);
+        source = DropHandlesThatCannotFollow(editor, source);
         RemoveUnmatchedSnapshots(editor, copy, snapshots);
-        RaisePoolVersion(editor, copy.Pool, source.Pool);
+
+        // The source's handles stay open on the copy. They refer to versions of the old pool, and may hold the lock.
+        RaisePoolVersion(editor, newPool: copy.Pool, oldPool: source.Pool);
         CopyLock(editor, source, copy);
         MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
 
@@ -155,6 +160,21 @@ internal static class VolumeMoveHandler
         editor.Reply.Id = moved.Key.Id;
         return $"moved volume '{oldPath}' to '{editor.GetPath(moved)}'";
     }
+
+    /// <summary>Claims the name that the volume will have in its new pool. The copy's job has recorded it.</summary>
+    /// <returns>The stored source, whose record has changed if it had that name before an earlier move.</returns>
+    private static CatalogVolume ClaimDestinationName(CatalogEditor editor, CatalogVolume source, CatalogVolume copy)
+    {
+        VolumeCreateHandler.ClaimName(editor, copy.Pool, copy.Record.Job.MoveSource.Name);
+
+        CatalogVolume? stored = editor.Catalog.Find(source.Key);
+        Invariant.Require(stored is not null, "claiming a name must not remove a volume");
+        return stored;
+    }
+
+    /// <summary>Drops the handles on snapshots, and the mover's own handle, which is the one with a pace.</summary>
+    private static CatalogVolume DropHandlesThatCannotFollow(CatalogEditor editor, CatalogVolume source) =>
+        editor.DropHandles(source, static h => h.Pace is not null || h.Snapshot != 0);
 
     /// <summary>
     /// Requires that no client loses access by the move, even if it does not have the volume open, such as an NBD

@@ -30,45 +30,18 @@ internal static class VolumeOpenHandler
     /// <returns>An empty result message. The handle is described in the reply.</returns>
     public static string Open(CatalogEditor editor, VolumeCommand command)
     {
-        VolumeOpen open = command.Open;
-        CatalogVolume volume = editor.Find(
-            command.Volumes[0],
-            open.Writable ? VolumeAccess.Use : VolumeAccess.Read,
-            "open this volume",
-            orIfPublished: command.Snapshot.Length == 0
-        );
-
-        // Snapshot 0 stands for the current content.
+        CatalogVolume volume = FindVolumeToOpen(editor, command);
         ulong snapshot = FindSnapshotToOpen(editor, command, volume);
-        VolumeHandle handle = new()
+        VolumeHandle handle = CreateHandle(command.Open, snapshot);
+        if (command.Open.HasOpenedVersion)
         {
-            Snapshot = snapshot,
-            Writable = open.Writable && snapshot == 0,
-            Endpoint = open.Endpoint,
-            ExportName = open.ExportName,
-        };
-        bool isRegisteringAgain = open.HasOpenedVersion;
-        if (isRegisteringAgain)
-        {
-            editor.RequireValidHandle(volume, snapshot, open.OpenedVersion, command.Client.Host);
-            handle.RunsJob = open.RunsJob && open.Writable && volume.Record.Job is not null;
-            AdoptLock(editor, volume, command.Client.Id);
+            RegisterAgain(editor, command, volume, handle);
         }
         else
         {
-            RequireCanOpen(editor, volume, handle);
+            OpenNew(editor, command, volume, handle);
         }
 
-        volume = DropReplacedHandles(editor, command, volume, snapshot);
-
-        // Only a server has an endpoint. Its handle will leave a tombstone if it expires.
-        if (open.Endpoint.Length > 0)
-        {
-            RequireTombstoneCapacity(editor);
-        }
-
-        ulong? openedVersion = isRegisteringAgain ? open.OpenedVersion : null;
-        Register(editor, command, volume, handle, openedVersion);
         return "";
     }
 
@@ -146,8 +119,11 @@ internal static class VolumeOpenHandler
     public static bool IsSame(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
         handle.Number == command.Handle && handle.Client.Id == command.Client.Id && handle.Entity == view.Entity;
 
-    /// <summary>Completes a handle with the caller's identity, adds it to the volume, and fills in the reply.</summary>
-    /// <param name="openedVersion">The version at which the handle was first opened, or null if it is new.</param>
+    /// <summary>
+    /// Records that the caller has a volume open: completes the handle, adds it to the volume, and describes it in the
+    /// reply.
+    /// </summary>
+    /// <param name="openedVersion">The volume's version when the handle was first opened, or null if it is new.</param>
     /// <returns>The stored volume.</returns>
     public static CatalogVolume Register(
         CatalogEditor editor,
@@ -158,24 +134,41 @@ internal static class VolumeOpenHandler
     )
     {
         RequireHandleCapacity(editor, volume);
-
-        // A writer that is not one of the volume's hosts ends the formatting state. What it writes is a user's data,
-        // which must not be taken for the remains of an interrupted mkfs.
-        if (handle.Writable && volume.Record.Formatting && editor.FindPublication(volume) is null)
+        if (handle.Writable)
         {
-            volume = editor.Update(volume, static r => r.Formatting = false);
+            volume = EndFormattingUnlessHost(editor, volume);
         }
 
         SetIdentity(editor, command, handle);
         handle.OpenedVersion = openedVersion ?? volume.Record.Version;
+        DescribeInReply(editor, volume, handle);
+        return editor.Put(volume with { Handles = volume.Handles.Add(handle) });
+    }
 
-        // The next epoch may include a later command of this entry that invalidates the handle, so only the previous
-        // one is verified.
+    /// <summary>
+    /// Clears the mark that a host has started mkfs and not finished it, unless the volume is published to the caller.
+    /// What any other client writes is a user's data, which must not be taken for the remains of that mkfs.
+    /// </summary>
+    /// <returns>The stored volume.</returns>
+    private static CatalogVolume EndFormattingUnlessHost(CatalogEditor editor, CatalogVolume volume)
+    {
+        if (!volume.Record.Formatting)
+        {
+            return volume;
+        }
+
+        bool isPublishedToCaller = editor.FindPublication(volume) is not null;
+        return isPublishedToCaller ? volume : editor.Update(volume, static r => r.Formatting = false);
+    }
+
+    private static void DescribeInReply(CatalogEditor editor, CatalogVolume volume, VolumeHandle handle)
+    {
+        // All commands of a log entry share the next map epoch, and a later one may invalidate the handle. So the
+        // handle is confirmed only for the epoch before this entry.
         editor.Reply.VerifiedEpoch = editor.Draft.PreviousMap.Epoch.Value;
         editor.Reply.OpenedVersion = handle.OpenedVersion;
         editor.Reply.Id = volume.Record.Id;
         editor.Reply.Snapshot = handle.Snapshot;
-        return editor.Put(volume with { Handles = volume.Handles.Add(handle) });
     }
 
     /// <summary>Records in a handle who opened it, under which number, and when.</summary>
@@ -195,6 +188,14 @@ internal static class VolumeOpenHandler
         handle.SinceUnixMs = editor.Draft.StampUnixMs;
     }
 
+    /// <summary>Finds the command's volume. A publication gives access to it, but not to its snapshots.</summary>
+    private static CatalogVolume FindVolumeToOpen(CatalogView view, VolumeCommand command)
+    {
+        VolumeAccess needed = command.Open.Writable ? VolumeAccess.Use : VolumeAccess.Read;
+        bool opensCurrentContent = command.Snapshot.Length == 0;
+        return view.Find(command.Volumes[0], needed, "open this volume", orIfPublished: opensCurrentContent);
+    }
+
     /// <summary>
     /// Returns the command's snapshot, or 0 for the current content, which cannot be opened while a move has paused it.
     /// </summary>
@@ -209,6 +210,42 @@ internal static class VolumeOpenHandler
         return snapshot;
     }
 
+    /// <param name="snapshot">The snapshot to open, or 0 for the current content, which alone can be written.</param>
+    private static VolumeHandle CreateHandle(VolumeOpen open, ulong snapshot) =>
+        new()
+        {
+            Snapshot = snapshot,
+            Writable = open.Writable && snapshot == 0,
+            Endpoint = open.Endpoint,
+            ExportName = open.ExportName,
+        };
+
+    private static void OpenNew(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeHandle handle)
+    {
+        RequireCanOpen(editor, volume, handle);
+        TakeOverExportName(editor, command, volume);
+        volume = DropReplacedHandles(editor, command, volume, handle.Snapshot);
+        RequireTombstoneCapacity(editor, handle);
+        Register(editor, command, volume, handle);
+    }
+
+    /// <summary>Registers a handle that its process still has open, unless it has been invalidated.</summary>
+    private static void RegisterAgain(
+        CatalogEditor editor,
+        VolumeCommand command,
+        CatalogVolume volume,
+        VolumeHandle handle
+    )
+    {
+        VolumeOpen open = command.Open;
+        editor.RequireValidHandle(volume, handle.Snapshot, open.OpenedVersion, command.Client.Host);
+        handle.RunsJob = open.RunsJob && open.Writable && volume.Record.Job is not null;
+        AdoptLock(editor, volume, command.Client.Id);
+        volume = DropReplacedHandles(editor, command, volume, handle.Snapshot);
+        RequireTombstoneCapacity(editor, handle);
+        Register(editor, command, volume, handle, open.OpenedVersion);
+    }
+
     /// <summary>Requires that a new handle can use its content, and that the caller has access to it.</summary>
     private static void RequireCanOpen(CatalogEditor editor, CatalogVolume volume, VolumeHandle handle)
     {
@@ -221,9 +258,10 @@ internal static class VolumeOpenHandler
     }
 
     /// <summary>
-    /// Drops the handles that a new one replaces: an earlier registration of the same handle, and those of earlier
-    /// servers at its endpoint. A client that resumes is refused if what it had open through such a server is stale.
+    /// Drops the handles that the command's handle replaces: its own earlier registration, and its predecessors. Those
+    /// are the handles that a server, such as an NBD server, had on the same content before it was restarted.
     /// </summary>
+    /// <returns>The stored volume.</returns>
     private static CatalogVolume DropReplacedHandles(
         CatalogEditor editor,
         VolumeCommand command,
@@ -231,21 +269,12 @@ internal static class VolumeOpenHandler
         ulong snapshot
     )
     {
-        VolumeOpen open = command.Open;
         bool IsPredecessor(VolumeHandle other) =>
             other.Snapshot == snapshot && IsFromEarlierServerAtEndpoint(editor, command, other);
 
-        bool isNameReused = TakeOverExportName(editor, command, volume);
-
-        // A resuming client continues with what it has cached, so it must get the same volume with the same content.
-        if (open.Resuming)
+        // A client that resumes its connection keeps its cache, which is stale if a predecessor has been invalidated.
+        if (command.Open.Resuming)
         {
-            if (isNameReused)
-            {
-                string reason = $"this server previously exported a different volume as '{open.ExportName}'";
-                throw CreateStaleClientError(editor, volume, reason);
-            }
-
             RequireStillValid(editor, volume, volume.Handles.Where(IsPredecessor));
         }
 
@@ -254,20 +283,19 @@ internal static class VolumeOpenHandler
 
     /// <summary>
     /// Takes a new handle's export name from any other volume that an earlier server at the same endpoint exported
-    /// under it. A handle that is only being registered again takes nothing.
+    /// under it. If there is one, a resuming client is refused, because it may have cached that other volume's data.
     /// </summary>
-    /// <returns>Whether another volume had the name.</returns>
-    private static bool TakeOverExportName(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
+    private static void TakeOverExportName(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
     {
-        bool isRegisteringAgain = command.Open.HasOpenedVersion;
-        if (isRegisteringAgain)
-        {
-            return false;
-        }
-
-        return ForgetExportName(editor, volume, command.Open.ExportName, h =>
+        VolumeOpen open = command.Open;
+        bool wasNameOfOtherVolume = ForgetExportName(editor, volume, open.ExportName, h =>
             IsFromEarlierServerAtEndpoint(editor, command, h)
         );
+        if (wasNameOfOtherVolume && open.Resuming)
+        {
+            string reason = $"this server previously exported a different volume as '{open.ExportName}'";
+            throw CreateStaleClientError(editor, volume, reason);
+        }
     }
 
     /// <summary>
@@ -311,9 +339,11 @@ internal static class VolumeOpenHandler
                 + $"run 'cairn volume break-lock {view.GetPath(volume)}'"
         );
 
-    private static void RequireTombstoneCapacity(CatalogView view)
+    /// <summary>Requires room for the tombstone that a server's handle will leave if it expires.</summary>
+    private static void RequireTombstoneCapacity(CatalogView view, VolumeHandle handle)
     {
-        if (view.Catalog.TombstoneCounts.GetValueOrDefault(view.Entity) >= MaxTombstones)
+        bool isServer = handle.Endpoint.Length > 0;
+        if (isServer && view.Catalog.TombstoneCounts.GetValueOrDefault(view.Entity) >= MaxTombstones)
         {
             throw new VolumeRefusedException(
                 ErrorCode.LimitExceeded,

@@ -74,7 +74,8 @@ internal static class VolumeTrashHandler
     }
 
     /// <summary>
-    /// Starts the retention period of a volume that was kept for its snapshots, if none has a name or a clone.
+    /// A removed volume can be kept in the trash for as long as any of its snapshots has a name or a clone. This starts
+    /// the countdown to its purge once none has. It is called again whenever snapshots of the volume are deleted.
     /// </summary>
     /// <returns>The volume as it is now stored.</returns>
     public static CatalogVolume ReleaseIfUnneeded(CatalogEditor editor, CatalogVolume volume)
@@ -84,24 +85,19 @@ internal static class VolumeTrashHandler
             return volume;
         }
 
-        // A snapshot that is marked as removed exists only because it still has clones.
-        bool hasNeededSnapshot = volume.Snapshots.Values.Any(static s => s.Name.Length > 0 || s.Removed);
-        if (hasNeededSnapshot)
+        if (HasNamedSnapshot(volume) || HasSnapshotWaitingForClones(volume))
         {
             return volume;
         }
 
-        // Unnamed snapshots that have clones are hidden. This method is called again when the last of them is removed.
-        IEnumerable<ulong> snapshots = editor.GetSnapshots(volume).All.Select(static s => s.Id);
-        ulong[] cloned = [.. snapshots.Where(snapshot => editor.GetClones(volume.Key, snapshot).Any())];
+        // A snapshot that is marked as removed waits for its clones, and is deleted when it has none left.
+        ulong[] cloned = ListSnapshotsWithClones(editor, volume);
         if (cloned.Length > 0)
         {
             return editor.Put(VolumeSnapshotHandler.MarkRemoved(volume, cloned));
         }
 
-        VolumeTrashInfo kept = volume.Record.Trash;
-        VolumeTrashInfo expiring = CreateTrashInfo(editor, kept.RemovedUnixMs, kept.RetentionAfterSnapshotsMs);
-        return editor.Update(volume, record => record.Trash = expiring);
+        return StartRetention(editor, volume);
     }
 
     /// <summary>Restores a volume from the trash, under its old name or a new one.</summary>
@@ -126,18 +122,9 @@ internal static class VolumeTrashHandler
             );
         }
 
-        volume = VolumeCreateHandler.ClaimNameFor(editor, volume, name);
-        volume = editor.Update(volume, record =>
-        {
-            record.Name = name;
-            record.Trash = null;
-        });
-
-        // The fence is added for the new epoch that it creates. That epoch reveals a later monitor rollback, after
-        // which the volume would be purged.
-        editor.FenceReaders(volume);
-        editor.Reply.Id = volume.Record.Id;
-        return $"restored volume '{editor.GetPath(volume)}' from the trash";
+        CatalogVolume restored = TakeOutOfTrash(editor, volume, name);
+        editor.Reply.Id = restored.Record.Id;
+        return $"restored volume '{editor.GetPath(restored)}' from the trash";
     }
 
     /// <summary>Ends the retention period of a volume in the trash, so that it is purged now.</summary>
@@ -146,7 +133,7 @@ internal static class VolumeTrashHandler
         CatalogVolume volume = FindInTrash(editor, command.Volumes[0], VolumeAccess.Manage, "purge the trash");
         string path = editor.GetPath(volume);
         editor.RequireNoClones(volume, $"purge volume '{path}'");
-        if (volume.Record.IsKeptForSnapshots && volume.Snapshots.Values.Any(static s => s.Name.Length > 0))
+        if (volume.Record.IsKeptForSnapshots && HasNamedSnapshot(volume))
         {
             throw new VolumeRefusedException(
                 ErrorCode.Refused,
@@ -186,6 +173,45 @@ internal static class VolumeTrashHandler
             RequireRemovablePool(editor, pool, command);
             editor.EditCatalog(catalog => catalog.WithoutPool(pool.Id));
         });
+    }
+
+    private static bool HasNamedSnapshot(CatalogVolume volume) =>
+        volume.Snapshots.Values.Any(static s => s.Name.Length > 0);
+
+    /// <summary>Whether a snapshot is marked as removed, and exists only because it still has clones.</summary>
+    private static bool HasSnapshotWaitingForClones(CatalogVolume volume) =>
+        volume.Snapshots.Values.Any(static s => s.Removed);
+
+    /// <summary>Looks at all snapshots in the map, because an unnamed one may have no record in the catalog.</summary>
+    private static ulong[] ListSnapshotsWithClones(CatalogView view, CatalogVolume volume)
+    {
+        IEnumerable<ulong> snapshots = view.GetSnapshots(volume).All.Select(static s => s.Id);
+        return [.. snapshots.Where(snapshot => view.GetClones(volume.Key, snapshot).Any())];
+    }
+
+    /// <summary>Gives a volume that was kept for its snapshots a purge time, and returns the stored volume.</summary>
+    private static CatalogVolume StartRetention(CatalogEditor editor, CatalogVolume volume)
+    {
+        VolumeTrashInfo kept = volume.Record.Trash;
+        VolumeTrashInfo expiring = CreateTrashInfo(editor, kept.RemovedUnixMs, kept.RetentionAfterSnapshotsMs);
+        return editor.Update(volume, record => record.Trash = expiring);
+    }
+
+    /// <summary>Stores a volume from the trash as a live one with this name, and returns it.</summary>
+    private static CatalogVolume TakeOutOfTrash(CatalogEditor editor, CatalogVolume volume, string name)
+    {
+        // Claiming a name only makes it available. The volume gets it in the update.
+        volume = VolumeCreateHandler.ClaimNameFor(editor, volume, name);
+        volume = editor.Update(volume, record =>
+        {
+            record.Name = name;
+            record.Trash = null;
+        });
+
+        // Monitors that are rolled back to an earlier state would find the volume in the trash, and purge it. The fence
+        // only serves to give the OSDs a new map, which such monitors would not know. That exposes the rollback.
+        editor.FenceReaders(volume);
+        return volume;
     }
 
     private static void RequireRestorable(CatalogEditor editor, CatalogVolume volume, string path)

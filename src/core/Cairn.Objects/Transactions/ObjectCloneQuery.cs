@@ -75,36 +75,61 @@ public static class ObjectCloneQuery
     }
 
     /// <summary>
-    /// Lists the ranges where a head or clone may differ from the object at an older snapshot, in order and clipped to
-    /// its size.
+    /// Lists the ranges where a state of an object may differ from the object at an older snapshot, in order and
+    /// clipped to its size. The states form a chain from the head (the current one) to ever older clones (preserved
+    /// ones). This walks back to the clone that the snapshot reads from, and collects the changes of each step.
     /// </summary>
-    /// <param name="since">The older snapshot; 0 means before the object existed.</param>
+    /// <param name="baseSnapshot">The ID of the older snapshot; 0 means before the object existed.</param>
     public static IReadOnlyList<StoredRange> ListChangesSince(
         IObjectCatalog catalog,
         PgId pg,
         (ObjectId Id, ObjectStat Stat) state,
-        ulong since
+        ulong baseSnapshot
     )
     {
-        // A head or clone serves only the snapshots after its Since. The changes between each pair of adjacent clones
-        // are collected, back to the one that serves the snapshot.
-        List<StoredRange> found = [];
-        ObjectStat newer = state.Stat;
-        while (since <= newer.Since)
+        List<StoredRange> changes = [];
+        (ObjectId Id, ObjectStat Stat) current = state;
+        while (WasWrittenAfter(current.Stat, baseSnapshot))
         {
-            ObjectId olderId = state.Id.AtSnapshot(newer.OlderClone);
-            bool hasOlderClone = newer.OlderClone != 0 && newer.OlderClone >= since;
-            if (!hasOlderClone || !catalog.TryStat(pg, olderId, out ObjectStat older))
+            (ObjectId Id, ObjectStat Stat)? older = FindOlderClone(catalog, pg, current, notBefore: baseSnapshot);
+            if (older is null)
             {
-                // The object did not exist in that snapshot, so all of it has changed.
+                // No clone preserves the object as of the snapshot, so it did not exist then, and all of it is new.
                 return [new StoredRange(0, state.Stat.Size)];
             }
 
-            found.AddRange(ListChangesSinceClone(catalog, pg, (olderId, older), newer));
-            newer = older;
+            changes.AddRange(ListChangesSinceClone(catalog, pg, older.Value, current.Stat));
+            current = older.Value;
         }
 
-        return JoinAndClip(found, state.Stat.Size);
+        return JoinAndClip(changes, state.Stat.Size);
+    }
+
+    /// <summary>Whether a head or clone is newer than a snapshot. Since is the last snapshot before it.</summary>
+    private static bool WasWrittenAfter(ObjectStat stat, ulong snapshot) => snapshot <= stat.Since;
+
+    /// <summary>Finds the next older clone of a head or clone. Its ID is the newest snapshot that it serves.</summary>
+    /// <returns>Null if there is none, or if it serves only snapshots before <paramref name="notBefore"/>.</returns>
+    private static (ObjectId Id, ObjectStat Stat)? FindOlderClone(
+        IObjectCatalog catalog,
+        PgId pg,
+        (ObjectId Id, ObjectStat Stat) state,
+        ulong notBefore
+    )
+    {
+        ulong olderClone = state.Stat.OlderClone;
+        if (olderClone == 0 || olderClone < notBefore)
+        {
+            return null;
+        }
+
+        ObjectId id = state.Id.AtSnapshot(olderClone);
+        if (!catalog.TryStat(pg, id, out ObjectStat stat))
+        {
+            return null;
+        }
+
+        return (id, stat);
     }
 
     /// <summary>Sorts ranges, joins those that overlap or touch, and cuts them off at a size.</summary>
