@@ -47,7 +47,10 @@ internal sealed class CommandSubmitter(TimeProvider time, Func<ByteString> creat
         return result;
     }
 
-    /// <summary>Sends a command, and sends it once more if it turns out to need a stamp.</summary>
+    /// <summary>
+    /// Sends a command at most twice. The monitors execute only a command with a stamp, which is a token from one of
+    /// their replies. If this one has none, their refusal supplies it, and the command is sent again with it.
+    /// </summary>
     private async Task<CommandResult> SendWithStampAsync(Command command, Func<Command, Task<CommandResult>> send)
     {
         while (true)
@@ -55,18 +58,18 @@ internal sealed class CommandSubmitter(TimeProvider time, Func<ByteString> creat
             long sentAtMs = time.GetMonotonicMs();
             CommandResult reply = await send(command).NoContext();
 
-            Command? stamped;
+            Command? retryWithStamp;
             lock (_lock)
             {
-                stamped = _sessions.OnReply(command, sentAtMs, reply);
+                retryWithStamp = _sessions.OnReply(command, sentAtMs, reply);
             }
 
-            if (stamped is null)
+            if (retryWithStamp is null)
             {
                 return reply;
             }
 
-            command = stamped;
+            command = retryWithStamp;
         }
     }
 }

@@ -46,24 +46,21 @@ internal sealed class MapHistoryVerifier(MonitorCaller caller, TimeProvider time
     }
 
     /// <summary>
-    /// Checks the monitors before a subscriber that already has a map accepts the first update of a stream.
+    /// Checks that the monitors have not lost cluster maps, as after a restore from an old backup, before a subscriber
+    /// that already has a map accepts the first update of a stream.
     /// </summary>
-    /// <param name="firstUpdate">
-    /// Completes with true when that update arrives, or with false if the stream ends.
-    /// </param>
+    /// <param name="firstUpdate">Completes with true when that update arrives, or false if the stream ends.</param>
     /// <param name="map">The subscriber's map.</param>
     /// <param name="isOsd">Whether the subscriber is an OSD.</param>
     /// <param name="stopping">Canceled when the session is disposed.</param>
-    /// <exception cref="DivergentMapException">
-    /// OSDs contradict the monitors, or the monitors lack the current map.
-    /// </exception>
+    /// <exception cref="DivergentMapException">The monitors have lost maps.</exception>
     public async Task VerifyMonitorsAsync(Task<bool> firstUpdate, OsdMap map, bool isOsd, CancellationToken stopping)
     {
-        // Monitors that lack the subscriber's epoch send nothing until they reach it, so a client asks their leader. An
-        // OSD finds out through the reports that it sends to the monitors.
+        // Monitors that are behind the subscriber send no update, so a client could wait forever. An OSD needs no such
+        // check, because it reports its map to the monitors, and finds out that way.
         if (!isOsd)
         {
-            await ThrowIfLeaderIsBehindAsync(firstUpdate, map, stopping).ConfigureAwait(false);
+            await ThrowIfSilentAndBehindAsync(firstUpdate, map, stopping).ConfigureAwait(false);
         }
 
         // A stream that ends without an update cannot mislead the subscriber.
@@ -73,6 +70,8 @@ internal sealed class MapHistoryVerifier(MonitorCaller caller, TimeProvider time
             return;
         }
 
+        // The leader knows from the OSDs whether maps were lost. Without a leader, no new maps are created, so the
+        // update is accepted unchecked.
         ProbeReply? leader = await ProbeLeaderAsync(stopping).ConfigureAwait(false);
         if (leader is not null && HasLostHistory(leader))
         {
@@ -135,7 +134,7 @@ internal sealed class MapHistoryVerifier(MonitorCaller caller, TimeProvider time
     /// Waits for a stream's first update. If that is overdue, it asks the leader instead, and throws if the leader's
     /// latest map is older than the subscriber's.
     /// </summary>
-    private async Task ThrowIfLeaderIsBehindAsync(Task<bool> firstUpdate, OsdMap map, CancellationToken stopping)
+    private async Task ThrowIfSilentAndBehindAsync(Task<bool> firstUpdate, OsdMap map, CancellationToken stopping)
     {
         // A probe returns null while there is no leader, so the wait and the probe are repeated.
         ProbeReply? leader = null;

@@ -32,6 +32,8 @@ internal sealed class MonitorCaller(
     /// <summary>The monitor that most recently completed a call successfully, or null if none has.</summary>
     public Monitor? LastResponder => _lastResponder;
 
+    private TimeSpan CurrentHedgeDelay => _lastResponder is null ? InitialHedgeDelay : HedgeDelay;
+
     /// <inheritdoc cref="MonitorSession.CallAsync"/>
     public Task<T> CallAsync<T>(
         Func<MonitorService.MonitorServiceClient, CallOptions, AsyncUnaryCall<T>> call,
@@ -94,54 +96,49 @@ internal sealed class MonitorCaller(
         CallOptions callOptions = new(deadline: deadline, cancellationToken: cancellationToken);
         TimeSpan backoff = MonitorBackoff.Min;
         RpcException? errorToReport = null;
-        Dictionary<Monitor, PendingCall<T>> pendingCalls = [];
-        try
+        using HedgedCalls<T> calls = new(startCall, callOptions, time);
+        for (int attempt = 1; ; attempt++)
         {
-            for (int attempt = 1; ; attempt++)
+            Monitor askedLast = monitors.Current;
+            calls.StartUnlessPending(askedLast);
+
+            // The first call to end may be one from an earlier attempt.
+            Monitor? finished = await calls.WaitForAnyAsync(CurrentHedgeDelay).ConfigureAwait(false);
+            if (finished is null)
             {
-                Monitor target = monitors.Current;
-                StartUnlessPending(pendingCalls, target, startCall, callOptions);
-
-                Monitor? finishedMonitor = await WaitForCompletionOrHedgeDelayAsync(pendingCalls).ConfigureAwait(false);
-                if (finishedMonitor is null)
-                {
-                    // No monitor has replied yet. The slow calls stay pending while the next monitor is also asked.
-                    monitors.SwitchToNextMonitor(target);
-                    ThrowIfPastDeadline(deadline, errorToReport);
-                    continue;
-                }
-
-                pendingCalls.Remove(finishedMonitor, out PendingCall<T> completed);
-                try
-                {
-                    T result = await completed.Result.ConfigureAwait(false);
-                    RecordReplyFrom(finishedMonitor);
-                    return result;
-                }
-                catch (RpcException e)
-                {
-                    completed.Call.Dispose();
-                    ThrowIfNotRetryable(e, cancellationToken);
-                    errorToReport = RpcFailureClassifier.SelectErrorToReport(errorToReport, e);
-                }
-
-                // The call failed transiently. The next monitor is tried only if there is time left for a backoff.
-                ThrowIfPastDeadline(deadline - backoff, errorToReport);
-                monitors.SwitchToNextMonitor(finishedMonitor);
-
-                // Monitors are tried without a pause until each has had its turn.
-                bool isEndOfRound = attempt % monitors.All.Count == 0;
-                if (isEndOfRound)
-                {
-                    await ThrowIfCertificateIsUntrustedAsync(cancellationToken).ConfigureAwait(false);
-                    await Task.Delay(backoff, time, cancellationToken).ConfigureAwait(false);
-                    backoff = MonitorBackoff.GetNext(backoff);
-                }
+                // No call has ended within the hedge delay. They all stay pending while the next monitor is asked.
+                monitors.SwitchToNextMonitor(askedLast);
+                ThrowIfPastDeadline(deadline, errorToReport);
+                continue;
             }
-        }
-        finally
-        {
-            CancelAll(pendingCalls);
+
+            PendingCall<T> completed = calls.Remove(finished);
+            try
+            {
+                T result = await completed.Result.ConfigureAwait(false);
+                RecordReplyFrom(finished);
+                return result;
+            }
+            catch (RpcException e)
+            {
+                completed.Call.Dispose();
+                ThrowIfNotRetryable(e, cancellationToken);
+                errorToReport = RpcFailureClassifier.SelectErrorToReport(errorToReport, e);
+            }
+
+            // The call failed transiently. The next monitor is tried only if there is time left for a backoff.
+            ThrowIfPastDeadline(deadline - backoff, errorToReport);
+            monitors.SwitchToNextMonitor(finished);
+
+            // Monitors are tried without a pause until each has had its turn. A round that ends with a slow monitor
+            // skips the pause, but has already waited for the hedge delay.
+            bool isEndOfRound = attempt % monitors.All.Count == 0;
+            if (isEndOfRound)
+            {
+                await ThrowIfCertificateIsUntrustedAsync(cancellationToken).ConfigureAwait(false);
+                await Task.Delay(backoff, time, cancellationToken).ConfigureAwait(false);
+                backoff = MonitorBackoff.GetNext(backoff);
+            }
         }
     }
 
@@ -149,48 +146,6 @@ internal sealed class MonitorCaller(
     {
         _lastResponder = monitor;
         monitors.RecordSuccess();
-    }
-
-    /// <summary>Starts the call on a monitor, unless that monitor is still working on an earlier attempt.</summary>
-    private static void StartUnlessPending<T>(
-        Dictionary<Monitor, PendingCall<T>> pendingCalls,
-        Monitor monitor,
-        Func<Monitor, CallOptions, PendingCall<T>> startCall,
-        CallOptions options
-    )
-    {
-        if (!pendingCalls.ContainsKey(monitor))
-        {
-            PendingCall<T> started = startCall(monitor, options);
-            pendingCalls.Add(monitor, started);
-        }
-    }
-
-    private static void CancelAll<T>(Dictionary<Monitor, PendingCall<T>> pendingCalls)
-    {
-        foreach (PendingCall<T> pending in pendingCalls.Values)
-        {
-            pending.Call.Dispose();
-        }
-    }
-
-    /// <returns>A monitor whose call has succeeded or failed, or null if none has within the hedge delay.</returns>
-    private async Task<Monitor?> WaitForCompletionOrHedgeDelayAsync<T>(Dictionary<Monitor, PendingCall<T>> pendingCalls)
-    {
-        TimeSpan delay = _lastResponder is null ? InitialHedgeDelay : HedgeDelay;
-        Task anyCompleted = Task.WhenAny(pendingCalls.Values.Select(static pending => pending.Result));
-        Task completedOrTimedOut = anyCompleted.WaitAsync(delay, time, CancellationToken.None);
-        await completedOrTimedOut.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-
-        foreach ((Monitor monitor, PendingCall<T> pending) in pendingCalls)
-        {
-            if (pending.Result.IsCompleted)
-            {
-                return monitor;
-            }
-        }
-
-        return null;
     }
 
     /// <summary>
@@ -293,4 +248,57 @@ internal sealed class MonitorCaller(
 
     /// <summary>A call to one monitor. Disposing <paramref name="Call"/> cancels it.</summary>
     private readonly record struct PendingCall<T>(IDisposable Call, Task<T> Result);
+
+    /// <summary>The pending calls of one request, at most one for each monitor. Disposing this cancels them.</summary>
+    private sealed class HedgedCalls<T>(
+        Func<Monitor, CallOptions, PendingCall<T>> startCall,
+        CallOptions options,
+        TimeProvider time
+    ) : IDisposable
+    {
+        private readonly Dictionary<Monitor, PendingCall<T>> _pending = [];
+
+        /// <summary>Starts the call on a monitor, unless that monitor is still working on an earlier attempt.</summary>
+        public void StartUnlessPending(Monitor monitor)
+        {
+            if (!_pending.ContainsKey(monitor))
+            {
+                PendingCall<T> started = startCall(monitor, options);
+                _pending.Add(monitor, started);
+            }
+        }
+
+        /// <returns>A monitor whose call has succeeded or failed, or null if none has within the timeout.</returns>
+        public async Task<Monitor?> WaitForAnyAsync(TimeSpan timeout)
+        {
+            Task anyCompleted = Task.WhenAny(_pending.Values.Select(static pending => pending.Result));
+            Task completedOrTimedOut = anyCompleted.WaitAsync(timeout, time, CancellationToken.None);
+            await completedOrTimedOut.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            foreach ((Monitor monitor, PendingCall<T> pending) in _pending)
+            {
+                if (pending.Result.IsCompleted)
+                {
+                    return monitor;
+                }
+            }
+
+            return null;
+        }
+
+        /// <summary>Hands a monitor's call over to the caller.</summary>
+        public PendingCall<T> Remove(Monitor monitor)
+        {
+            _pending.Remove(monitor, out PendingCall<T> call);
+            return call;
+        }
+
+        public void Dispose()
+        {
+            foreach (PendingCall<T> pending in _pending.Values)
+            {
+                pending.Call.Dispose();
+            }
+        }
+    }
 }

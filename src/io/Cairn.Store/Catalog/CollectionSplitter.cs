@@ -12,30 +12,39 @@ namespace Cairn.Store.Catalog;
 internal sealed class CollectionSplitter(StoreCatalog catalog, IndexStore index)
 {
     /// <summary>
-    /// Splits a PG: moves the objects whose hashes belong to the child, replacing any that have the same ID. Objects
-    /// are stored under a key prefix (keyspace), so most move just by reassigning that prefix.
+    /// Splits a PG: moves the objects whose hashes belong to the child, replacing any that have the same ID. Each range
+    /// of hashes is stored under a key prefix (keyspace), so the objects move just by giving the child those prefixes.
     /// </summary>
     /// <param name="pgNum">The pool's new number of PGs.</param>
     public void Split(Collection parent, Collection child, uint pgNum)
     {
         KeyspaceRange childHashes = GetHashRange(child.Pg.Seed, pgNum);
 
-        // An OSD splits into an empty child, unless it had received that PG before it split its own copy of the parent.
-        // The child's old keyspaces are discarded, so the objects that only the child has must first join the parent's.
-        KeyspaceRange[] oldChildRanges = child.Keyspaces.List(childHashes.First, childHashes.Last);
-        MoveMissingObjectsToParent(parent, child, oldChildRanges);
-        foreach (KeyspaceRange range in oldChildRanges)
-        {
-            catalog.Garbage.AddObjects(child.Pg.Pool, range);
-        }
-
+        // A hash can have only one prefix, so any objects that the child already has first join those of the parent.
+        MergeChildIntoParent(parent, child, childHashes);
         TransferKeyspaces(parent, child, childHashes);
+
+        // It is unknown how much of the used space has moved, so both sides are counted again later.
         InvalidateCloneBytes(parent, child);
         catalog.Usage.Discard(parent);
         catalog.Usage.Discard(child);
 
         child.IsDirty = true;
         parent.IsDirty = true;
+    }
+
+    /// <summary>
+    /// Moves the objects that only the child has to the parent, and discards the rest. The child is usually empty. It
+    /// has objects if the OSD received that PG before it split its own copy of the parent.
+    /// </summary>
+    private void MergeChildIntoParent(Collection parent, Collection child, KeyspaceRange childHashes)
+    {
+        KeyspaceRange[] childRanges = child.Keyspaces.List(childHashes.First, childHashes.Last);
+        MoveMissingObjectsToParent(parent, child, childRanges);
+        foreach (KeyspaceRange range in childRanges)
+        {
+            catalog.Garbage.AddObjects(child.Pg.Pool, range);
+        }
     }
 
     /// <summary>

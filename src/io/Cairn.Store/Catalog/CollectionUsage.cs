@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Cairn.Objects;
 using Cairn.Objects.Binary;
 using Cairn.Objects.Transactions;
 
@@ -53,6 +54,9 @@ internal sealed class CollectionUsage
             new UsageEntry(key, bytes).Encode(writer);
         }
     }
+
+    /// <summary>Whether the background count has passed an object, so that the counts include it.</summary>
+    public bool HasCounted(ObjectId id) => id.SortHash < CountedUpTo;
 
     /// <summary>
     /// Adds bytes to the count of the heads or of one snapshot's clones, and to the namespace's total.

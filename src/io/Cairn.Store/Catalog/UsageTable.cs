@@ -78,8 +78,9 @@ internal sealed class UsageTable(IndexStore index, CatalogIdAllocator ids, Garba
 
         Collection collection = onode.Collection;
         CollectionUsage usage = collection.Usage;
-        if (id.SortHash >= usage.CountedUpTo)
+        if (!usage.HasCounted(id))
         {
+            // The background count will reach this object later, but must not use a size that it has already read.
             usage.LowestUncountedChange = Math.Min(usage.LowestUncountedChange, id.SortHash);
             return;
         }
@@ -88,7 +89,9 @@ internal sealed class UsageTable(IndexStore index, CatalogIdAllocator ids, Garba
         collection.IsDirty = true;
         if (usage.Changes.Count > MaxChanges)
         {
-            Store(collection, ReadFolded(collection));
+            // The changes in memory have reached their limit, so a batch of them is moved to the index.
+            List<UsageEntry> fullCounts = ReadFullCounts(collection);
+            WriteFullCounts(collection, fullCounts);
         }
 
         EnqueueIfNeeded(collection);
@@ -132,8 +135,8 @@ internal sealed class UsageTable(IndexStore index, CatalogIdAllocator ids, Garba
     /// <summary>Folds a batch of changes into the index. The lock is released while the disk is read.</summary>
     public void FoldSome(Collection collection, IndexReader reader)
     {
-        List<UsageEntry> folded = reader.Query(collection, ReadFolded);
-        Store(collection, folded);
+        List<UsageEntry> fullCounts = reader.Query(collection, ReadFullCounts);
+        WriteFullCounts(collection, fullCounts);
     }
 
     private static RecordKey GetKey(RecordKey key, ulong table, UsageKey usage)
@@ -165,17 +168,17 @@ internal sealed class UsageTable(IndexStore index, CatalogIdAllocator ids, Garba
     }
 
     /// <summary>Returns the full counts for a batch of a collection's changes.</summary>
-    private List<UsageEntry> ReadFolded(Collection collection)
+    private List<UsageEntry> ReadFullCounts(Collection collection)
     {
         CollectionUsage usage = collection.Usage;
-        List<UsageEntry> folded = [];
+        List<UsageEntry> fullCounts = [];
         foreach ((UsageKey key, long change) in usage.Changes.Take(ChangesPerFold))
         {
             long stored = ReadStored(usage.TableId, key);
-            folded.Add(new UsageEntry(key, stored + change));
+            fullCounts.Add(new UsageEntry(key, stored + change));
         }
 
-        return folded;
+        return fullCounts;
     }
 
     private long ReadStored(ulong table, UsageKey key)
@@ -188,30 +191,36 @@ internal sealed class UsageTable(IndexStore index, CatalogIdAllocator ids, Garba
         return new ByteReader(value).ReadVarInt();
     }
 
-    /// <summary>Writes full counts to the index, in place of their changes.</summary>
-    private void Store(Collection collection, List<UsageEntry> folded)
+    /// <summary>Writes counts to the index, and removes the changes in memory that they already include.</summary>
+    private void WriteFullCounts(Collection collection, List<UsageEntry> fullCounts)
     {
         CollectionUsage usage = collection.Usage;
-        foreach ((UsageKey key, long bytes) in folded)
+        foreach ((UsageKey key, long bytes) in fullCounts)
         {
+            // A collection gets its table in the index when its first count is written.
             if (usage.TableId == 0)
             {
                 usage.TableId = ids.Allocate();
             }
 
-            RecordKey recordKey = GetKey(_records.Key, usage.TableId, key);
-            if (bytes == 0)
-            {
-                index.Delete(recordKey);
-            }
-            else
-            {
-                _records.BeginValue().WriteVarInt(bytes);
-                _records.Put(recordKey);
-            }
-
+            WriteStored(usage.TableId, key, bytes);
             usage.Changes.Remove(key);
             collection.IsDirty = true;
+        }
+    }
+
+    /// <summary>Sets a count in the index. A count of 0 has no record.</summary>
+    private void WriteStored(ulong table, UsageKey key, long bytes)
+    {
+        RecordKey recordKey = GetKey(_records.Key, table, key);
+        if (bytes == 0)
+        {
+            index.Delete(recordKey);
+        }
+        else
+        {
+            _records.BeginValue().WriteVarInt(bytes);
+            _records.Put(recordKey);
         }
     }
 }

@@ -112,30 +112,47 @@ internal sealed class CommitNotifier
     }
 
     /// <summary>
-    /// Lets the thread that has just notified a batch's submitters write the next batch itself, which saves waking the
-    /// commit thread. The caller holds the lock.
+    /// Lets a thread that has just reported a commit to the callers that awaited it write the next batch itself. This
+    /// saves waking the commit thread, which writes batches otherwise. The caller holds the lock.
     /// </summary>
     /// <returns>True if the calling thread is now the writer, and must write the batch.</returns>
     private bool TryBecomeWriter()
     {
-        bool areAllNotified = _state.Round.IsComplete;
-        bool isWriterRoleFree = _state.IsOnStandby && _state.Writer == CommitWriterKind.None;
-        if (!areAllNotified || !isWriterRoleFree)
+        if (!IsCommitThreadWaitingForThisThread())
         {
             return false;
         }
 
-        // With many submitters, it is faster to leave the next batch to the commit thread.
-        bool hasBatchToWrite = _state.Round.HasFewSubmitters && _state.Backlog.TryFillNextBatch();
+        bool hasBatchToWrite = TryFillBatchForThisThread();
         if (!hasBatchToWrite || _engine.HasFailed)
         {
-            // This thread will not write, so it wakes the commit thread, which has been standing by.
+            // This thread will not write, so the commit thread must stop waiting for it.
             Monitor.Pulse(_state.SyncRoot);
             return false;
         }
 
-        _state.Round.StartNextRound();
+        _state.Round.StartNextRound(); // A round counts the callers that have yet to be notified of a commit.
         _state.AssignBatchToWriter(CommitWriterKind.Notifier, _committer);
         return true;
+    }
+
+    /// <summary>
+    /// Whether the commit thread is standing by, the current round's submitters have been notified, and no thread
+    /// is writing.
+    /// </summary>
+    private bool IsCommitThreadWaitingForThisThread() =>
+        _state.Round.IsComplete && _state.IsOnStandby && _state.Writer == CommitWriterKind.None;
+
+    /// <summary>Moves the queued transactions into the next batch, unless that is left to the commit thread.</summary>
+    /// <returns>Whether there is a batch for this thread to write.</returns>
+    private bool TryFillBatchForThisThread()
+    {
+        // With many submitters, it is faster to leave the next batch to the commit thread.
+        if (!_state.Round.HasFewSubmitters)
+        {
+            return false;
+        }
+
+        return _state.Backlog.TryFillNextBatch();
     }
 }

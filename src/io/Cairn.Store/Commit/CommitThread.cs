@@ -39,6 +39,17 @@ internal sealed class CommitThread(
         Exit,
     }
 
+    /// <summary>Why the commit thread's sleep has ended.</summary>
+    private enum WakeReason
+    {
+        /// <summary>Another thread has asked for a check of the queue, because there may be new work.</summary>
+        AskedToCheckQueue,
+
+        /// <summary>The sleep has timed out while a ring is writing.</summary>
+        RingPollDue,
+        Other,
+    }
+
     /// <summary>Completes when the thread has exited.</summary>
     public Task Exited => _exited.Task;
 
@@ -110,31 +121,31 @@ internal sealed class CommitThread(
     }
 
     /// <summary>
-    /// Alternates between looking for work and sleeping until there is some. The caller holds the lock.
+    /// Alternates between looking for work and sleeping until there is some. The caller holds the lock, which is
+    /// released during each sleep.
     /// </summary>
     private CommitThreadAction SleepUntilActionIsClaimed()
     {
-        // A batch may be deferred to let more transactions join it, but only for a limited number of wakeups.
-        int deferrals = 0;
+        int wakeupsForWork = 0;
         while (true)
         {
-            CommitThreadAction action = ClaimNextAction(mayDefer: deferrals < MaxDeferrals);
+            // A batch may wait for more transactions to join it, but only until this thread has been woken a few times.
+            CommitThreadAction action = ClaimNextAction(mayDefer: wakeupsForWork < MaxDeferrals);
             if (action != CommitThreadAction.Sleep)
             {
                 return action;
             }
 
-            // Another thread asks for a check of the queue when there may be new work. Each such wakeup is a deferral.
-            (bool hasTimedOut, bool wasAskedToCheckQueue) = Sleep();
-            if (wasAskedToCheckQueue)
+            WakeReason reason = Sleep();
+            if (reason == WakeReason.RingPollDue)
             {
-                deferrals++;
+                // Another thread started a write on its io_uring, but may be too busy to notice that it has completed.
+                return CommitThreadAction.PollRing;
             }
 
-            // Another thread is writing through its io_uring and may be blocked, so this one polls on its behalf.
-            if (hasTimedOut && state.IsOnRing)
+            if (reason == WakeReason.AskedToCheckQueue)
             {
-                return CommitThreadAction.PollRing;
+                wakeupsForWork++;
             }
         }
     }
@@ -142,7 +153,7 @@ internal sealed class CommitThread(
     /// <summary>
     /// Sleeps until the thread is woken, or it is time to poll the ring or seal the WAL. The caller holds the lock.
     /// </summary>
-    private (bool HasTimedOut, bool WasAskedToCheckQueue) Sleep()
+    private WakeReason Sleep()
     {
         TimeSpan timeout = state.IsOnRing ? RingPollInterval : GetTimeUntilSeal();
         bool isShortWait = timeout != Timeout.InfiniteTimeSpan && timeout <= RingPollInterval;
@@ -152,7 +163,13 @@ internal sealed class CommitThread(
         // The state is already Awake only if another thread has asked this one to check the queue.
         bool wasAskedToCheckQueue = state.SleepState == CommitSleepState.Awake;
         state.SleepState = CommitSleepState.Awake;
-        return (HasTimedOut: !wasPulsed, wasAskedToCheckQueue);
+
+        if (!wasPulsed && state.IsOnRing)
+        {
+            return WakeReason.RingPollDue;
+        }
+
+        return wasAskedToCheckQueue ? WakeReason.AskedToCheckQueue : WakeReason.Other;
     }
 
     /// <summary>
@@ -255,34 +272,43 @@ internal sealed class CommitThread(
     }
 
     /// <summary>
-    /// Stands by while another thread (the notifier) resumes the submitters of the last batch, because it may write the
-    /// next batch itself. Each such round has a time limit. The caller holds the lock.
+    /// Stands by while another thread (the notifier) resumes the submitters of the last batch, because that thread may
+    /// then write the next batch itself. The caller holds the lock.
     /// </summary>
     private void WaitForNotifier()
     {
-        const long NoRound = -1;
         state.SleepState = CommitSleepState.Standby;
-
-        long watchedRound = NoRound;
-        long watchedSince = 0;
         while (MustStandBy())
         {
-            // The time limit starts again whenever a notifier makes progress.
-            if (HasNotifierProgressed(watchedRound))
-            {
-                watchedRound = state.Round.Number;
-                watchedSince = Stopwatch.GetTimestamp();
-            }
-
-            Monitor.Wait(state.SyncRoot, NotificationRound.MaxDuration);
-            if (IsRoundStuck(watchedRound, watchedSince))
-            {
-                // The new round does not wait for the submitters of the abandoned one.
-                state.Round.StartNextRound();
-            }
+            WaitForProgressOrAbandonRound();
         }
 
         state.SleepState = CommitSleepState.Awake;
+    }
+
+    /// <summary>
+    /// Waits while the notifier resumes the submitters of one batch, which is called a round. Their code may block, so
+    /// the wait has a time limit. The caller holds the lock, which is released during the wait.
+    /// </summary>
+    private void WaitForProgressOrAbandonRound()
+    {
+        long round = state.Round.Number;
+        long startedAt = Stopwatch.GetTimestamp();
+        do
+        {
+            Monitor.Wait(state.SyncRoot, NotificationRound.MaxDuration);
+            if (HasNotifierProgressed(round))
+            {
+                return;
+            }
+
+            if (Stopwatch.GetElapsedTime(startedAt) >= NotificationRound.MaxDuration)
+            {
+                // The slow notifier keeps running, but the next batch no longer waits for it.
+                state.Round.StartNextRound();
+                return;
+            }
+        } while (MustStandBy());
     }
 
     /// <summary>
@@ -301,9 +327,6 @@ internal sealed class CommitThread(
     /// <summary>Whether a notifier is writing, or the given notification round has been replaced by another.</summary>
     private bool HasNotifierProgressed(long round) =>
         state.Writer == CommitWriterKind.Notifier || state.Round.Number != round;
-
-    private bool IsRoundStuck(long round, long watchedSince) =>
-        !HasNotifierProgressed(round) && Stopwatch.GetElapsedTime(watchedSince) >= NotificationRound.MaxDuration;
 
     /// <summary>Rejects further transactions, and fails the waiters of those that have not become durable.</summary>
     private void FailPendingWaiters()

@@ -106,32 +106,34 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
     }
 
     /// <summary>
-    /// Handles a transaction in the first pass over the WAL. If the checkpoint includes it, only the data of its small
-    /// writes is loaded into memory. Otherwise the data files (segments) with its large writes are reserved.
+    /// Handles a transaction in the first pass over the WAL, which secures the data that the second pass depends on.
     /// </summary>
     private void ScanEntry(WalEntry entry, WalBatchLocation batch, LastBatchVerifier verifier)
     {
-        bool isInCheckpoint = entry.Sequence <= manifest.Sequence;
-        if (isInCheckpoint)
+        if (IsInCheckpoint(entry.Sequence))
         {
+            // The checkpoint may refer to small writes whose data is only in the WAL, so these are loaded into memory.
             StageWrites(WalRecord.Decode(entry, engine.StagedBlobPool));
             return;
         }
 
-        // The checkpoint does not know about this data, so replay could otherwise overwrite it.
-        List<Extent> bulk = [.. WalRecord.GetBulkExtents(entry.Record)];
-        foreach (Extent extent in bulk)
+        // Large writes go directly to data files. The checkpoint may consider those free, so they must be reserved.
+        List<Extent> largeWrites = [.. WalRecord.GetBulkExtents(entry.Record)];
+        foreach (Extent extent in largeWrites)
         {
             engine.Segments.RetainForReplay(extent.Slot);
         }
 
-        // A batch that began before the checkpoint was synced by then. A later one may lack its large writes.
-        bool mayBeIncomplete = batch.FirstSequence > manifest.Sequence;
-        if (mayBeIncomplete)
+        // A crash may have lost a batch's large writes. A batch is synced as a whole, so it is known to be complete if
+        // the checkpoint includes its first transaction.
+        bool isKnownComplete = IsInCheckpoint(batch.FirstSequence);
+        if (!isKnownComplete)
         {
-            verifier.AddTransaction(batch, bulk);
+            verifier.AddTransaction(batch, largeWrites);
         }
     }
+
+    private bool IsInCheckpoint(ulong sequence) => sequence <= manifest.Sequence;
 
     /// <summary>Performs the second pass over the WAL, which applies the transactions after the checkpoint.</summary>
     /// <param name="firstFile">The file that contains the first of these transactions.</param>

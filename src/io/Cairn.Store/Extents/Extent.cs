@@ -48,10 +48,22 @@ internal readonly struct Extent
             checksums.Length == 1 ? null : checksums
         ) { }
 
-    /// <summary>Creates an extent that is stored in a single unit.</summary>
+    /// <summary>Creates a stored extent that has a single checksum, which covers up to 4 KiB.</summary>
     public Extent(int offset, int length, int slot, int position, int skip, int storedLength, uint checksum)
         : this(offset, length, (ulong)slot, position, skip, storedLength, checksum, checksums: null) { }
 
+    /// <summary>
+    /// Sets all fields. To keep the struct small, an extent whose data is in a data file (stored) shares fields with
+    /// one whose data is still in memory (staged).
+    /// </summary>
+    /// <param name="offset">The start of the range in the object's chunk.</param>
+    /// <param name="length">The length of that range.</param>
+    /// <param name="slotOrSequence">The data file if stored, or the transaction if staged.</param>
+    /// <param name="position">The start of the first checksum unit in that file, or of the staged data.</param>
+    /// <param name="skipOrWrite">The unused bytes at that position if stored, or the write's index if staged.</param>
+    /// <param name="storedLength">The number of checksummed bytes if stored, 0 if staged, or -1 for a hole.</param>
+    /// <param name="checksumOrIndex">The only checksum, or the index of the first one in the array.</param>
+    /// <param name="checksums">The checksums, one for each 4 KiB unit, or null if no array is needed.</param>
     private Extent(
         int offset,
         int length,

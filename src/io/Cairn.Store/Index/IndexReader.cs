@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Cairn.Store.Engine;
 
 namespace Cairn.Store.Index;
@@ -90,10 +89,18 @@ internal sealed class IndexReader(EngineContext engine)
     {
         using (engine.StoreLock.Enter())
         {
-            Probe(ref pages, isBlocking: false, scan, StepScan, keepsPages: true);
+            ThrowIfFailedOrClosed();
+            PageSet stepPages = pages ?? TakeSparePageSet();
+            try
+            {
+                RunWithPages(stepPages, isBlocking: false, scan, StepScan);
+                return stepPages;
+            }
+            finally
+            {
+                RecordProbe(isMiss: false); // The pages that a scan lacks do not count as misses.
+            }
         }
-
-        return pages ?? throw new UnreachableException("a probe that keeps its pages has returned none");
     }
 
     /// <inheritdoc cref="IndexStore.FindWindowStart(byte[], int)"/>
@@ -134,35 +141,58 @@ internal sealed class IndexReader(EngineContext engine)
     }
 
     /// <summary>
-    /// Runs a query once, and collects the pages that it lacks in <paramref name="pages"/>. If it lacks any, its result
-    /// must be discarded. The caller holds the lock.
+    /// Runs a query once. If it lacks index pages, its result must be discarded, and the caller reads them and probes
+    /// again. The caller holds the lock.
     /// </summary>
     /// <param name="pages">
-    /// The pages read so far, or null. It is null afterwards if none is missing, unless they are kept.
+    /// Pass null at first. Afterward it is null if no page is missing, and otherwise the set to read and pass again.
     /// </param>
     /// <param name="isBlocking">Whether missing pages are read immediately, under the lock.</param>
     /// <param name="state">The argument of the query.</param>
     /// <param name="query">The query.</param>
-    /// <param name="keepsPages">
-    /// Whether the caller keeps the pages even if none is missing, as a scan does for its next step. Its misses do not
-    /// count toward <see cref="HasMissedRecently"/>.
-    /// </param>
     private TResult Probe<TState, TResult>(
         ref PageSet? pages,
         bool isBlocking,
         TState state,
-        Func<TState, TResult> query,
-        bool keepsPages = false
+        Func<TState, TResult> query
     )
     {
         ThrowIfFailedOrClosed();
-        IndexStore index = engine.Index;
-
-        // While the index has this page set, it looks for pages there, and notes there which are missing.
         PageSet probePages = pages ?? TakeSparePageSet();
-        long readsBefore = probePages.Reads;
-        index.Probe = probePages;
-        probePages.IsBlocking = isBlocking;
+        try
+        {
+            return RunWithPages(probePages, isBlocking, state, query);
+        }
+        finally
+        {
+            RecordProbe(isMiss: probePages.HasMissing);
+            if (probePages.HasMissing)
+            {
+                pages = probePages;
+            }
+            else
+            {
+                KeepAsSpare(probePages);
+                pages = null;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Runs a query while the index has a page set attached. The index looks for uncached pages in that set, and notes
+    /// there which ones are missing. The caller holds the lock.
+    /// </summary>
+    private TResult RunWithPages<TState, TResult>(
+        PageSet pages,
+        bool isBlocking,
+        TState state,
+        Func<TState, TResult> query
+    )
+    {
+        IndexStore index = engine.Index;
+        long readsBefore = pages.Reads;
+        index.Probe = pages;
+        pages.IsBlocking = isBlocking;
         try
         {
             return query(state);
@@ -174,8 +204,7 @@ internal sealed class IndexReader(EngineContext engine)
         finally
         {
             index.Probe = null;
-            Reads += probePages.Reads - readsBefore;
-            pages = FinishProbe(probePages, keepsPages);
+            Reads += pages.Reads - readsBefore;
         }
     }
 
@@ -186,20 +215,6 @@ internal sealed class IndexReader(EngineContext engine)
         {
             throw new StoreFailedException("the store is closed");
         }
-    }
-
-    /// <summary>Records whether a probe has missed, and recycles its page set unless the caller needs it.</summary>
-    /// <returns>The page set if the caller will probe again; otherwise null.</returns>
-    private PageSet? FinishProbe(PageSet pages, bool keepsPages)
-    {
-        RecordProbe(isMiss: pages.HasMissing && !keepsPages);
-        if (pages.HasMissing || keepsPages)
-        {
-            return pages;
-        }
-
-        KeepAsSpare(pages);
-        return null;
     }
 
     /// <summary>Updates <see cref="HasMissedRecently"/> after a probe.</summary>

@@ -305,9 +305,11 @@ internal sealed class IndexStore : IDisposable
     }
 
     /// <summary>
-    /// Looks up a key in one run. Its Bloom filter usually rules an absent key out without reading the leaf. A deleted
-    /// key is found with an empty value.
+    /// Looks up a key in one sorted run of tables. A Bloom filter usually rules an absent key out without reading the
+    /// leaf page. A deleted key is found with an empty value.
     /// </summary>
+    /// <param name="skipsFilter">Whether the key is probably here, so that the filter would not save a read.</param>
+    /// <returns>A NotLoaded result if that page must first be read from the disk, and the search repeated.</returns>
     private RunSearchResult SearchRun(
         IndexRun run,
         ReadOnlySpan<byte> key,

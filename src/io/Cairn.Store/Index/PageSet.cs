@@ -30,7 +30,7 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
     /// <summary>
     /// Gets the checksum-verified payload of the block that starts at a page. The payload is valid until the next call.
-    /// A block that has not been read is requested, and a blocking set reads it at once.
+    /// A missing block is requested. It is read at once if <see cref="IsBlocking"/> is set, and otherwise later.
     /// </summary>
     /// <param name="readPages">The number of pages to read if the block is missing.</param>
     /// <returns>False if the block has been requested, but not read yet.</returns>
@@ -40,34 +40,61 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         payload = default;
         PageRange range = Find(table.Id, page) ?? Add(table, page, readPages, IsDirect);
 
-        // The loop repeats if the block had to be requested again, and that new range has already been read.
+        // An unusable block is requested again. If that request is read at once, the loop checks its result too.
         while (range.IsRead)
         {
             range.IsUsed = true;
-
-            ReadOnlySpan<byte> bytes = range.GetBytesFrom(page);
-            int blockPages = range.Error is null ? BlockFrame.ReadPageCount(bytes, table, page) : 0;
-            bool hasValidHeader = blockPages > 0;
-            int blockBytes = blockPages * BlockFrame.PageBytes;
-            bool isCutOff = blockBytes > bytes.Length;
-            if (isCutOff)
+            switch (VerifyBlock(range, table, page, out int blockPages, out payload))
             {
-                range = RequestWholeBlock(range, table, page, blockPages, readPages);
-                continue;
+                case BlockState.Intact:
+                    return true;
+                case BlockState.CutOff:
+                    range = RequestWholeBlock(range, table, page, blockPages, readPages);
+                    break;
+                case BlockState.Damaged:
+                    range = RequestDirectRetryOrThrow(range, table, page);
+                    break;
             }
-
-            // The payload is also empty if its checksum does not match.
-            payload = hasValidHeader ? BlockFrame.Open(bytes[..blockBytes]) : default;
-            bool isIntact = !payload.IsEmpty;
-            if (isIntact)
-            {
-                return true;
-            }
-
-            range = RequestDirectRetryOrThrow(range, table, page);
         }
 
         return false;
+    }
+
+    /// <summary>Checks the block that starts at a page, in a range of pages that has been read.</summary>
+    /// <param name="blockPages">The length of the block, unless it is damaged.</param>
+    /// <param name="payload">The content of the block, if it is intact.</param>
+    private static BlockState VerifyBlock(
+        PageRange range,
+        IndexTable table,
+        int page,
+        out int blockPages,
+        out ReadOnlySpan<byte> payload
+    )
+    {
+        blockPages = 0;
+        payload = default;
+        ReadOnlySpan<byte> bytes = range.GetBytesFrom(page);
+        if (range.Error is not null)
+        {
+            return BlockState.Damaged;
+        }
+
+        blockPages = BlockFrame.ReadPageCount(bytes, table, page);
+        bool hasValidHeader = blockPages > 0;
+        if (!hasValidHeader)
+        {
+            return BlockState.Damaged;
+        }
+
+        int blockBytes = blockPages * BlockFrame.PageBytes;
+        if (blockBytes > bytes.Length)
+        {
+            return BlockState.CutOff;
+        }
+
+        payload = BlockFrame.Open(bytes[..blockBytes]);
+        bool hasValidChecksum = !payload.IsEmpty;
+        return hasValidChecksum ? BlockState.Intact : BlockState.Damaged;
     }
 
     /// <summary>Requests a block again in full, because it continues beyond the pages that were read.</summary>
@@ -254,6 +281,17 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         }
 
         _ranges.RemoveAll(predicate);
+    }
+
+    private enum BlockState
+    {
+        Intact,
+
+        /// <summary>The block continues beyond the pages that were read.</summary>
+        CutOff,
+
+        /// <summary>The read has failed, or the header or the checksum is wrong.</summary>
+        Damaged,
     }
 
     /// <summary>Consecutive pages of a table that are read with one request.</summary>

@@ -38,10 +38,9 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     public bool HasWork => engine.Catalog.DefragmentationCredit >= MinCredit;
 
     /// <summary>
-    /// Examines the next chunks, and rewrites at most one group of them that is scattered on the disk. The bytes that
-    /// this reads are subtracted from the credit, a budget that small overwrites earn.
+    /// Does one step of defragmentation, and pays for it from the credit, a budget that small overwrites earn.
     /// </summary>
-    /// <returns>False if there was no credit to begin with, or there is no space for the data.</returns>
+    /// <returns>Whether the step has succeeded, which takes both credit and free space.</returns>
     public bool RunStep()
     {
         if (!HasWork)
@@ -49,23 +48,41 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             return false;
         }
 
-        RecordStartOfPass();
-        ChunkId? scatteredGroup = AdvanceToScatteredGroup(out long bytesRead, out bool isEndOfPass);
-        bool hasSpace = RewriteOrFlush(scatteredGroup, ref bytesRead);
-        ChargeCredit(cost: bytesRead, isEndOfPass);
+        bool hasSpace = TryRewriteNextGroupAndCharge();
         if (!hasSpace)
         {
             return false;
         }
 
-        // Without credit, no further step follows that would write the data that the mover has buffered.
-        bool isLastStep = !HasWork;
-        if (isLastStep)
+        // If this step has used up the credit, no later step will write the data that the mover has buffered.
+        if (!HasWork)
         {
             return mover.Flush();
         }
 
         return true;
+    }
+
+    /// <summary>
+    /// Examines the next chunks, and rewrites at most one group of them that is scattered on the disk. The bytes that
+    /// this reads are subtracted from the credit.
+    /// </summary>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool TryRewriteNextGroupAndCharge()
+    {
+        RecordStartOfPass();
+        SearchResult search = AdvanceToScatteredGroup();
+        if (search.ScatteredGroup is null)
+        {
+            // Nothing needs rewriting, but the mover may still have buffered data to write.
+            bool hasSpace = mover.Flush();
+            ChargeCredit(search.BytesRead, search.IsEndOfPass);
+            return hasSpace;
+        }
+
+        RewriteResult rewrite = Rewrite(search.ScatteredGroup.Value);
+        ChargeCredit(search.BytesRead + rewrite.BytesRead, search.IsEndOfPass);
+        return rewrite.HasSpace;
     }
 
     /// <summary>
@@ -79,18 +96,6 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         {
             _sequenceAtStartOfPass = engine.Sequence;
         }
-    }
-
-    /// <summary>Rewrites the group, or without one, only writes the data that the mover may still hold.</summary>
-    /// <returns>False if there is no space for the data.</returns>
-    private bool RewriteOrFlush(ChunkId? scatteredGroup, ref long bytesRead)
-    {
-        if (scatteredGroup is null)
-        {
-            return mover.Flush();
-        }
-
-        return Rewrite(scatteredGroup.Value, ref bytesRead);
     }
 
     /// <summary>Subtracts the cost of a step, in bytes, from the credit.</summary>
@@ -112,8 +117,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     }
 
     /// <summary>Examines the next chunks, and advances <see cref="_nextChunk"/> past them.</summary>
-    /// <returns>The first chunk of a group that is worth rewriting, or null if the step has found none.</returns>
-    private ChunkId? AdvanceToScatteredGroup(out long bytesRead, out bool isEndOfPass)
+    private SearchResult AdvanceToScatteredGroup()
     {
         GroupSearch search = new(engine.Catalog, _nextChunk);
         byte[] firstKey = _key.Chunk(_nextChunk).ToArray();
@@ -121,10 +125,9 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         IndexScan scan = new(firstKey, keyAfterAllChunks, search.Visit);
         engine.IndexReader.Scan(scan);
 
-        bytesRead = search.BytesRead;
-        isEndOfPass = scan.IsAtEnd;
-        _nextChunk = GetNextStart(search, isEndOfPass);
-        return search.IsScattered ? search.Group : null;
+        _nextChunk = GetNextStart(search, scan.IsAtEnd);
+        ChunkId? scatteredGroup = search.IsScattered ? search.Group : null;
+        return new SearchResult(scatteredGroup, search.BytesRead, IsEndOfPass: scan.IsAtEnd);
     }
 
     private static ChunkId GetNextStart(GroupSearch search, bool isEndOfPass)
@@ -147,21 +150,22 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
 
     /// <summary>Reads the stored data of a group of chunks, and writes it again in the order of the object.</summary>
     /// <param name="firstChunk">The first chunk of the group.</param>
-    /// <param name="bytesRead">Is increased by the number of bytes that are read.</param>
-    /// <returns>False if there is no space for the data.</returns>
-    private bool Rewrite(ChunkId firstChunk, ref long bytesRead)
+    private RewriteResult Rewrite(ChunkId firstChunk)
     {
         // Pinning keeps the old locations from being reused until the move is complete.
         List<ExtentRun> adjacentRuns = [];
         List<ExtentRead> reads = PinExtents(firstChunk, adjacentRuns);
+        int bytesRead = 0;
         try
         {
-            bytesRead += ReadGroup(firstChunk, reads);
-            return TryWriteRuns(adjacentRuns);
+            bytesRead = ReadGroup(firstChunk, reads);
+            bool hasSpace = TryWriteRuns(adjacentRuns);
+            return new RewriteResult(bytesRead, hasSpace);
         }
         catch (ObjectCorruptException)
         {
-            return true; // The corrupt data is left in place for a scrub to find.
+            // The corrupt data is left in place for a scrub to find.
+            return new RewriteResult(bytesRead, HasSpace: true);
         }
         finally
         {
@@ -287,6 +291,12 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         }
     }
 
+    /// <param name="ScatteredGroup">The first chunk of a group that is worth rewriting, if one was found.</param>
+    private readonly record struct SearchResult(ChunkId? ScatteredGroup, long BytesRead, bool IsEndOfPass);
+
+    /// <param name="HasSpace">False if there was no space for the data.</param>
+    private readonly record struct RewriteResult(int BytesRead, bool HasSpace);
+
     /// <summary>Extents that are adjacent in a chunk, and the offset of the first one in the group.</summary>
     private readonly record struct ExtentRun(ChunkId Chunk, List<Extent> Extents, int GroupOffset)
     {
@@ -320,31 +330,25 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         public long BytesRead { get; private set; }
 
         /// <summary>
-        /// Adds the disk seeks that reading one chunk takes to those of its group of consecutive chunks. The scan stops
-        /// at a group that has too many.
+        /// Visits the record of one chunk, in a search for a group of consecutive chunks that is scattered on the disk.
         /// </summary>
-        /// <returns>Whether the scan should continue.</returns>
+        /// <returns>False to stop, because the current group is scattered or enough chunks have been seen.</returns>
         public bool Visit(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
             ChunkId id = ReadChunkId(key);
             ChunkId group = GetFirstChunkOfGroup(id);
-
-            // Each group is counted separately, and a step that finds nothing ends only between two groups.
             if (group != Group)
             {
                 StartGroup(group);
+
+                // The limit never interrupts a group. The next search resumes at the one that was just started.
                 if (_chunksVisited >= ChunksPerStep)
                 {
                     return false;
                 }
             }
 
-            _chunksVisited++;
-            BytesRead += key.Length + value.Length;
-
-            // A cached chunk may be newer than its record.
-            Chunk chunk = catalog.FindCached(id) ?? ChunkCodec.Decode(id, value);
-            CountSeeks(chunk);
+            AddChunkToGroup(id, key, value);
             return !IsScattered;
         }
 
@@ -367,6 +371,16 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             Group = firstChunk;
             _seeks = 0;
             _previousEnd = ExtentEnd.None;
+        }
+
+        private void AddChunkToGroup(ChunkId id, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        {
+            _chunksVisited++;
+            BytesRead += key.Length + value.Length;
+
+            // A cached chunk may be newer than its record.
+            Chunk chunk = catalog.FindCached(id) ?? ChunkCodec.Decode(id, value);
+            CountSeeks(chunk);
         }
 
         /// <summary>Counts the extents that continue the previous one in the object, but not on the disk.</summary>

@@ -33,8 +33,6 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     /// <summary>The current run of adjacent writes in the chunk.</summary>
     private readonly List<StagedBlob> _runWrites = [];
 
-    /// <summary>The number of bytes collected since the last flush.</summary>
-    private int _bytesInBatch;
     private bool _isUrgent;
 
     public long BytesWritten => _mover.BytesWritten;
@@ -91,16 +89,22 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     private void CollectBatch(ulong sequence)
     {
         _collectedChunks.Clear();
-        _bytesInBatch = 0;
 
         StagedBlob? lastCollected = null;
-        bool hasMore = true;
-        while (hasMore)
+        int bytesInBatch = 0;
+        while (bytesInBatch < BytesPerBatch)
         {
             YieldToWaiters();
             lock (engine.StoreLock)
             {
-                hasMore = CollectNextWrites(sequence, ref lastCollected);
+                CollectedWrites writes = CollectNextWrites(lastCollected, sequence);
+                if (writes.EndsBatch)
+                {
+                    return;
+                }
+
+                lastCollected = writes.Last;
+                bytesInBatch += writes.Bytes;
             }
         }
     }
@@ -109,36 +113,27 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     /// Adds staged writes to the current batch, oldest first. The caller holds the store's lock, so this returns after
     /// a limited number of bytes to let other threads have it.
     /// </summary>
+    /// <param name="lastCollected">The write to continue after, or null to start with the oldest.</param>
     /// <param name="lastSequence">The last transaction whose writes must be destaged.</param>
-    /// <param name="lastCollected">The last write that has been collected, or null to start with the oldest.</param>
-    /// <returns>True if the caller should call this again, and false if the batch is complete.</returns>
-    private bool CollectNextWrites(ulong lastSequence, ref StagedBlob? lastCollected)
+    private CollectedWrites CollectNextWrites(StagedBlob? lastCollected, ulong lastSequence)
     {
-        int bytesUnderThisLock = 0;
-        while (true)
+        int bytes = 0;
+        StagedBlob? next = ClaimNextWrite(lastCollected, lastSequence);
+        while (next is not null && bytes < BytesPerLock)
         {
-            StagedBlob? next = ClaimNextWrite(lastCollected, lastSequence);
-            if (next is null)
+            bool fitsInBuffer = TryCollectWrite(next, ref bytes);
+            if (!fitsInBuffer)
             {
-                return false;
-            }
-
-            if (bytesUnderThisLock >= BytesPerLock)
-            {
-                _bytesInBatch += bytesUnderThisLock;
-                bool hasRoomInBatch = _bytesInBatch < BytesPerBatch;
-                return hasRoomInBatch;
-            }
-
-            // The batch is also complete when the mover's buffer is full.
-            if (!TryCollectWrite(next, ref bytesUnderThisLock))
-            {
-                return false;
+                return new CollectedWrites(lastCollected, bytes, EndsBatch: true);
             }
 
             engine.Catalog.TrimCache();
             lastCollected = next;
+            next = ClaimNextWrite(lastCollected, lastSequence);
         }
+
+        // A write that was claimed but not collected is simply claimed again later.
+        return new CollectedWrites(lastCollected, bytes, EndsBatch: next is null);
     }
 
     /// <summary>
@@ -355,4 +350,9 @@ internal sealed class Destager(EngineContext engine) : IDisposable
 
         return true;
     }
+
+    /// <summary>What was collected during one acquisition of the lock.</summary>
+    /// <param name="Last">The last write in the batch so far.</param>
+    /// <param name="EndsBatch">Whether no write is left, or the mover's buffer is full.</param>
+    private readonly record struct CollectedWrites(StagedBlob? Last, int Bytes, bool EndsBatch);
 }

@@ -170,14 +170,13 @@ internal sealed class GarbageCollector(EngineContext engine)
     /// </summary>
     private IEnumerable<bool> DeleteRecords(Garbage garbage)
     {
-        RecordKind kind = garbage.Kind switch
-        {
-            GarbageKind.Omap => RecordKind.Omap,
-            GarbageKind.OmapHistory => RecordKind.OmapHistory,
-            _ => RecordKind.Usage,
-        };
+        RecordKind kind = GetRecordKind(garbage.Kind);
+
+        // Each run of the scan adds the keys of the next batch to this list.
         List<byte[]> batchKeys = [];
         IndexScan scan = CreateBatchScan(kind, garbage.Id, batchKeys);
+
+        // Whether a clone sees an old value depends on the entry before it, which may be in the previous batch.
         HistoryEntry lastExamined = new(Name: "", Generation: 0);
         while (!scan.IsAtEnd)
         {
@@ -190,6 +189,14 @@ internal sealed class GarbageCollector(EngineContext engine)
             batchKeys.Clear();
         }
     }
+
+    private static RecordKind GetRecordKind(GarbageKind kind) =>
+        kind switch
+        {
+            GarbageKind.Omap => RecordKind.Omap,
+            GarbageKind.OmapHistory => RecordKind.OmapHistory,
+            _ => RecordKind.Usage,
+        };
 
     /// <summary>Creates a scan that adds the keys under an ID to a list, and pauses when a batch is full.</summary>
     private IndexScan CreateBatchScan(RecordKind kind, ulong id, List<byte[]> batchKeys)

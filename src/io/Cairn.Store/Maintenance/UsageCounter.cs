@@ -22,7 +22,10 @@ internal sealed class UsageCounter(EngineContext engine)
 
     public bool HasWork => Catalog.Usage.HasWork;
 
-    /// <summary>Does one step for the collection that has waited longest.</summary>
+    /// <summary>
+    /// Does one step for the collection that has waited longest. The step moves usage changes from memory to the index
+    /// if there are many, and otherwise counts the next batch of objects.
+    /// </summary>
     public void RunStep()
     {
         Collection? collection;
@@ -46,13 +49,17 @@ internal sealed class UsageCounter(EngineContext engine)
         Commit(collection, batch);
     }
 
-    /// <summary>Reads the sizes of the next objects that the counts do not cover. They may change meanwhile.</summary>
+    /// <summary>
+    /// Reads the sizes of the next objects that have not been counted, in the order of their sort hashes. Writes
+    /// continue meanwhile, and <see cref="Commit"/> discards the sizes that they may have changed.
+    /// </summary>
     internal Batch ReadNextBatch(Collection collection)
     {
         CollectionUsage usage;
         KeyspaceLister lister;
         lock (engine.StoreLock)
         {
+            // Only the writes from now on can make this batch stale.
             usage = collection.Usage;
             usage.LowestUncountedChange = CollectionUsage.EndOfHashes;
             lister = new(Catalog, engine.IndexReader.Scan, collection.Pg.Pool, collection.Keyspaces.List())
@@ -61,25 +68,26 @@ internal sealed class UsageCounter(EngineContext engine)
             };
         }
 
-        Batch batch = new(usage);
         if (usage.IsComplete)
         {
-            return batch;
+            return new Batch(usage, Versions: [], CollectionUsage.EndOfHashes);
         }
 
-        // Reversing the bits of a sort hash gives the hash.
-        uint firstHash = ObjectId.GetSortHash((uint)usage.CountedUpTo);
-        ObjectId cursor = ObjectId.CreateCursorBefore(collection.Pg.Pool, firstHash);
-        foreach (ObjectId head in ListHeads(lister, cursor, batch))
+        ObjectId cursor = CreateCursorBefore(collection.Pg.Pool, (uint)usage.CountedUpTo);
+        HeadPage page = ListHeads(lister, cursor);
+        List<ObjectBytes> versions = [];
+        foreach (ObjectId head in page.Heads)
         {
-            if (!TryReadVersions(collection, head, batch))
+            if (!TryReadVersions(collection, head, out List<ObjectBytes> versionsOfHead))
             {
-                batch.End = head.SortHash;
-                break;
+                // The object is changing, so it is left to the next batch.
+                return new Batch(usage, versions, End: head.SortHash);
             }
+
+            versions.AddRange(versionsOfHead);
         }
 
-        return batch;
+        return new Batch(usage, versions, page.End);
     }
 
     /// <summary>Adds a batch to the counts, up to the first object that has changed since it was begun.</summary>
@@ -90,7 +98,7 @@ internal sealed class UsageCounter(EngineContext engine)
             // If the collection has been split or removed meanwhile, its former counts are no longer used.
             CollectionUsage usage = batch.Usage;
             usage.CountedUpTo = Math.Min(batch.End, usage.LowestUncountedChange);
-            foreach (ObjectBytes version in batch.Versions.Where(v => v.Id.SortHash < usage.CountedUpTo))
+            foreach (ObjectBytes version in batch.Versions.Where(v => usage.HasCounted(v.Id)))
             {
                 usage.Add(version.Id.Namespace, version.Id.Snapshot, version.Bytes);
             }
@@ -100,31 +108,38 @@ internal sealed class UsageCounter(EngineContext engine)
         }
     }
 
-    /// <summary>Lists the heads of a batch, and sets its end. Heads with the same hash stay together.</summary>
-    private static List<ObjectId> ListHeads(KeyspaceLister lister, ObjectId cursor, Batch batch)
+    private static ObjectId CreateCursorBefore(long pool, uint sortHash)
+    {
+        // A sort hash is a hash with its bits reversed, so reversing them again gives the hash.
+        uint hash = ObjectId.GetSortHash(sortHash);
+        return ObjectId.CreateCursorBefore(pool, hash);
+    }
+
+    /// <summary>Lists the heads of a batch. Heads with the same hash stay together.</summary>
+    private static HeadPage ListHeads(KeyspaceLister lister, ObjectId cursor)
     {
         for (int max = ObjectsPerStep; ; max *= 2)
         {
             List<ObjectId> heads = lister.ListHeads(cursor, max).ConvertAll(static head => head.Id);
             if (heads.Count < max)
             {
-                return heads;
+                return new HeadPage(heads, CollectionUsage.EndOfHashes);
             }
 
             // More heads may have the last hash, so that one is left to the next batch.
             uint lastHash = heads[^1].SortHash;
             if (heads[0].SortHash != lastHash)
             {
-                batch.End = lastHash;
-                return heads.FindAll(head => head.SortHash != lastHash);
+                return new HeadPage(heads.FindAll(head => head.SortHash != lastHash), End: lastHash);
             }
         }
     }
 
     /// <summary>Reads the sizes of a head and its clones, and holds the lock for only one of them at a time.</summary>
     /// <returns>False if one of them has been removed meanwhile.</returns>
-    private bool TryReadVersions(Collection collection, ObjectId head, Batch batch)
+    private bool TryReadVersions(Collection collection, ObjectId head, out List<ObjectBytes> versions)
     {
+        versions = [];
         ObjectId? next = head;
         while (next is not null)
         {
@@ -141,7 +156,7 @@ internal sealed class UsageCounter(EngineContext engine)
                 return false;
             }
 
-            batch.Versions.Add(version);
+            versions.Add(version);
             next = version.Older;
         }
 
@@ -164,14 +179,11 @@ internal sealed class UsageCounter(EngineContext engine)
     internal sealed record ObjectBytes(ObjectId Id, long Bytes, ObjectId? Older);
 
     /// <summary>What one step has read.</summary>
-    /// <param name="usage">The counts that the step continues.</param>
-    internal sealed class Batch(CollectionUsage usage)
-    {
-        public CollectionUsage Usage => usage;
+    /// <param name="Usage">The counts that the step continues.</param>
+    /// <param name="Versions">The heads and clones that have been read.</param>
+    /// <param name="End">The sort hash below which all objects have been read.</param>
+    internal sealed record Batch(CollectionUsage Usage, List<ObjectBytes> Versions, ulong End);
 
-        public List<ObjectBytes> Versions { get; } = [];
-
-        /// <summary>The sort hash below which all objects have been read.</summary>
-        public ulong End { get; set; } = CollectionUsage.EndOfHashes;
-    }
+    /// <summary>All heads from a cursor up to a sort hash, which is exclusive.</summary>
+    private sealed record HeadPage(List<ObjectId> Heads, ulong End);
 }

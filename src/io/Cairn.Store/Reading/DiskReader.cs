@@ -314,8 +314,9 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     }
 
     /// <summary>
-    /// Returns the longest run from a piece that can be read directly into the result, because its blocks have the same
-    /// layout there as on disk. The caller has checked the first piece with <see cref="CanReadIntoResult"/>.
+    /// Returns the longest run of pieces (the extents of a read) that one I/O can read directly into the result. They
+    /// must follow each other on disk, and be as far apart in the result as they are on disk. The caller has checked
+    /// the run's first piece with <see cref="CanReadIntoResult"/>.
     /// </summary>
     private static Run FindZeroCopyRun(
         IReadOnlyList<ExtentRead> pieces,

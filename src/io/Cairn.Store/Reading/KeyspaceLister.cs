@@ -143,23 +143,31 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
     {
         var visitor = new NamespaceVisitor(this, pool, range, max, isSkipped, found);
         IndexScan records = _key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(visitor.Visit);
+
+        // If the previous page of the listing ended in an earlier range, this range is read from its start.
         if (after is not null && after.SortHash >= range.First)
         {
             records.From = GetResumeKey(range.Keyspace, after, isSkipped);
         }
 
-        // The visitor stops the scan inside a large skipped group, so that this loop can jump to the end of the group.
+        // The visitor adds the objects to the list. It interrupts the scan when that is full, or to jump over a group.
         while (found.Count < max && !records.IsAtEnd)
         {
-            if (visitor.SkippedGroup is not null)
-            {
-                records.From = GetGroupEnd(range.Keyspace, visitor.SkippedGroup);
-                visitor.SkippedGroup = null;
-            }
-
-            records.IsDone = false; // This resumes the stopped scan.
-            scan(records);
+            ContinueScan(records, range.Keyspace, visitor);
         }
+    }
+
+    /// <summary>Runs a scan until it stops. If it last stopped in a skipped group, it jumps past that group.</summary>
+    private void ContinueScan(IndexScan records, ulong keyspace, NamespaceVisitor visitor)
+    {
+        if (visitor.SkippedGroup is not null)
+        {
+            records.From = GetGroupEnd(keyspace, visitor.SkippedGroup);
+            visitor.SkippedGroup = null;
+        }
+
+        records.IsDone = false; // This resumes a stopped scan.
+        scan(records);
     }
 
     /// <summary>Returns the key after the last listed object, or after its whole group if that is skipped.</summary>

@@ -63,8 +63,7 @@ internal sealed class ObjectReader
         bool isForSend = mode == CacheMode.RandomForSend;
         CacheMode cacheMode = isForSend ? CacheMode.Random : mode;
 
-        PendingRead read;
-        Task? readaheadToAwait = null;
+        StartedRead read;
         using (_engine.StoreLock.Enter())
         {
             Onode? onode = FindObject(pg, id, offset, length);
@@ -73,50 +72,63 @@ internal sealed class ObjectReader
                 return ValueTask.FromResult<StoreBuffer?>(null);
             }
 
-            int count = (int)Math.Min((ulong)length, onode.GetBytesAfter(offset));
-            (StoreBuffer buffer, Memory<byte> memory) = RentBuffer(count);
-
-            // A read belongs to a stream if it continues the previous read of the object. Only a stream is read ahead.
-            ReadaheadState? stream = TrackStream(onode, offset, count, cacheMode, isRetry);
-            if (stream is not null)
-            {
-                cacheMode = CacheMode.Sequential;
-            }
-
-            List<ExtentRead>? fromDisk = _memory.CopyFromMemory(onode, offset, memory.Span[..count], cacheMode);
-            if (stream is not null)
-            {
-                bool mayWait = fromDisk is not null && !isRetry;
-                readaheadToAwait = ContinueReadahead(onode, stream, offset, count, mayWait);
-            }
-
-            _engine.Catalog.TrimCache();
-
-            // If all data was in memory, the read is complete.
-            if (fromDisk is null)
-            {
-                return new ValueTask<StoreBuffer?>(buffer);
-            }
-
-            _engine.WasReadFromDisk = true;
-
-            // The segments must not be reused while they are read without the lock. A retry looks up its pieces again.
-            if (readaheadToAwait is null)
-            {
-                DiskReadTracker.PinSegments(fromDisk);
-            }
-
-            read = new PendingRead(onode, buffer, memory, count, fromDisk);
+            read = StartRead(onode, offset, length, cacheMode, isRetry);
         }
 
-        if (readaheadToAwait is not null)
+        if (read.Next == NextStep.ReturnBuffer)
+        {
+            return new ValueTask<StoreBuffer?>(read.Buffer);
+        }
+
+        if (read.Next == NextStep.AwaitReadahead)
         {
             // The retry starts over with a new buffer.
             read.Buffer.Dispose();
-            return ReadAfterReadaheadAsync(readaheadToAwait, pg, id, offset, length, cacheMode);
+            return ReadAfterReadaheadAsync(read.Readahead!, pg, id, offset, length, read.Mode);
         }
 
-        return _stored.FinishRead(read, cacheMode, isForSend);
+        return _stored.FinishRead(read.DiskRead, read.Mode, isForSend);
+    }
+
+    /// <summary>
+    /// Copies the data that is in memory to a new buffer, and decides how the read gets the rest. The caller holds the
+    /// lock, and owns the buffer afterward.
+    /// </summary>
+    /// <param name="isRetry">Whether the read has already waited for a readahead, which it does at most once.</param>
+    private StartedRead StartRead(Onode onode, ulong offset, int length, CacheMode requestedMode, bool isRetry)
+    {
+        int count = (int)Math.Min((ulong)length, onode.GetBytesAfter(offset));
+        (StoreBuffer buffer, Memory<byte> memory) = RentBuffer(count);
+
+        // A read belongs to a stream if it continues the previous read of the object. Only a stream is read ahead.
+        ReadaheadState? stream = TrackStream(onode, offset, count, requestedMode, isRetry);
+        CacheMode mode = stream is null ? requestedMode : CacheMode.Sequential;
+
+        List<ExtentRead>? missingPieces = _memory.CopyFromMemory(onode, offset, memory.Span[..count], mode);
+        Task? readaheadToAwait = null;
+        if (stream is not null)
+        {
+            bool mayWait = missingPieces is not null && !isRetry;
+            readaheadToAwait = ContinueReadahead(onode, stream, offset, count, mayWait);
+        }
+
+        _engine.Catalog.TrimCache();
+
+        if (missingPieces is null)
+        {
+            return new StartedRead(NextStep.ReturnBuffer, buffer, mode);
+        }
+
+        _engine.WasReadFromDisk = true;
+        if (readaheadToAwait is not null)
+        {
+            return new StartedRead(NextStep.AwaitReadahead, buffer, mode, Readahead: readaheadToAwait);
+        }
+
+        // The segments (data files) must not be reused while they are read without the lock.
+        DiskReadTracker.PinSegments(missingPieces);
+        PendingRead diskRead = new(onode, buffer, memory, count, missingPieces);
+        return new StartedRead(NextStep.ReadDisk, buffer, mode, DiskRead: diskRead);
     }
 
     /// <summary>Starts the next readahead of a sequential stream if one is needed. The caller holds the lock.</summary>
@@ -199,4 +211,23 @@ internal sealed class ObjectReader
         var buffer = new StoreBuffer(array, start, count, _engine.ReadBufferPool.Return);
         return (buffer, array.AsMemory(start, array.Length - IBlockFile.BlockSize));
     }
+
+    /// <summary>What a read does after it has released the lock.</summary>
+    private enum NextStep
+    {
+        ReturnBuffer,
+        AwaitReadahead,
+        ReadDisk,
+    }
+
+    /// <summary>A read whose buffer has the data that was in memory.</summary>
+    /// <param name="Readahead">Set only for <see cref="NextStep.AwaitReadahead"/>.</param>
+    /// <param name="DiskRead">Set only for <see cref="NextStep.ReadDisk"/>.</param>
+    private readonly record struct StartedRead(
+        NextStep Next,
+        StoreBuffer Buffer,
+        CacheMode Mode,
+        Task? Readahead = null,
+        PendingRead DiskRead = default
+    );
 }

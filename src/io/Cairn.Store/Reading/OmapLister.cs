@@ -52,8 +52,13 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         return found;
     }
 
-    /// <summary>Returns the lowest key after the last of the entries.</summary>
-    private static string GetKeyAfter(List<KeyValuePair<string, byte[]?>> entries) => entries[^1].Key + '\0';
+    /// <summary>Returns the lowest key that a read has not covered, or null if it did not reach its limit.</summary>
+    private static string? FindCutoff(List<KeyValuePair<string, byte[]?>> entries, int limit) =>
+        entries.Count == limit ? entries[^1].Key + '\0' : null;
+
+    /// <returns>Null if the record is an old value which says that the key did not exist.</returns>
+    private static byte[]? DecodeValue(ReadOnlySpan<byte> record) =>
+        record.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(record);
 
     /// <summary>
     /// Combines the history with the current entries. If both have a key, the history wins. Entries of the history at
@@ -101,37 +106,33 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         string? start = from;
         while (start is not null && found.Count < max)
         {
-            start = AddCloneBatch(start, to, maxToAdd: max - found.Count, found);
+            int wanted = max - found.Count;
+            CloneBatch batch = ReadCloneBatch(start, to, limit: Math.Min(wanted, MaxBatch));
+
+            // Entries are dropped only if the list becomes full, and then no further batch is read.
+            found.AddRange(batch.Entries.Take(wanted));
+            start = batch.NextKey;
         }
 
         return found;
     }
 
     /// <summary>
-    /// Adds one batch of the entries that a snapshot clone sees: the current entries, overlaid with the old values that
-    /// the history keeps for it.
+    /// Reads one batch of the entries that a snapshot clone sees: the old value of each key that has changed since the
+    /// snapshot (the history), and the current value of every other key.
     /// </summary>
-    /// <returns>The key at which the next batch starts, or null at the end of the range.</returns>
-    private string? AddCloneBatch(string from, string? to, int maxToAdd, List<KeyValuePair<string, byte[]>> found)
+    private CloneBatch ReadCloneBatch(string from, string? to, int limit)
     {
-        // A read that hits its limit says nothing about the keys after its last one, so the batch ends there.
-        int batchSize = Math.Min(maxToAdd, MaxBatch);
-        string? batchEnd = null;
+        // A read that reaches the limit is cut off, and says nothing about later keys.
+        List<KeyValuePair<string, byte[]?>> history = Read(RecordKind.OmapHistory, from, to, limit);
+        string? historyCutoff = FindCutoff(history, limit);
 
-        List<KeyValuePair<string, byte[]?>> history = Read(RecordKind.OmapHistory, from, to, batchSize);
-        if (history.Count == batchSize)
-        {
-            batchEnd = GetKeyAfter(history);
-        }
+        List<KeyValuePair<string, byte[]?>> current = Read(RecordKind.Omap, from, historyCutoff ?? to, limit);
+        string? currentCutoff = FindCutoff(current, limit);
 
-        List<KeyValuePair<string, byte[]?>> current = Read(RecordKind.Omap, from, batchEnd ?? to, batchSize);
-        if (current.Count == batchSize)
-        {
-            batchEnd = GetKeyAfter(current);
-        }
-
-        found.AddRange(Overlay(history, current, batchEnd).Take(maxToAdd));
-        return batchEnd;
+        // The batch ends at the earlier cutoff. The second read never passes that of the first.
+        string? batchEnd = currentCutoff ?? historyCutoff;
+        return new CloneBatch(Overlay(history, current, batchEnd), NextKey: batchEnd);
     }
 
     /// <summary>Reads the first entries of a range, either of the current values or of the history.</summary>
@@ -165,21 +166,32 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         string name = fields.ReadText();
         if (kind == RecordKind.OmapHistory)
         {
-            // Of the old values of a key, the clone sees the first one at or after its own generation.
-            ulong recordGeneration = fields.ReadNumber();
-            bool isAlreadyListed = entries.Count > 0 && entries[^1].Key == name;
-            if (recordGeneration < generation || isAlreadyListed)
+            ulong savedGeneration = fields.ReadNumber();
+            if (!IsOldValueVisible(name, savedGeneration, entries))
             {
                 return;
             }
         }
 
-        byte[]? value = record.SequenceEqual(OmapTable.Absent) ? null : RecordWriter.Unwrap(record);
-        entries.Add(new(name, value));
+        entries.Add(new(name, DecodeValue(record)));
+    }
+
+    /// <summary>
+    /// Whether the clone sees an old value. A value is saved under the newest clone's generation just before it
+    /// changes, so the first one saved at or after this clone's generation is the one that it was created with.
+    /// </summary>
+    private bool IsOldValueVisible(string name, ulong savedGeneration, List<KeyValuePair<string, byte[]?>> listed)
+    {
+        // The history is sorted by name and then by generation, so only the last entry can have the same name.
+        bool isAlreadyListed = listed.Count > 0 && listed[^1].Key == name;
+        return savedGeneration >= generation && !isAlreadyListed;
     }
 
     /// <summary>Returns the start that the keys of all of the omap's records of this kind share.</summary>
     private RecordKey GetPrefix(RecordKind kind) => _key.Begin(kind).Number(omap);
 
     private RecordKey GetKey(RecordKind kind, string key) => GetPrefix(kind).Text(key);
+
+    /// <param name="NextKey">The key at which the next batch starts, or null at the end of the range.</param>
+    private readonly record struct CloneBatch(IEnumerable<KeyValuePair<string, byte[]>> Entries, string? NextKey);
 }

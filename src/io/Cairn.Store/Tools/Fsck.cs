@@ -115,15 +115,15 @@ internal sealed class Fsck(EngineContext engine)
         CollectionUsage actualUsage = new();
         foreach (ObjectId id in EnumerateClonesAndHeads(collection))
         {
-            long bytesBefore = _dataBytes;
-            cloneBytes += CheckObject(collection, id, isRemoved);
-            if (UsageTable.IsCountable(id) && id.SortHash < collection.Usage.CountedUpTo)
+            CheckedSize size = CheckObject(collection, id, isRemoved);
+            cloneBytes += size.CloneBytes;
+            if (UsageTable.IsCountable(id) && collection.Usage.HasCounted(id))
             {
-                actualUsage.Add(id.Namespace, id.Snapshot, _dataBytes - bytesBefore);
+                actualUsage.Add(id.Namespace, id.Snapshot, size.DataBytes);
             }
         }
 
-        // The size of a damaged object is not known.
+        // The usage can be compared only if no object is damaged, because the size of such an object is not known.
         if (_errors.Count == earlierErrors)
         {
             CheckUsage(collection, actualUsage);
@@ -198,8 +198,8 @@ internal sealed class Fsck(EngineContext engine)
     /// <summary>
     /// Checks an object's hash, clone links and data, and adds it to the totals. Any problem is recorded as an error.
     /// </summary>
-    /// <returns>The bytes that the object owns if it is a clone; otherwise 0.</returns>
-    private long CheckObject(Collection collection, ObjectId id, bool isRemoved)
+    /// <returns>The size of the object, which is 0 if the check could not be completed.</returns>
+    private CheckedSize CheckObject(Collection collection, ObjectId id, bool isRemoved)
     {
         string location = isRemoved ? "a removed PG" : $"pg {collection.Pg}";
         string name = $"{id} in {location}";
@@ -220,13 +220,13 @@ internal sealed class Fsck(EngineContext engine)
                 CheckCloneChain(onode, name);
             }
 
-            CheckObjectData(onode, name);
-            return onode.OwnedBytes;
+            long dataBytes = CheckObjectData(onode, name);
+            return new CheckedSize(dataBytes, CloneBytes: onode.OwnedBytes);
         }
         catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
         {
             _errors.Add($"{name}: {e.Message}");
-            return 0;
+            return new CheckedSize(DataBytes: 0, CloneBytes: 0);
         }
         finally
         {
@@ -264,10 +264,11 @@ internal sealed class Fsck(EngineContext engine)
     }
 
     /// <summary>Checks an object's chunks, and adds their size to the total.</summary>
+    /// <returns>The size of the chunks.</returns>
     /// <exception cref="StoreFailedException">
     /// The recorded size of the data that it owns as a clone is wrong.
     /// </exception>
-    private void CheckObjectData(Onode onode, string name)
+    private long CheckObjectData(Onode onode, string name)
     {
         long bytes = 0;
         foreach (uint number in onode.EnumerateChunks())
@@ -285,6 +286,8 @@ internal sealed class Fsck(EngineContext engine)
                 $"it is recorded as owning {onode.OwnedBytes} bytes of clone data, but has {bytes}"
             );
         }
+
+        return bytes;
     }
 
     /// <summary>
@@ -467,4 +470,8 @@ internal sealed class Fsck(EngineContext engine)
 
         _notes.Add($"{unusedSegments} segment file(s) contain no live data and will be reused");
     }
+
+    /// <param name="DataBytes">The bytes that a head or a clone owns.</param>
+    /// <param name="CloneBytes">The same for a clone, and 0 for a head.</param>
+    private readonly record struct CheckedSize(long DataBytes, long CloneBytes);
 }

@@ -97,7 +97,9 @@ internal sealed class TransactionPreparer(
     }
 
     /// <summary>
-    /// Adds each write with data to the pending transaction, as either a staged write or a bulk write.
+    /// Adds each write with data to the pending transaction, as either a staged write or a bulk write. A staged write
+    /// is acknowledged once it is in the WAL, which is on the DB device if there is one. A bulk write is acknowledged
+    /// only after its data is in a segment on the main device.
     /// </summary>
     private void ClassifyWrites(StoreTransaction transaction, int bulkThreshold, PendingTransaction pending)
     {
@@ -146,7 +148,10 @@ internal sealed class TransactionPreparer(
         return pieces;
     }
 
-    /// <summary>Fills in the checksums of all bulk pieces, and copies their data unless it is borrowed.</summary>
+    /// <summary>
+    /// Fills in the checksums of the pieces of all bulk (large) writes. It also copies their data, unless that is
+    /// borrowed, which means that it goes to disk directly from the submitter's memory.
+    /// </summary>
     private static void CopyAndChecksum(PendingTransaction pending)
     {
         Span<byte> copy = pending.Bulk.Copy;
@@ -165,7 +170,7 @@ internal sealed class TransactionPreparer(
                     CopyPaddedToBlocks(bytes, copy[piece.DataOffset..]);
                 }
 
-                // The data may already carry checksums, which need not be computed again.
+                // Memory that is backed by a ChecksummedMemory already has checksums. Any other memory yields none.
                 ReadOnlySpan<uint> precomputed = ChecksummedMemory.GetChecksums(data);
                 FillChecksums(bytes, precomputed, piece.Checksums);
             }

@@ -25,6 +25,9 @@ internal sealed class WalFileManager(
     object storeLock
 )
 {
+    /// <summary>Stands for the checkpoint when a file is released for another reason than a new checkpoint.</summary>
+    private const ulong NoCheckpoint = 0;
+
     /// <summary>Guards the files in use, the spares, and the numbering of the spares.</summary>
     private readonly Lock _lock = new();
     private readonly Queue<ActiveWalFile> _inUse = [];
@@ -57,6 +60,8 @@ internal sealed class WalFileManager(
     }
 
     /// <summary>Initializes the manager with the files found during recovery.</summary>
+    /// <param name="inUse">The files that recovery has replayed.</param>
+    /// <param name="lastNumber">The highest number of an existing WAL file.</param>
     public void Initialize(IReadOnlyList<ActiveWalFile> inUse, ulong lastNumber)
     {
         foreach (ActiveWalFile active in inUse)
@@ -64,19 +69,24 @@ internal sealed class WalFileManager(
             _inUse.Enqueue(active);
         }
 
-        // New batches go to a new file, which is numbered after the last existing one.
+        // This placeholder is never written. It only makes the next file get the number lastNumber + 1.
         Current = new WalFile(lastNumber, Slot: null);
 
-        // A crash may have left this temporary file behind.
+        // On a full disk, a WAL file is created under this temporary name. A crash may have left it behind.
         storage.Delete(WalFormat.LastResortName);
 
+        // Spares are old WAL files that are kept for reuse.
         RestoreSpares();
+        ReleaseFilesExcept(inUse);
+    }
 
-        // Recovery found no batches in the other WAL files, so they become spares or segments.
+    /// <summary>Releases the WAL files that recovery did not need. They become spares or segments.</summary>
+    private void ReleaseFilesExcept(IReadOnlyList<ActiveWalFile> inUse)
+    {
         IEnumerable<WalFile> usedFiles = inUse.Select(static active => active.File);
         foreach (WalFile unused in WalFormat.List(storage).Except(usedFiles))
         {
-            ReleaseFile(unused, checkpoint: 0);
+            ReleaseFile(unused, NoCheckpoint);
         }
     }
 
@@ -169,7 +179,7 @@ internal sealed class WalFileManager(
         string large = CreateSpare(bytes);
         lock (_prepareLock)
         {
-            ReleaseFile(_next, checkpoint: 0);
+            ReleaseFile(_next, NoCheckpoint);
             _next = new WalFile(_next.Number, Slot: null);
             storage.Rename(large, _next.Name);
             storage.SyncDirectory(WalFormat.DirectoryName);

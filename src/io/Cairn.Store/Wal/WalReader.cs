@@ -88,34 +88,40 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
         ReadContent(content, wal, visitor);
     }
 
-    /// <summary>
-    /// Visits the transactions in the content of one WAL file, checks it for corruption, and records how far reading
-    /// got.
-    /// </summary>
     private void ReadContent(Memory<byte> content, WalFile wal, Action<WalEntry> visitor)
     {
-        // After a corruption, no more transactions are visited. Later files are only searched for the lost ones.
-        ulong firstSequence = NextSequence;
-        int endOffset = 0;
         if (Corruption is null)
         {
-            endOffset = ReadBatches(content, wal, visitor);
+            ReadToEndOfLog(content, wal, visitor);
         }
-
-        CheckForLaterBatches(content.Span, wal, endOffset);
-
-        bool hasBatches = endOffset > 0;
-        if (hasBatches)
+        else
         {
-            _files.Add(new ActiveWalFile(wal, firstSequence));
+            // After a corrupt file, no more transactions are visited. Later files are only searched for the lost ones.
+            CheckForLaterBatches(content.Span, wal, end: 0);
         }
 
         LastNumber = wal.Number;
+    }
 
-        // Once corruption has been found, a file without accepted batches no longer moves the end of the log.
-        if (Corruption is null || hasBatches)
+    /// <summary>Visits the transactions in one WAL file, and records where the valid part of the log ends.</summary>
+    private void ReadToEndOfLog(Memory<byte> content, WalFile wal, Action<WalEntry> visitor)
+    {
+        // Reading the batches advances NextSequence, so its value at the start of the file is saved.
+        ulong firstSequence = NextSequence;
+        int validBytes = ReadBatches(content, wal, visitor);
+
+        // A newer, intact batch after the valid part proves that transactions were lost. This then sets Corruption.
+        CheckForLaterBatches(content.Span, wal, end: validBytes);
+
+        if (validBytes > 0)
         {
-            End = (wal, endOffset);
+            _files.Add(new ActiveWalFile(wal, firstSequence));
+            End = (wal, validBytes);
+        }
+        else if (Corruption is null)
+        {
+            // The file is merely empty, so the log ends at its start.
+            End = (wal, 0);
         }
     }
 

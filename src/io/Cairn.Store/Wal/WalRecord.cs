@@ -156,19 +156,35 @@ internal sealed record WalRecord(
                 return default;
             }
 
+            // Data that was written directly to a data file (segment) is not in the WAL, and is not read.
+            EncodedLocation location = GetNextLocation();
+            if (location.Kind == Stored)
+            {
+                return SkipStored(location, length);
+            }
+
+            // The data is in the WAL: either in the record itself, or in the blocks after the records of its batch.
+            return location.Kind == Inline ? ReadInline(length) : ReadFromBlocks(length);
+        }
+
+        /// <summary>Returns the location of the first write that has no placement yet.</summary>
+        private EncodedLocation GetNextLocation()
+        {
             if (Placements.Count == locations.Length)
             {
                 throw new MalformedDataException("a write has no data location");
             }
 
-            EncodedLocation location = locations[Placements.Count];
-            if (location.Kind == Stored)
-            {
-                Placements.Add(new WriteDataLocation(Staged: null, location.Pieces));
-                return PlaceholderMemory.Create(length);
-            }
+            return locations[Placements.Count];
+        }
 
-            return location.Kind == Inline ? ReadInline(length) : ReadFromBlocks(length);
+        /// <summary>
+        /// Returns a placeholder for data that is already in segments. Replay needs only its length and its pieces.
+        /// </summary>
+        private ReadOnlyMemory<byte> SkipStored(EncodedLocation location, int length)
+        {
+            Placements.Add(new WriteDataLocation(Staged: null, location.Pieces));
+            return PlaceholderMemory.Create(length);
         }
 
         private ReadOnlyMemory<byte> ReadInline(int length)

@@ -184,13 +184,16 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
     {
         ValidateTarget(peerHello.Target);
         ValidateHello(peerHello);
-        EntityName? user = ParseUser(peerHello.User);
 
+        // An initiator that is a gateway names the client that it acts for, which is not in its certificate.
+        EntityName? user = ParseUser(peerHello.User);
         RejectEarlyIfUnauthorized(peerHello, user);
 
         // The reply confirms the user, and proves this daemon's identity with a signature over both Hellos.
         ByteString localHello = CreateHello(target: "", peerHello.User);
         ByteString signature = Sign(HandshakeTranscript.Acceptor, peerHelloBytes.Span, localHello.Span);
+
+        // The connection's age counts from before the reply, so that it is never younger here than for the initiator.
         long startTimestamp = options.Time.GetTimestamp();
         HelloReply reply = new() { Hello = localHello, Signature = signature };
         await SendAsync(new FrameHeader { HelloReply = reply }, cancellationToken).ConfigureAwait(false);

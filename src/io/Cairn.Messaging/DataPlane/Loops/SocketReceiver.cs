@@ -23,6 +23,9 @@ internal sealed class SocketReceiver(LoopSocket socket)
 
     public SocketWaiter Waiter { get; } = new() { ContinuesOnThreadPool = true };
 
+    /// <summary>Whether a call may find data or the end of the stream. The socket's lock must be held.</summary>
+    private bool MayHaveInput => _readiness != Readiness.Unknown;
+
     /// <param name="buffer">The destination buffer.</param>
     /// <param name="wanted">
     /// The number of bytes that must arrive before the loop is woken, if the call has to wait.
@@ -55,7 +58,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
             MarkReady();
         }
 
-        if (_readiness == Readiness.Unknown)
+        if (!MayHaveInput)
         {
             return false;
         }
@@ -141,8 +144,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
     }
 
     /// <summary>
-    /// Throws if a receive call failed permanently. Otherwise it updates the readiness, which determines whether the
-    /// next receive is made at once or waits for an epoll event.
+    /// Handles a failed receive call. It throws unless the call was interrupted or found no data. If it found no
+    /// data, there is usually nothing to do: the readiness was cleared before the call, so the retry waits for epoll.
     /// </summary>
     private void ThrowOrPrepareRetry(int error, bool hadHungUpBeforeCall)
     {
@@ -155,62 +158,71 @@ internal sealed class SocketReceiver(LoopSocket socket)
         {
             if (error == Epoll.Interrupted)
             {
-                // The call did not drain the socket, so there may be data.
+                // There may still be data, so the retry must not wait.
                 MarkReady();
             }
             else if (hadHungUpBeforeCall)
             {
-                // The call would block, so the hang-up event did not mean the end of the stream. One more attempt
-                // covers any event raised during the call.
-                _readiness = Readiness.Ready;
+                // A stream that has really ended returns 0 bytes instead of an error, so the hang-up was false.
+                ForgetHangUp();
             }
         }
     }
 
     /// <summary>
-    /// Decides whether a receive call may be made now. If not, it marks the caller as waiting. Because epoll reports
-    /// new data only once, the readiness remembers it: Ready or Ended after an event, and Unknown until the next one.
+    /// Leaves the state Ended, in which calls never wait. That state may have hidden an event, so one more call is made
+    /// before the receiver waits again. The lock must be held.
     /// </summary>
-    /// <param name="buffer">The buffer to wait with.</param>
+    private void ForgetHangUp() => _readiness = Readiness.Ready;
+
+    /// <summary>
+    /// Decides whether a receive call may be made now. Otherwise the caller is marked as waiting, either for data, or
+    /// until the event loop has served its other sockets. The loop later retries the receive.
+    /// </summary>
+    /// <param name="buffer">The buffer that the retry receives into.</param>
     /// <param name="hadHungUp">Whether epoll had reported the end of the stream.</param>
-    /// <returns>
-    /// False if the caller must wait, either for data or until the loop has served its other sockets.
-    /// </returns>
     private bool TryBeginReceiveOrMarkWaiting(Memory<byte> buffer, out bool hadHungUp)
     {
         lock (socket.Lock)
         {
             hadHungUp = _readiness == Readiness.Ended;
-
-            bool isDrained = _readiness == Readiness.Unknown;
-            if (isDrained)
+            if (!MayHaveInput)
             {
-                UpdateLowWatermark();
+                UpdateWakeupThreshold();
                 MarkWaiting(buffer);
                 return false;
             }
 
+            // A busy socket gets only a few receives in each turn. The count restarts when the loop retries.
             _consecutiveReceives++;
-            bool isStillOwnTurn = _consecutiveReceives <= MaxConsecutiveReceives;
-            if (isStillOwnTurn)
+            if (_consecutiveReceives <= MaxConsecutiveReceives)
             {
-                // The readiness is reset before the call, so that an event during the call is not lost. A hang-up is
-                // kept, because epoll will not report it again.
-                _readiness = hadHungUp ? Readiness.Ended : Readiness.Unknown;
+                ClearReadinessBeforeCall();
                 return true;
             }
 
-            // This socket has had its turn, and must yield to the loop's other sockets.
             MarkWaiting(buffer);
         }
 
-        // The socket may still have data, which epoll will not report again, so the loop must resume the receive.
+        // The turn is over. Epoll does not report the same data again, so the retry is scheduled explicitly.
         socket.Reschedule();
         return false;
     }
 
+    /// <summary>
+    /// Clears the readiness before a call, not after it, so that an event during the call is not lost. A hang-up is
+    /// kept, because epoll will not report it again. The lock must be held.
+    /// </summary>
+    private void ClearReadinessBeforeCall()
+    {
+        if (_readiness != Readiness.Ended)
+        {
+            _readiness = Readiness.Unknown;
+        }
+    }
+
     /// <summary>Sets how much data must arrive before the kernel wakes the loop. The lock must be held.</summary>
-    private void UpdateLowWatermark()
+    private void UpdateWakeupThreshold()
     {
         if (_lowWatermark != _wanted && !socket.IsClosed)
         {

@@ -30,6 +30,8 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
     /// <inheritdoc cref="LoopChannel.StallTimeout"/>
     public TimeSpan StallTimeout { private get; set; } = Timeout.InfiniteTimeSpan;
 
+    private bool MayBeWritable => _readiness != Readiness.Unknown;
+
     public void MarkEstablished() => InlineRemainder = MaxInlineRemainder;
 
     public ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
@@ -80,26 +82,32 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             MarkReady();
         }
 
-        bool mayBeWritable = _readiness != Readiness.Unknown;
-        if (!mayBeWritable)
+        // The socket may also have been marked as ready before these events, for example by a move to another loop.
+        if (!MayBeWritable)
         {
             return false;
         }
 
         bool wasSendWaiting = Waiter.TryClearWaiting();
-        if (!wasSendWaiting)
+        if (wasSendWaiting)
         {
-            return false;
+            StopWatchingUnixSocket();
         }
 
-        // A Unix socket is watched for writability, and for a stalled peer, only while a send is waiting.
+        return wasSendWaiting;
+    }
+
+    /// <summary>
+    /// A Unix socket is watched for writability, and for a stalled peer, only while a send is waiting. It would
+    /// otherwise wake the loop each time its peer reads some data.
+    /// </summary>
+    private void StopWatchingUnixSocket()
+    {
         if (socket.IsLocal && !socket.IsClosed)
         {
             socket.SetWriteInterest(watchWritable: false);
             _stallTimer?.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }
-
-        return true;
     }
 
     public void MarkReady() => _readiness = Readiness.Ready;
@@ -111,8 +119,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
         lock (socket.Lock)
         {
             // There is nothing to wait for if the socket is writable again, or if the retry is bound to fail.
-            bool mayBeWritable = _readiness != Readiness.Unknown;
-            if (mayBeWritable || !socket.IsOpen)
+            if (MayBeWritable || !socket.IsOpen)
             {
                 return ValueTask.FromResult(0);
             }
