@@ -56,29 +56,24 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
     }
 
     /// <summary>
-    /// Prepares the retry of a failed read, by waiting or by refreshing the volume's handle. It rethrows the error if a
-    /// retry cannot help.
+    /// Prepares the retry of a failed read. After a transient error, it waits. If the OSDs have rejected the read as
+    /// outdated, or a pool or parent snapshot is missing, it refreshes the volume's handle, which updates the view.
     /// </summary>
-    /// <param name="failedView">
-    /// The location and parent of the volume that the read has used. A refresh may replace it.
-    /// </param>
+    /// <param name="failedView">The location and parent of the volume that the read has used.</param>
+    /// <exception cref="CairnException">A retry cannot help.</exception>
     public async Task RecoverAsync(ReadView failedView, CairnException error)
     {
-        // A transient error only needs a wait. Without a handle, there is nothing to refresh either.
+        // Without a handle, there is nothing to refresh, so waiting is the only remedy.
         if (handle is null || RetryPolicy.IsRetryable(error))
         {
             await retryPolicy.WaitAsync(error).NoContext();
             return;
         }
 
-        // A read is fenced if the OSDs reject it as outdated. That happens to many reads at once, and one refresh
-        // serves all of them, so it is skipped if the view has already been replaced.
-        bool isFenced = error is FencedException;
         await _refreshGate.WaitAsync().NoContext();
         try
         {
-            bool isAlreadyRefreshed = !ReferenceEquals(failedView, _view) && isFenced;
-            if (!isAlreadyRefreshed)
+            if (!IsRefreshedByAnotherRead(failedView, error))
             {
                 await retryPolicy.RunAsync(() => handle.RefreshAsync()).NoContext();
             }
@@ -88,17 +83,22 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
             _refreshGate.Release();
         }
 
-        if (isFenced)
-        {
-            return;
-        }
-
-        // A missing pool or snapshot is final, unless the volume has been flattened or moved and no longer needs it.
-        if (HasSameParentAndPool(failedView))
+        if (StillNeedsMissingPoolOrParent(failedView, error))
         {
             ExceptionDispatchInfo.Throw(error);
         }
     }
+
+    /// <summary>The OSDs reject (fence) many reads of an outdated view at once, and one refresh serves all.</summary>
+    private bool IsRefreshedByAnotherRead(ReadView failedView, CairnException error) =>
+        error is FencedException && !ReferenceEquals(failedView, _view);
+
+    /// <summary>
+    /// Whether a read has failed because a pool or parent snapshot is missing, and the volume has not been moved or
+    /// flattened so that it no longer needs it.
+    /// </summary>
+    private bool StillNeedsMissingPoolOrParent(ReadView failedView, CairnException error) =>
+        error is not FencedException && HasSameParentAndPool(failedView);
 
     private bool HasSameParentAndPool(ReadView earlier) =>
         ReferenceEquals(earlier.Parent, _view.Parent) && earlier.Objects.PoolId == _view.Objects.PoolId;

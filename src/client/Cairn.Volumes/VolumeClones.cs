@@ -118,23 +118,24 @@ public sealed class VolumeClones
             }
             catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse)
             {
-                // Only the owner of the lock can copy up objects.
+                // The clone has a writer, which alone may copy the parent's data into it. It is asked to do so below.
             }
 
-            VolumeInfo clone = await LeaveFlattenToWriterAsync(volume, token).NoContext();
+            VolumeInfo clone = await RequestFlattenAndWaitForWriterAsync(volume, token).NoContext();
             if (clone.CloneDepth == 0)
             {
                 return null;
             }
 
-            // The writer has left. From here on, the clone is identified by its ID.
+            // The writer has left without finishing, so the next iteration tries to begin the job here. The assignment
+            // converts the clone to a reference by ID, in case its name is given to another volume.
             volume = clone;
         }
     }
 
     /// <summary>Has a clone's writer flatten it, and waits until that is done or the clone has no writer.</summary>
     /// <returns>The clone as it is then.</returns>
-    private async Task<VolumeInfo> LeaveFlattenToWriterAsync(VolumeReference volume, CancellationToken token)
+    private async Task<VolumeInfo> RequestFlattenAndWaitForWriterAsync(VolumeReference volume, CancellationToken token)
     {
         VolumeCommand request = new() { RequestFlatten = new VolumeRequestFlatten() };
         VolumeInfo clone = await _pool.ChangeAsync(volume, request, token).NoContext();

@@ -210,27 +210,31 @@ public sealed class VolumePool
     {
         VolumeInfo current = await GetAsync(volume, cancellationToken).NoContext();
 
-        // The new size is rounded up to whole blocks, so it is smaller only if it is at least one block less.
-        bool isSmaller = size <= current.Size - BlockBytes;
-        if (isSmaller && allowShrink)
+        bool isShrink = WouldShrink(current, size);
+        if (isShrink && !allowShrink)
+        {
+            // The monitors refuse a request for a smaller size, and so supply the error.
+            return await RequestSizeAsync(current, size, cancellationToken).NoContext();
+        }
+
+        if (isShrink)
         {
             current = await ShrinkAsync(current, (ulong)size, force, cancellationToken).NoContext();
 
-            // The resize is complete, unless another process has made the volume even smaller in the meantime.
-            if (current.Size >= size)
+            // If another process has made the volume even smaller in the meantime, it is grown again below.
+            bool hasReachedSize = current.Size >= size;
+            if (hasReachedSize)
             {
                 return current;
             }
         }
-        else if (!isSmaller && IsShrinkUnfinished(current))
+        else if (IsShrinkUnfinished(current))
         {
             // An interrupted shrink may have left data beyond the end, which would reappear if the volume grew.
             current = await FinishShrinkAsync(current, force, cancellationToken).NoContext();
         }
 
-        // The monitors refuse an update that reduces the size, which covers a shrink that was not allowed.
-        VolumeUpdate update = new() { Size = (ulong)size };
-        return await GrowAsync(current, update, cancellationToken).NoContext();
+        return await RequestSizeAsync(current, size, cancellationToken).NoContext();
     }
 
     /// <summary>
@@ -487,6 +491,13 @@ public sealed class VolumePool
     /// <summary>Completes an interrupted shrink, without reducing the size any further.</summary>
     private Task<VolumeInfo> FinishShrinkAsync(VolumeInfo volume, bool force, CancellationToken cancellationToken) =>
         ShrinkAsync(volume, VolumeNames.MaxSize, force, cancellationToken);
+
+    /// <summary>Whether a size is less than the volume's, even after it is rounded up to whole blocks.</summary>
+    private static bool WouldShrink(VolumeInfo volume, long size) => size <= volume.Size - BlockBytes;
+
+    /// <summary>Asks the monitors to set the size. They refuse to reduce it.</summary>
+    private Task<VolumeInfo> RequestSizeAsync(VolumeInfo volume, long size, CancellationToken cancellationToken) =>
+        GrowAsync(volume, new VolumeUpdate { Size = (ulong)size }, cancellationToken);
 
     /// <summary>Sends the new size to the monitors, and applies it to this client's open handles.</summary>
     private async Task<VolumeInfo> GrowAsync(

@@ -36,7 +36,7 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
 
     /// <summary>
     /// Reads a range within a single object. If the volume does not have that object, the data comes from the parent of
-    /// a clone, or is zero.
+    /// a clone, or is zero. A view is the volume's location and parent, as known when an attempt starts.
     /// </summary>
     /// <returns>The data, which the caller must dispose.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -57,11 +57,7 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
                 {
                     try
                     {
-                        string name = ObjectNames.Get(number);
-                        long start = layout.GetOffsetInObject(offset);
-                        ReadBuffer stored = await view
-                            .Objects.ReadBufferAsync(name, start, length, cancellationToken)
-                            .NoContext();
+                        ReadBuffer stored = await ReadObjectAsync(view, offset, length, cancellationToken).NoContext();
                         return new ObjectChunk(stored, length);
                     }
                     catch (ObjectNotFoundException)
@@ -77,6 +73,7 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
 
                 if (!isKnownAbsent)
                 {
+                    // The OSD was asked in vain. With the object map loaded, later reads go directly to the parent.
                     _cloneMap?.OnObjectNotFound(number);
                 }
 
@@ -84,11 +81,18 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
             }
             catch (CairnException error) when (volume.Views.IsRecoverable(view, error))
             {
-                // The error is transient, or the view of the volume's location and parent is outdated. The recovery
-                // waits or refreshes the view, and the loop repeats the read.
+                // The recovery waits out a transient error or refreshes an outdated view. The loop repeats the read.
                 await volume.Views.RecoverAsync(view, error).NoContext();
             }
         }
+    }
+
+    /// <summary>Reads a range of the volume from the volume's own object, without regard to a parent.</summary>
+    private ValueTask<ReadBuffer> ReadObjectAsync(ReadView view, long offset, int length, CancellationToken token)
+    {
+        string name = ObjectNames.Get(layout.GetObjectNumber(offset));
+        long start = layout.GetOffsetInObject(offset);
+        return view.Objects.ReadBufferAsync(name, start, length, token);
     }
 
     private static CloneObjectMap? CreateCloneMap(Volume volume)

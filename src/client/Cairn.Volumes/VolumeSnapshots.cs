@@ -449,8 +449,9 @@ public sealed class VolumeSnapshots
     }
 
     /// <summary>
-    /// Waits until every primary of the pool knows about the newest snapshot, so that no later write is included in it.
-    /// A PG that does not respond cannot be written to either, and will know about the snapshot by the time it can.
+    /// Waits until every placement group (PG) of the pool knows about the newest snapshot, and so keeps later writes
+    /// out of it. A timeout is not an error: a PG that does not reply accepts no writes either, and learns of the
+    /// snapshot before it does.
     /// </summary>
     private static async Task WaitForPrimariesAsync(
         CatalogClient catalog,
@@ -463,14 +464,18 @@ public sealed class VolumeSnapshots
         {
             try
             {
-                // A query for no objects is a barrier that involves every PG.
+                // Even a query for no objects goes to every PG, which replies only once it has this client's cluster
+                // map. That map includes the snapshot.
                 await objects.FindObjectsAsync([], timeout.Token).NoContext();
                 return;
             }
-            catch (Exception e) when (e is FencedException or OperationCanceledException)
+            catch (FencedException)
             {
-                // A concurrent change fenced the query, or the wait timed out. The snapshot has been created
-                // regardless.
+                // A concurrent change to the volume has made a PG reject the query, so it is repeated.
+            }
+            catch (OperationCanceledException)
+            {
+                // The timeout or the caller's cancellation ends the loop. Only the latter is reported, below.
             }
         }
 

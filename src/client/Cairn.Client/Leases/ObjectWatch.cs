@@ -258,7 +258,8 @@ internal sealed class ObjectWatch : IObjectWatch
         }
 
         int freeSlots = Math.Max(0, MaxQueued - _events.Count);
-        return new PollWatchOp(registration.Lease.Id, registration.Received, freeSlots, acknowledgements);
+        Eversion received = new(registration.Interval, registration.LastNumber);
+        return new PollWatchOp(registration.Lease.Id, received, freeSlots, acknowledgements);
     }
 
     /// <summary>
@@ -306,22 +307,15 @@ internal sealed class ObjectWatch : IObjectWatch
         }
     }
 
-    /// <summary>Queues the new notifications in a poll's reply, and reports any that may have been missed.</summary>
-    /// <remarks>
-    /// An interval is a period in which the same OSDs serve the object. Notifications are numbered within it, so a
-    /// skipped number reveals a lost one. A reply's version holds the interval (its epoch) and the highest number that
-    /// the reply covers.
-    /// </remarks>
+    /// <summary>Handles the reply to a poll, which is a request that waits at the OSD for notifications.</summary>
+    /// <param name="registration">The watch's registration at the OSD when the poll was sent.</param>
     /// <param name="submittedAt">The timestamp at which the poll was submitted.</param>
     private void OnReply(Registration registration, OsdOpReply reply, long submittedAt)
     {
         lock (_lock)
         {
             registration.PollsInFlight--;
-
-            // A reply is ignored if it is for an earlier lease, or from an earlier interval.
-            bool isStale = registration != _current || reply.Version.Epoch < registration.Received.Epoch;
-            if (isStale)
+            if (IsStale(registration, reply))
             {
                 return;
             }
@@ -330,22 +324,35 @@ internal sealed class ObjectWatch : IObjectWatch
             _confirmedAt = Math.Max(_confirmedAt, submittedAt);
             _isSilenceReported = false;
 
-            // A new interval restarts the numbers, and the previous primary may have had notifications for this watch.
-            if (reply.Version.Epoch != registration.Received.Epoch)
-            {
-                registration.Received = new Eversion(reply.Version.Epoch, 0);
-                EnqueueMissed();
-            }
-
-            foreach ((string key, ReadOnlyMemory<byte> payload) in reply.Results[0].Values)
-            {
-                ReceiveNotification(registration, key, payload);
-            }
-
-            // Notifications may also have been lost after the last one in the reply.
-            ulong highestNumber = reply.Version.Version;
-            ReportGapUpTo(registration, highestNumber);
+            ReceiveNotifications(registration, reply);
         }
+    }
+
+    /// <summary>Whether a reply is for an earlier registration or interval. The caller holds the lock.</summary>
+    private bool IsStale(Registration registration, OsdOpReply reply) =>
+        registration != _current || reply.Version.Epoch < registration.Interval;
+
+    /// <summary>
+    /// Queues a reply's new notifications, and reports any that may have been missed. They are numbered within an
+    /// interval, which is a period in which the same OSDs serve the object. The caller holds the lock.
+    /// </summary>
+    private void ReceiveNotifications(Registration registration, OsdOpReply reply)
+    {
+        (Epoch interval, ulong highestNumber) = reply.Version;
+        if (interval != registration.Interval)
+        {
+            // The previous interval's primary may have had notifications for this watch.
+            registration.StartInterval(interval);
+            EnqueueMissed();
+        }
+
+        foreach ((string key, ReadOnlyMemory<byte> payload) in reply.Results[0].Values)
+        {
+            ReceiveNotification(registration, key, payload);
+        }
+
+        // Notifications may also have been lost after the last one in the reply.
+        ReportGapUpTo(registration, highestNumber);
     }
 
     /// <summary>
@@ -356,10 +363,10 @@ internal sealed class ObjectWatch : IObjectWatch
     {
         string[] parts = key.Split('/', 2);
         ulong number = ulong.Parse(parts[0], CultureInfo.InvariantCulture);
-        if (number > registration.Received.Version)
+        if (number > registration.LastNumber)
         {
             ReportGapUpTo(registration, number - 1);
-            registration.Received = registration.Received with { Version = number };
+            registration.LastNumber = number;
             EnqueueNotification(id: parts[1], payload);
         }
     }
@@ -369,9 +376,9 @@ internal sealed class ObjectWatch : IObjectWatch
     /// </summary>
     private void ReportGapUpTo(Registration registration, ulong number)
     {
-        if (number > registration.Received.Version)
+        if (number > registration.LastNumber)
         {
-            registration.Received = registration.Received with { Version = number };
+            registration.LastNumber = number;
             EnqueueMissed();
         }
     }
@@ -545,14 +552,21 @@ internal sealed class ObjectWatch : IObjectWatch
     {
         public Lease Lease => lease;
 
-        /// <summary>
-        /// The interval, and the number of the last notification that has been received or reported as missed.
-        /// </summary>
-        public Eversion Received { get; set; } = new(new Epoch(lease.VersionEpoch), 0);
+        /// <summary>The interval within which <see cref="LastNumber"/> counts.</summary>
+        public Epoch Interval { get; private set; } = new(lease.VersionEpoch);
+
+        /// <summary>The number of the last notification that has been received or reported as missed.</summary>
+        public ulong LastNumber { get; set; }
 
         public int PollsInFlight { get; set; }
 
         /// <summary>Whether the OSD has reported that it no longer has the lease.</summary>
         public bool IsLost { get; set; }
+
+        public void StartInterval(Epoch interval)
+        {
+            Interval = interval;
+            LastNumber = 0;
+        }
     }
 }

@@ -33,6 +33,7 @@ internal sealed class ObjectOpOrder
         }
     }
 
+    /// <summary>Unlinks an operation from its chain, the doubly linked list of the operations on its object.</summary>
     public void Remove(PendingOp op)
     {
         if (!IsOrdered(op))
@@ -40,7 +41,8 @@ internal sealed class ObjectOpOrder
             return;
         }
 
-        if (op.Previous is null && op.Next is null)
+        bool isOnlyOpOfObject = op.Previous is null && op.Next is null;
+        if (isOnlyOpOfObject)
         {
             _chains.Remove(op.Object!);
             return;
@@ -63,7 +65,11 @@ internal sealed class ObjectOpOrder
         op.Next = null;
     }
 
-    /// <summary>Returns the sequence number of the write that an operation must not overtake, or 0.</summary>
+    /// <summary>
+    /// Finds an operation's predecessor: the earlier write to the same object that it must not overtake. The placement
+    /// group (PG) drops an operation whose predecessor it has not accepted.
+    /// </summary>
+    /// <returns>The sequence number of that write, or 0 if there is none.</returns>
     public ulong FindPredecessor(PendingOp op)
     {
         if (op.Previous is null || _chains[op.Object!].Writes == 0)
@@ -78,9 +84,7 @@ internal sealed class ObjectOpOrder
                 return earlier.Sequence;
             }
 
-            // A PG keeps no record of reads. If it drops this read, the same predecessor makes it drop what follows.
-            // A notification is left out, because it may wait for much longer than the PG remembers its predecessor.
-            if (earlier.Predecessor != 0 && !earlier.WaitsForClients)
+            if (PassesOnPredecessor(earlier))
             {
                 return earlier.Predecessor;
             }
@@ -88,6 +92,14 @@ internal sealed class ObjectOpOrder
 
         return 0;
     }
+
+    /// <summary>Whether the operations that follow a read must name the same predecessor as the read did.</summary>
+    /// <remarks>
+    /// A read cannot be a predecessor itself, because a PG keeps no record of reads. A shared predecessor has the same
+    /// effect: if the PG drops the read, it also drops what follows. A notification is left out, because it may wait
+    /// for other clients for much longer than the PG remembers its predecessor.
+    /// </remarks>
+    private static bool PassesOnPredecessor(PendingOp read) => read.Predecessor != 0 && !read.WaitsForClients;
 
     /// <summary>Operations that keep a lease alive never wait for others, so they have no place in the order.</summary>
     private static bool IsOrdered(PendingOp op) => op.Object is not null && !op.KeepsAlive;

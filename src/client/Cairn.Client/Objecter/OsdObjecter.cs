@@ -286,8 +286,10 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            // A PG drops a write that it has executed only after its interval has ended, which takes a newer map.
-            if (rejected.Epoch <= rejected.OpEpoch)
+            // An OSD with a newer map may have executed a write, and then dropped it because that map ended the PG's
+            // interval. Any other OSD rejects only what it has not executed.
+            bool osdHasNewerMap = rejected.Epoch > rejected.OpEpoch;
+            if (!osdHasNewerMap)
             {
                 op.OnLastCopyNotExecuted();
             }

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Cairn.Client.Objecter;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -70,7 +71,7 @@ internal sealed class SnapshotCoordinator(
                 return GetSnapshot(id);
             }
 
-            await RemoveSnapshotAsync(id, cancellationToken).NoContext();
+            await RemoveSnapshotIfCreatedAsync(id, cancellationToken).NoContext();
         }
 
         throw new CairnException(
@@ -81,28 +82,22 @@ internal sealed class SnapshotCoordinator(
     }
 
     /// <summary>
-    /// Pauses every placement group (PG), creates the snapshot if all have paused in time, and resumes them. If
-    /// resuming fails, the snapshot is removed again.
+    /// Pauses every placement group (PG), creates the snapshot if all have paused in time, and resumes them. A pause
+    /// can expire, so the snapshot is consistent only if each PG reports on resuming that it has stayed paused.
     /// </summary>
-    /// <returns>
-    /// The snapshot number or <see cref="NoSnapshot"/>, and whether every PG was paused while the snapshot was created.
-    /// </returns>
+    /// <returns>The snapshot number or <see cref="NoSnapshot"/>, and whether the snapshot is consistent.</returns>
     private async Task<(ulong Id, bool IsConsistent)> CreateWithPgsPausedAsync(
         OsdMap startMap,
         CancellationToken cancellationToken
     )
     {
-        // Each PG is asked to pause now, and resumes by itself as soon as this source is completed.
-        TaskCompletionSource mayResume = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        (List<Task> pauses, List<Task<bool>> resumes) = StartPausing(startMap, mayResume.Task, cancellationToken);
+        PgPauses pauses = StartPausing(startMap, cancellationToken);
 
         ulong id = NoSnapshot;
         try
         {
-            // Paused PGs block their clients, so the wait is short. If it fails, this attempt creates no snapshot.
-            Task allPaused = Task.WhenAll(pauses);
-            Task pausedOrTimedOut = allPaused.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken);
-            await pausedOrTimedOut.NoContext(ConfigureAwaitOptions.SuppressThrowing);
+            Task allPaused = pauses.WhenAllPaused();
+            await WaitBrieflyWithoutThrowing(allPaused, cancellationToken);
             if (allPaused.IsCompletedSuccessfully)
             {
                 id = await SubmitCreateCommandAsync(cancellationToken).NoContext();
@@ -110,39 +105,41 @@ internal sealed class SnapshotCoordinator(
         }
         finally
         {
-            mayResume.SetResult();
+            pauses.StartResuming();
         }
 
         try
         {
-            // The PGs resume independently, so a PG that is not serving delays only this call.
-            bool[] stayedPaused = await Task.WhenAll(resumes).WaitAsync(cancellationToken).NoContext();
+            bool[] stayedPaused = await pauses.WhenAllResumed().WaitAsync(cancellationToken).NoContext();
             bool isConsistent = id != NoSnapshot && WereAllPgsPaused(stayedPaused, startMap);
             return (id, isConsistent);
         }
         catch (CairnException)
         {
-            await RemoveSnapshotAsync(id, cancellationToken).NoContext();
+            // A PG has failed to pause or to resume, so the snapshot may be inconsistent.
+            await RemoveSnapshotIfCreatedAsync(id, cancellationToken).NoContext();
             throw;
         }
+    }
+
+    /// <summary>Waits until a task has ended, <see cref="MaxPauseWait"/> has passed, or the caller cancels.</summary>
+    private ConfiguredTaskAwaitable WaitBrieflyWithoutThrowing(Task task, CancellationToken cancellationToken)
+    {
+        Task endedOrTimedOut = task.WaitAsync(MaxPauseWait, objecter.Time, cancellationToken);
+        return endedOrTimedOut.NoContext(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Returns whether every PG stayed paused. A PG that a split has since created never was.</summary>
     private bool WereAllPgsPaused(bool[] stayedPaused, OsdMap startMap) =>
         stayedPaused.All(static stayed => stayed) && ArePgCountsUnchanged(startMap);
 
-    /// <summary>Asks every PG to pause, and arranges for each to resume after <paramref name="mayResume"/>.</summary>
-    /// <returns>
-    /// For each PG, a task for its pause, and one for its resumption that reports whether it stayed paused.
-    /// </returns>
-    private (List<Task> Pauses, List<Task<bool>> Resumes) StartPausing(
-        OsdMap startMap,
-        Task mayResume,
-        CancellationToken cancellationToken
-    )
+    /// <summary>
+    /// Asks every placement group (PG) to pause, and arranges for each to resume after
+    /// <see cref="PgPauses.StartResuming"/>. They resume independently, so one that is not serving delays no other.
+    /// </summary>
+    private PgPauses StartPausing(OsdMap startMap, CancellationToken cancellationToken)
     {
-        List<Task> pauses = [];
-        List<Task<bool>> resumes = [];
+        PgPauses pauses = new();
         foreach (IGrouping<long, PoolContext> namespacesOfPool in namespaces.GroupBy(static n => n.PoolId))
         {
             PoolHandle pool = namespacesOfPool.First().Handle;
@@ -150,14 +147,12 @@ internal sealed class SnapshotCoordinator(
             foreach (PgId pg in TakeoverProtocol.GetBarrierPgs(startMap, pool.Id))
             {
                 Task<Eversion> pause = SubmitToPgAsync(pool, pg, new PauseOp(namespaceNames), cancellationToken);
-                pauses.Add(pause);
-
-                Task<bool> resume = ResumePgAsync(pool, pg, namespaceNames, pause, mayResume);
-                resumes.Add(resume);
+                Task<bool> resume = ResumePgAsync(pool, pg, namespaceNames, pause, pauses.MayResume);
+                pauses.Add(pause, resume);
             }
         }
 
-        return (pauses, resumes);
+        return pauses;
     }
 
     /// <summary>Resumes a PG once it has paused and <paramref name="mayResume"/> has completed.</summary>
@@ -216,7 +211,7 @@ internal sealed class SnapshotCoordinator(
     }
 
     /// <summary>Removes the snapshot of a failed attempt from every namespace, if the attempt created one.</summary>
-    private async Task RemoveSnapshotAsync(ulong id, CancellationToken cancellationToken)
+    private async Task RemoveSnapshotIfCreatedAsync(ulong id, CancellationToken cancellationToken)
     {
         if (id == NoSnapshot)
         {
@@ -254,4 +249,28 @@ internal sealed class SnapshotCoordinator(
         _ids.All(id => GetPgCount(objecter.Map!, id) == GetPgCount(startMap, id));
 
     private static uint? GetPgCount(OsdMap map, NamespaceId id) => map.Pools.GetValueOrDefault(id.Pool)?.PgNum;
+
+    /// <summary>The requests of one attempt that pause and resume each PG.</summary>
+    private sealed class PgPauses
+    {
+        private readonly TaskCompletionSource _mayResume = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        private readonly List<Task> _pauses = [];
+        private readonly List<Task<bool>> _resumes = [];
+
+        /// <summary>Completes after <see cref="StartResuming"/>.</summary>
+        public Task MayResume => _mayResume.Task;
+
+        public void Add(Task pause, Task<bool> resume)
+        {
+            _pauses.Add(pause);
+            _resumes.Add(resume);
+        }
+
+        public Task WhenAllPaused() => Task.WhenAll(_pauses);
+
+        public void StartResuming() => _mayResume.SetResult();
+
+        /// <returns>For each PG, whether it has stayed paused until it was resumed.</returns>
+        public Task<bool[]> WhenAllResumed() => Task.WhenAll(_resumes);
+    }
 }

@@ -50,6 +50,11 @@ internal sealed class StripeIntent
     /// <summary>Whether the outcome of the last commit is unknown, so that an OSD may still apply it.</summary>
     private bool _isCommitOutcomeUnknown;
 
+    /// <summary>
+    /// The highest stripe unit that is known to have existed, or 0 if the change leaves none to remove.
+    /// </summary>
+    private int _lastUnitToClean;
+
     private StripeIntent(PoolContext pool, string name, ulong generation, ObjectLock? recordLock)
     {
         _pool = pool;
@@ -61,10 +66,23 @@ internal sealed class StripeIntent
 
     public ulong Generation { get; }
 
+    /// <summary>False only for a removal from a full pool, in which no record can be created and locked.</summary>
+    private bool HasLock => _recordLock is not null;
+
+    private bool IsUnitCleanupScheduled => _lastUnitToClean > 0;
+
     /// <summary>
-    /// The highest stripe unit that is known to have existed, or 0 if the change leaves none to remove.
+    /// Makes <see cref="EndAsync"/> remove the stripe units that the layout does not reference by then.
     /// </summary>
-    public int LastUnit { get; set; }
+    /// <param name="lastUnit">The highest stripe unit that is known to exist, or is about to be written.</param>
+    public void ScheduleUnitCleanup(int lastUnit)
+    {
+        // A bound of 0 means that no cleanup is scheduled, so it is at least 1 even if no later unit exists yet.
+        _lastUnitToClean = Math.Max(_lastUnitToClean, Math.Max(1, lastUnit));
+    }
+
+    /// <summary>Records that this change has left no stripe unit for <see cref="EndAsync"/> to remove.</summary>
+    public void CancelUnitCleanup() => _lastUnitToClean = 0;
 
     /// <summary>Waits until no other writer changes this generation.</summary>
     public static async Task<StripeIntent> BeginAsync(
@@ -108,17 +126,16 @@ internal sealed class StripeIntent
         }
 
         // The intent covers all stripe units after the first.
-        intent.LastUnit = layout.ExtraUnitCount;
+        int lastUnit = layout.ExtraUnitCount;
+        intent.ScheduleUnitCleanup(lastUnit);
 
-        bool isPoolFull = intent._recordLock is null;
+        bool isPoolFull = !intent.HasLock;
         if (isPoolFull)
         {
             await intent
-                .RemoveUnitsAsync(lastKept: 0, intent.LastUnit, stopAtGap: false, onProgress: null, cancellationToken)
+                .RemoveUnitsAsync(lastKept: 0, lastUnit, stopAtGap: false, onProgress: null, cancellationToken)
                 .NoContext();
-
-            // No stripe unit is left for the end of the intent to remove.
-            intent.LastUnit = 0;
+            intent.CancelUnitCleanup();
         }
 
         return intent;
@@ -164,12 +181,10 @@ internal sealed class StripeIntent
     }
 
     /// <summary>
-    /// Commits a change to a striped object by applying an operation to its first underlying object, but only while
-    /// this writer holds the locks of these intents (records of unfinished changes).
+    /// Commits a change to a striped object by applying an operation to its first underlying object. The operation must
+    /// not be applied after this writer has lost its locks. The OSD cannot check them, so it checks a deadline instead.
     /// </summary>
-    /// <remarks>
-    /// The OSD cannot check locks on other objects, so the operation gets a deadline, which the locks outlast.
-    /// </remarks>
+    /// <param name="intents">Hold this writer's locks, and clean up after the change.</param>
     /// <returns>False if a condition of the operation has failed, or the deadline has passed.</returns>
     public static async Task<bool> TryCommitAsync(
         PoolContext pool,
@@ -180,11 +195,10 @@ internal sealed class StripeIntent
     )
     {
         List<ObjectOp> steps = [.. operation.Steps];
-
-        // The deadline is fixed before the locks are renewed, so they outlast it. An intent in a full pool has no lock.
-        List<StripeIntent> lockedIntents = intents.FindAll(static intent => intent._recordLock is not null);
+        List<StripeIntent> lockedIntents = intents.FindAll(static intent => intent.HasLock);
         if (lockedIntents.Count > 0)
         {
+            // The deadline is half a lease from now. The locks are then renewed for a whole lease, so they outlast it.
             Eversion deadline = await GetCommitDeadlineAsync(pool, name, cancellationToken).NoContext();
             steps.Add(new AssertBeforeOp(deadline));
             foreach (StripeIntent intent in lockedIntents)
@@ -193,28 +207,22 @@ internal sealed class StripeIntent
             }
         }
 
-        // After a timeout, a cancellation or a lost connection, the OSD may still apply the operation.
-        bool isOutcomeUnknown = true;
         try
         {
             await pool.ApplyAsync(name, steps, cancellationToken).NoContext();
-            isOutcomeUnknown = false;
+            RecordCommitOutcome(intents, isUnknown: false);
             return true;
         }
         catch (CairnException e) when (IsFailedCondition(e))
         {
-            isOutcomeUnknown = false;
+            RecordCommitOutcome(intents, isUnknown: false);
             return false;
         }
-        catch (CairnException e) when (IsDefiniteFailure(e))
+        catch (Exception e)
         {
-            isOutcomeUnknown = false;
+            // After a timeout, for example, the OSD may still apply the operation, so the intents must not clean up.
+            RecordCommitOutcome(intents, isUnknown: !IsDefiniteFailure(e));
             throw;
-        }
-        finally
-        {
-            // An intent must not remove any stripe units while its commit may still be applied.
-            RecordCommitOutcome(intents, isOutcomeUnknown);
         }
     }
 
@@ -227,8 +235,8 @@ internal sealed class StripeIntent
     }
 
     /// <summary>Returns whether an error proves that the operation has not been applied, and never will be.</summary>
-    private static bool IsDefiniteFailure(CairnException error) =>
-        error is not OperationTimeoutException && !error.MayBeApplied;
+    private static bool IsDefiniteFailure(Exception error) =>
+        error is not OperationTimeoutException && error is CairnException { MayBeApplied: false };
 
     /// <summary>
     /// Writes a stripe unit of a generation that no layout references yet, and that therefore has no other writer.
@@ -236,7 +244,7 @@ internal sealed class StripeIntent
     public Task WriteNewUnitAsync(int index, ReadOnlyMemory<byte> data, CancellationToken cancellationToken)
     {
         Invariant.Require(
-            index >= 1 && index <= LastUnit,
+            index >= 1 && index <= _lastUnitToClean,
             $"stripe unit {index} of '{_name}' is written before its intent covers it"
         );
 
@@ -269,54 +277,47 @@ internal sealed class StripeIntent
     }
 
     /// <summary>
-    /// Cleans up after a change to a striped object: removes the stripe units that are no longer referenced, and then
-    /// the record of the change. It never fails, because the cluster finishes whatever remains.
+    /// Cleans up after a change to a striped object. It removes the pieces (stripe units) that the object does not use,
+    /// and then the record that marks the change as unfinished. If that fails or stalls, it returns without an error,
+    /// and the next writer or a monitor finds the record and repeats the cleanup.
     /// </summary>
-    /// <param name="cancellationToken">
-    /// Does not abort the cleanup. Once it is canceled, progress no longer extends the cleanup's timeout.
-    /// </param>
+    /// <param name="cancellationToken">Ends the cleanup, but only after up to <see cref="CleanupTimeout"/>.</param>
     public async Task EndAsync(CancellationToken cancellationToken)
     {
         using TimeoutSource limit = new(CleanupTimeout, _pool.Time);
         try
         {
-            // A commit may still be applied, so it is not yet known which stripe units are referenced.
+            // An OSD may still apply the change, so it is not yet known which stripe units are in use.
             if (_isCommitOutcomeUnknown)
             {
                 return;
             }
 
-            // Usually nothing is left over, and removing the record is enough. That fails if the record was inherited
-            // from an earlier writer, which may have left stripe units.
-            bool hasUnitsToRemove = LastUnit > 0;
-            if (!hasUnitsToRemove)
+            if (!IsUnitCleanupScheduled)
             {
-                bool isRecordRemoved = await TryRemoveOwnRecordAsync(limit.Token).NoContext();
-                if (isRecordRemoved)
+                // Removing the record is enough, unless it stems from an earlier writer, which may have left units.
+                bool wasOwnRecord = await TryRemoveOwnRecordAsync(limit.Token).NoContext();
+                if (wasOwnRecord)
                 {
                     return;
                 }
             }
 
-            await RemoveUnreferencedDataAndRecordAsync(
-                    onProgress: () => ExtendUnlessCanceled(limit, cancellationToken),
-                    limit.Token
-                )
-                .NoContext();
+            Action extendLimit = () => ExtendUnlessCanceled(limit, cancellationToken);
+            await RemoveUnreferencedDataAndRecordAsync(onProgress: extendLimit, limit.Token).NoContext();
         }
         catch (Exception e) when (e is CairnException or OperationCanceledException or ObjectDisposedException)
         {
-            // The record remains, so the next holder of the lock will finish the intent.
+            // The record remains, so the cleanup will be repeated.
         }
         finally
         {
-            // The lock is left to expire instead of being released, so that it outlasts any commit in flight.
-            if (_recordLock is not null)
-            {
-                await _recordLock.AbandonAsync().NoContext();
-            }
+            await StopRenewingLockAsync().NoContext();
         }
     }
+
+    /// <summary>Leaves the lock to expire instead of releasing it, so that it outlasts any commit in flight.</summary>
+    private Task StopRenewingLockAsync() => _recordLock?.AbandonAsync() ?? Task.CompletedTask;
 
     private static void ExtendUnlessCanceled(TimeoutSource limit, CancellationToken cancellationToken)
     {
@@ -534,43 +535,53 @@ internal sealed class StripeIntent
     }
 
     /// <summary>
-    /// Removes the data of this generation (one version of the striped object) that the current layout does not
-    /// reference, and then the record of the unfinished change.
+    /// Removes the data that a change has left unreferenced, and then the record of that change. The object is stored
+    /// in numbered pieces (stripe units), and its current layout determines which of this generation's are in use.
     /// </summary>
     /// <param name="onProgress">Is called after each round of removals.</param>
     private async Task RemoveUnreferencedDataAndRecordAsync(Action? onProgress, CancellationToken cancellationToken)
     {
         StripeLayout? layout = await StripeLayout.FindAsync(_pool, _name, cancellationToken).NoContext();
+        int lastInUse = GetLastUnitInUse(layout);
+        int lastKnown = Math.Max(lastInUse, _lastUnitToClean);
 
-        // Stripe units are numbered, and the layout references those up to lastKept. It references none if the object
-        // was removed, is plain, or has another generation.
-        int lastKept = layout?.Generation == Generation ? layout.ExtraUnitCount : 0;
-        int lastKnown = Math.Max(lastKept, LastUnit);
-
-        // An earlier holder of the lock may have written stripe units beyond those that this one knows of.
-        if (_recordLock is not null)
-        {
-            await RemoveUnknownUnitsAsync(lastKnown, onProgress, cancellationToken).NoContext();
-        }
-
-        await RemoveUnitsAsync(lastKept, lastKnown, stopAtGap: false, onProgress, cancellationToken).NoContext();
-
-        // If the object ends within a stripe unit, that unit may have data beyond the end.
-        if (layout is not null && lastKept > 0 && _recordLock is not null)
-        {
-            int lastLength = layout.GetUnitLength(lastKept);
-            if (lastLength < layout.ObjectSize)
-            {
-                await TrimUnitAsync(lastKept, lastLength, cancellationToken).NoContext();
-            }
-        }
-
+        // An earlier writer may have left stripe units beyond those that this one knows of.
+        await RemoveUnknownUnitsAsync(lastKnown, onProgress, cancellationToken).NoContext();
+        await RemoveUnitsAsync(lastInUse, lastKnown, stopAtGap: false, onProgress, cancellationToken).NoContext();
+        await TrimLastUnitAsync(layout, cancellationToken).NoContext();
         await RemoveRecordAsync(conditions: new ObjectOperation(), cancellationToken).NoContext();
+    }
+
+    /// <summary>
+    /// Returns the last stripe unit of this generation that a layout references. It is 0 if the object was removed, is
+    /// plain, or has another generation.
+    /// </summary>
+    private int GetLastUnitInUse(StripeLayout? layout) => layout?.Generation == Generation ? layout.ExtraUnitCount : 0;
+
+    /// <summary>Removes any data beyond the object's end from its last stripe unit.</summary>
+    private Task TrimLastUnitAsync(StripeLayout? layout, CancellationToken cancellationToken)
+    {
+        // Without the lock, that data may be part of another writer's unfinished append.
+        int lastUnit = GetLastUnitInUse(layout);
+        if (layout is null || lastUnit == 0 || !HasLock)
+        {
+            return Task.CompletedTask;
+        }
+
+        int length = layout.GetUnitLength(lastUnit);
+        bool isFullUnit = length >= layout.ObjectSize;
+        return isFullUnit ? Task.CompletedTask : TrimUnitAsync(lastUnit, length, cancellationToken);
     }
 
     /// <summary>Probes for stripe units after the last known one, and removes them until no more are found.</summary>
     private async Task RemoveUnknownUnitsAsync(int lastKnown, Action? onProgress, CancellationToken cancellationToken)
     {
+        // Without the lock, such stripe units may be part of another writer's unfinished append.
+        if (!HasLock)
+        {
+            return;
+        }
+
         while (true)
         {
             int last = await FindLastUnitAsync(lastKnown, cancellationToken).NoContext();

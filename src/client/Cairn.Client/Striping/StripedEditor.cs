@@ -131,7 +131,7 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     /// </summary>
     /// <param name="intent">Holds the lock, and removes the stripe units that end up unreferenced.</param>
     /// <param name="before">The state of the object before the edit, as read under the lock.</param>
-    /// <returns>The new size, or null if the object was replaced in the meantime.</returns>
+    /// <returns>The new size, or null if another writer has changed the object and the edit must start again.</returns>
     private async Task<long?> TryEditUnderLockAsync(
         StripeIntent intent,
         ObjectState before,
@@ -141,8 +141,9 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         int objectSize = before.Layout?.ObjectSize ?? StripedObject.ObjectSize;
         StripeLayout newLayout = new(GetNewSize(before), objectSize, intent.Generation);
 
-        // The plain object has shrunk since it was first read, so it no longer needs to be striped.
-        if (!before.IsStriped && newLayout.Size <= newLayout.ObjectSize)
+        // Another writer has shrunk the plain object, so the result fits in one unit and needs no striping after all.
+        bool staysPlain = !before.IsStriped && newLayout.Size <= newLayout.ObjectSize;
+        if (staysPlain)
         {
             return null;
         }
@@ -150,9 +151,8 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         RequireIntactFirstUnit(before, newLayout);
         RequireGrowthWithinLimit(before, newLayout);
 
-        // From here on, a failure may leave unreferenced stripe units. The intent removes them when it ends, provided
-        // that its LastUnit is above zero.
-        intent.LastUnit = Math.Max(1, before.Layout?.ExtraUnitCount ?? 0);
+        // From here on, a failure may leave unreferenced stripe units.
+        intent.ScheduleUnitCleanup(lastUnit: before.Layout?.ExtraUnitCount ?? 0);
         try
         {
             await WriteUnitsAsync(intent, before, newLayout, cancellationToken).NoContext();
@@ -170,10 +170,10 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             return null;
         }
 
-        // Unless the object has shrunk, the intent has nothing to clean up.
+        // After a successful edit, data is left over only if the object has shrunk.
         if (newLayout.Size >= before.Size)
         {
-            intent.LastUnit = 0;
+            intent.CancelUnitCleanup();
         }
 
         return newLayout.Size;
@@ -294,22 +294,23 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Yields the indexes, and raises <see cref="StripeIntent.LastUnit"/> to each one before its stripe unit is
-    /// written. Probing alone would miss the unit if a later holder of the lock removed those before it.
+    /// Yields the indexes, and extends the intent's cleanup to each one before its stripe unit is written. Probing
+    /// alone would miss the unit if a later holder of the lock removed those before it.
     /// </summary>
     private static IEnumerable<int> RecordEachInIntent(IEnumerable<int> indexes, StripeIntent intent)
     {
         foreach (int index in indexes)
         {
-            intent.LastUnit = Math.Max(intent.LastUnit, index);
+            intent.ScheduleUnitCleanup(index);
             yield return index;
         }
     }
 
     /// <summary>
-    /// Rewrites one stripe unit (a fixed-size piece of the object) in one operation, with three steps: keep the old
-    /// bytes that remain, write the new data, and pad with zeros up to the new length.
+    /// Rewrites one stripe unit (a fixed-size piece of the object) with one operation. The operation starts with the
+    /// old bytes that the unit keeps, and then adds this edit's <see cref="Data"/>.
     /// </summary>
+    /// <param name="intent">Holds this writer's lock, under which the stripe units are accessed.</param>
     /// <param name="before">The state of the object before the edit.</param>
     private async Task WriteUnitAsync(
         StripeIntent intent,
@@ -319,46 +320,30 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         CancellationToken cancellationToken
     )
     {
-        long unitStart = (long)index * newLayout.ObjectSize;
-        int newLength = newLayout.GetUnitLength(index);
-        long keptBytes = Math.Clamp(before.Size - unitStart, 0, newLength);
-        bool isUnitGrowing = keptBytes < newLength;
-
-        ObjectOperation operation = new();
+        UnitEdit unit = PlanUnitEdit(before, newLayout, index);
         try
         {
-            if (keptBytes == 0)
+            ObjectOperation operation;
+            if (unit.KeptLength == 0)
             {
-                // The stripe unit is emptied, because an earlier writer may have left data beyond the end.
-                operation.WriteFull(ReadOnlyMemory<byte>.Empty);
+                // The stripe unit starts out empty, even if a failed writer has left data in it.
+                operation = new ObjectOperation().WriteFull(ReadOnlyMemory<byte>.Empty);
             }
-            else if (!before.IsStriped)
+            else if (before.IsStriped)
             {
-                // The object is becoming striped, so its data is copied from the plain object.
-                ObjectOperation read = CreatePlainRead(before, unitStart, keptBytes);
-                OperationResult result = await pool.OperateAsync(name, read, cancellationToken).NoContext();
-                ReadOnlyMemory<byte> keptData = result.Steps[PlainReadDataStep].Data;
-                operation.WriteFull(keptData);
+                // The old bytes are already in the stripe unit.
+                await RequireIntactUnitAsync(intent, before, index, unit.KeptLength, cancellationToken).NoContext();
+                operation = CreateEditInPlace(unit);
             }
             else
             {
-                // The stripe unit keeps its data. If it grows, anything that an earlier writer has left beyond the old
-                // end is cut off first.
-                await RequireIntactUnitAsync(intent, before, index, keptBytes, cancellationToken).NoContext();
-                operation.AssertExists();
-                if (isUnitGrowing)
-                {
-                    operation.Truncate(keptBytes);
-                }
+                // The object is only now being split into stripe units, so the old bytes are copied from it.
+                ObjectOperation read = CreatePlainRead(before, unit.Start, unit.KeptLength);
+                OperationResult result = await pool.OperateAsync(name, read, cancellationToken).NoContext();
+                operation = new ObjectOperation().WriteFull(GetPlainReadData(result));
             }
 
-            AddWriteOfNewData(operation, before, unitStart, newLength);
-            if (isUnitGrowing)
-            {
-                // This pads the stripe unit with zeros.
-                operation.Truncate(newLength);
-            }
-
+            AddNewDataAndPadding(operation, before, unit);
             await intent.WriteUnitAsync(index, operation, cancellationToken).NoContext();
         }
         catch (ObjectNotFoundException e)
@@ -369,12 +354,47 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         }
     }
 
+    private static UnitEdit PlanUnitEdit(ObjectState before, StripeLayout newLayout, int index)
+    {
+        long start = (long)index * newLayout.ObjectSize;
+        int newLength = newLayout.GetUnitLength(index);
+        long keptLength = Math.Clamp(before.Size - start, 0, newLength);
+        return new UnitEdit(start, keptLength, newLength);
+    }
+
+    /// <summary>Starts an operation that keeps the old bytes of an existing stripe unit.</summary>
+    private static ObjectOperation CreateEditInPlace(UnitEdit unit)
+    {
+        ObjectOperation operation = new();
+        operation.AssertExists();
+        if (unit.IsGrowing)
+        {
+            // Anything that an earlier writer has left beyond the old end must not become visible.
+            operation.Truncate(unit.KeptLength);
+        }
+
+        return operation;
+    }
+
+    /// <summary>Adds the steps that write a stripe unit's new data, and pad it with zeros to its new length.</summary>
+    private void AddNewDataAndPadding(ObjectOperation operation, ObjectState before, UnitEdit unit)
+    {
+        AddWriteOfNewData(operation, before, unit.Start, unit.NewLength);
+        if (unit.IsGrowing)
+        {
+            operation.Truncate(unit.NewLength);
+        }
+    }
+
     private CairnException CreateMissingUnitError(int index, Exception cause) =>
         new(CairnStatus.IoError, $"cannot write to '{name}': its stripe unit {index} is missing", cause);
 
     /// <summary>Creates a read of a range of the plain object that fails if the object has changed.</summary>
     private static ObjectOperation CreatePlainRead(ObjectState before, long offset, long length) =>
         new ObjectOperation().AssertVersion(before.Version!.Value).GetXattrs().Read(offset, length);
+
+    private static ReadOnlyMemory<byte> GetPlainReadData(OperationResult result) =>
+        result.Steps[PlainReadDataStep].Data;
 
     /// <summary>Throws if a stripe unit is too short, because the object was either replaced or damaged.</summary>
     private async Task RequireIntactUnitAsync(
@@ -495,6 +515,14 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
             ReadOnlyMemory<byte> part = Data.Slice((int)(from - dataOffset), (int)(to - from));
             operation.Add(new WriteOp((ulong)(from - start), part));
         }
+    }
+
+    /// <summary>How an edit changes one stripe unit.</summary>
+    /// <param name="Start">The offset of the stripe unit in the object.</param>
+    /// <param name="KeptLength">The number of old bytes that are within the unit's new length.</param>
+    private readonly record struct UnitEdit(long Start, long KeptLength, int NewLength)
+    {
+        public bool IsGrowing => KeptLength < NewLength;
     }
 
     /// <summary>The state of the object, as read from its first underlying object.</summary>

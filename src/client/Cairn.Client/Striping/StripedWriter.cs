@@ -17,13 +17,7 @@ namespace Cairn.Client.Striping;
 /// <param name="maxPlainBytes">The maximum size that is written as a single plain object.</param>
 internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainBytes, IProgress<long>? progress)
 {
-    /// <summary>The <see cref="StripeIntent.LastUnit"/> of an intent whose stripe units are all in use.</summary>
-    private const int NoUnitsToRemove = 0;
-
     private static readonly TimeSpan AbortTimeout = TimeSpan.FromSeconds(5);
-
-    /// <summary>The intents of the new generation and of the one that it replaces.</summary>
-    private readonly List<StripeIntent> _intents = [];
 
     // The size is known only at the end, and the names of the underlying objects do not depend on it.
     private StripeLayout _newLayout = new(
@@ -31,6 +25,9 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         StripedObject.ObjectSize,
         pool.Objecter.NextRandom()
     );
+
+    /// <summary>The intent of the generation that is being written, or null if none is held.</summary>
+    private StripeIntent? _newIntent;
 
     /// <summary>The intent of the generation that this write replaces, or null if none is held.</summary>
     private StripeIntent? _replacedIntent;
@@ -54,9 +51,14 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         }
         finally
         {
-            foreach (StripeIntent intent in _intents)
+            if (_newIntent is not null)
             {
-                await intent.EndAsync(cancellationToken).NoContext();
+                await _newIntent.EndAsync(cancellationToken).NoContext();
+            }
+
+            if (_replacedIntent is not null)
+            {
+                await _replacedIntent.EndAsync(cancellationToken).NoContext();
             }
         }
     }
@@ -98,12 +100,11 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Writes a large object in pieces (stripe units), in three steps. It creates an intent, which is a durable record
-    /// that has the new units removed if the write fails. It writes all units except the first. It then writes the
-    /// first unit together with the layout (the size and version ID), which makes the new version visible at once.
+    /// Writes a large object in pieces (stripe units). The first unit is written last, together with the layout that
+    /// locates the others, so the new version becomes visible at once.
     /// </summary>
     /// <param name="bufferedUnits">
-    /// The leading units, already read into pooled buffers, which this method returns to the pool.
+    /// The leading units, already read into pooled buffers. Each buffer is returned once its unit has been written.
     /// </param>
     /// <param name="reader">Supplies the remaining units.</param>
     private async Task WriteStripedAsync(
@@ -116,27 +117,16 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         // The layout is read only to fail early, before much data is sent, if the object cannot be replaced.
         _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
 
-        // _newLayout describes the version being written. Its generation is the random ID of that version.
-        StripeIntent intent = await StripeIntent
-            .BeginAsync(pool, name, _newLayout.Generation, cancellationToken)
-            .NoContext();
+        // An intent is a durable record that has the new units removed if the write fails. WriteAsync ends it.
+        _newIntent = await StripeIntent.BeginAsync(pool, name, _newLayout.Generation, cancellationToken).NoContext();
+        await WriteLaterUnitsAndSetLayoutSizeAsync(_newIntent, bufferedUnits, reader, cancellationToken).NoContext();
 
-        // The caller ends all of _intents in order, so this one ends before any for the version being replaced.
-        _intents.Insert(0, intent);
+        List<StripeUnit> firstUnit = [bufferedUnits[0]];
+        await ReplaceFirstObjectAsync(firstUnit, xattrs, cancellationToken).NoContext();
 
-        // The first unit is short if it is the only one.
-        _newLayout = _newLayout with { Size = bufferedUnits[0].Length };
-
-        // This adds each unit's length to _newLayout, and returns its buffer to the pool once it is written.
-        await WriteLaterUnitsAndGrowLayoutAsync(intent, bufferedUnits.Skip(1), reader, cancellationToken).NoContext();
-
-        // Those buffers have been returned, so only the first unit stays in the list.
-        bufferedUnits.RemoveRange(1, bufferedUnits.Count - 1);
-        await ReplaceFirstObjectAsync(bufferedUnits, xattrs, cancellationToken).NoContext();
-
-        // LastUnit is the highest unit that the intent must clean up. After the commit, all new units are in use.
-        intent.LastUnit = NoUnitsToRemove;
-        ReturnBuffersAndReportProgress(bufferedUnits);
+        // The write has succeeded, so all new units are in use.
+        _newIntent.CancelUnitCleanup();
+        ReturnBuffersAndReportProgress(firstUnit);
     }
 
     /// <summary>
@@ -224,13 +214,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Commits the write by replacing the first underlying object, which holds the layout. The layout's generation is a
-    /// random number that identifies one version of a striped object.
+    /// Makes one attempt to commit the write, by replacing the first underlying object. That object holds the layout,
+    /// which locates the other pieces of a striped object.
     /// </summary>
-    /// <returns>
-    /// False if the layout has changed since it was read here, or the commit has missed its deadline. The caller then
-    /// tries again.
-    /// </returns>
+    /// <returns>False if another writer has changed the layout first, or the request has arrived too late.</returns>
     private async Task<bool> TryReplaceFirstObjectAsync(
         List<StripeUnit> content,
         IReadOnlyDictionary<string, byte[]> xattrs,
@@ -239,20 +226,14 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     {
         // The object has no layout if it is plain or does not exist.
         StripeLayout? storedLayout = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
-        bool isAlreadyCommitted = storedLayout?.Generation == _newLayout.Generation;
-        if (isAlreadyCommitted)
+        if (IsLayoutOfThisWrite(storedLayout))
         {
-            // An earlier attempt was applied, but its reply was lost. The retry then failed because it found our own
-            // layout.
+            // An earlier attempt has succeeded, and only seemed to fail because its reply was lost.
             return true;
         }
 
-        // The commit orphans the stripe units of the stored generation. Holding its intent ensures their removal.
-        bool isIntentOutdated = storedLayout?.Generation != _replacedIntent?.Generation;
-        if (isIntentOutdated)
-        {
-            await SwitchReplacedIntentAsync(storedLayout, cancellationToken).NoContext();
-        }
+        // An intent is a durable record that has the pieces of the stored version removed once it has been replaced.
+        await EnsureIntentForStoredVersionAsync(storedLayout, cancellationToken).NoContext();
 
         ObjectOperation operation = CreateCommit(content, xattrs, storedLayout);
         if (ReplacesXattrs)
@@ -261,7 +242,27 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             AddRemovalOfOtherXattrs(operation, existingKeys, xattrs);
         }
 
-        return await StripeIntent.TryCommitAsync(pool, name, operation, _intents, cancellationToken).NoContext();
+        return await StripeIntent.TryCommitAsync(pool, name, operation, GetIntents(), cancellationToken).NoContext();
+    }
+
+    /// <summary>Recognizes this write's layout by its generation, which is a random number.</summary>
+    private bool IsLayoutOfThisWrite(StripeLayout? layout) => layout?.Generation == _newLayout.Generation;
+
+    /// <summary>Returns the intents that this writer holds.</summary>
+    private List<StripeIntent> GetIntents()
+    {
+        List<StripeIntent> intents = [];
+        if (_newIntent is not null)
+        {
+            intents.Add(_newIntent);
+        }
+
+        if (_replacedIntent is not null)
+        {
+            intents.Add(_replacedIntent);
+        }
+
+        return intents;
     }
 
     /// <summary>Adds steps that remove the existing xattrs that are not specified again, except the layout.</summary>
@@ -290,7 +291,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     )
     {
         Invariant.Require(
-            !IsStriped || _intents.Exists(IsForNewGeneration),
+            !IsStriped || _newIntent?.Generation == _newLayout.Generation,
             $"the stripe units of '{name}' are committed without their intent"
         );
 
@@ -321,37 +322,37 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Acquires the intent (a locked cleanup record) for the stored generation, which this write is about to replace.
-    /// The intent for a generation that was stored earlier is ended first, so that writers cannot deadlock.
+    /// Makes <see cref="_replacedIntent"/> match the stored version of the object, which this write is about to
+    /// replace. An intent locks one version (generation), and removes its pieces once it has been replaced.
     /// </summary>
-    /// <param name="storedLayout">
-    /// The object's current layout, or null if it is not striped and so needs no intent.
-    /// </param>
-    private async Task SwitchReplacedIntentAsync(StripeLayout? storedLayout, CancellationToken cancellationToken)
+    /// <param name="storedLayout">Null if the object is not striped, and so needs no intent.</param>
+    private async Task EnsureIntentForStoredVersionAsync(
+        StripeLayout? storedLayout,
+        CancellationToken cancellationToken
+    )
     {
-        StripeIntent? outdatedIntent = Interlocked.Exchange(ref _replacedIntent, null);
+        if (_replacedIntent?.Generation == storedLayout?.Generation)
+        {
+            return;
+        }
+
+        // Another writer has replaced the version that an earlier attempt locked. Its intent is ended first, because
+        // writers that hold one such lock while they wait for another could deadlock.
+        StripeIntent? outdatedIntent = _replacedIntent;
+        _replacedIntent = null;
         if (outdatedIntent is not null)
         {
-            _intents.Remove(outdatedIntent);
             await outdatedIntent.EndAsync(cancellationToken).NoContext();
         }
 
         if (storedLayout is not null)
         {
-            Invariant.Require(
-                _intents.TrueForAll(IsForNewGeneration),
-                $"a writer of '{name}' would hold the intents of two other generations, and could deadlock"
-            );
-
             _replacedIntent = await StripeIntent
                 .BeginAsync(pool, name, storedLayout.Generation, cancellationToken)
                 .NoContext();
-            _intents.Add(_replacedIntent);
-            _replacedIntent.LastUnit = storedLayout.ExtraUnitCount;
+            _replacedIntent.ScheduleUnitCleanup(lastUnit: storedLayout.ExtraUnitCount);
         }
     }
-
-    private bool IsForNewGeneration(StripeIntent intent) => intent.Generation == _newLayout.Generation;
 
     private async Task<IEnumerable<string>> ListXattrNamesAsync(CancellationToken cancellationToken)
     {
@@ -367,25 +368,29 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
     }
 
     /// <summary>
-    /// Writes the stripe units in parallel. When one write fails, the others get a few seconds to finish, so that their
-    /// objects can be removed. The wait is limited because a PG that is not serving would otherwise keep the failure
-    /// from reaching the caller.
+    /// Writes all stripe units except the first in parallel, and sets the new layout's size to the total length. When
+    /// one write fails, the others get a few seconds to finish, so that their objects can be removed. The wait is
+    /// limited because a PG that is not serving would otherwise keep the failure from reaching the caller.
     /// </summary>
-    /// <param name="buffered">The stripe units that have already been read, starting with the second.</param>
-    private async Task WriteLaterUnitsAndGrowLayoutAsync(
+    /// <param name="buffered">The stripe units that have already been read, starting with the first.</param>
+    private async Task WriteLaterUnitsAndSetLayoutSizeAsync(
         StripeIntent intent,
-        IEnumerable<StripeUnit> buffered,
+        List<StripeUnit> buffered,
         StripeUnitReader reader,
         CancellationToken cancellationToken
     )
     {
+        // The size starts with the first unit, and EnumerateUnitsAsync adds each later one.
+        _newLayout = _newLayout with { Size = buffered[0].Length };
+        IEnumerable<StripeUnit> later = buffered.Skip(1);
+
         using TimeoutSource abort = new(Timeout.InfiniteTimeSpan, pool.Time, cancellationToken);
         ParallelOptions options = new()
         {
             MaxDegreeOfParallelism = StripedObject.MaxUnitsInFlight,
             CancellationToken = cancellationToken,
         };
-        IAsyncEnumerable<NumberedUnit> units = EnumerateUnitsAsync(intent, buffered, reader, abort, cancellationToken);
+        IAsyncEnumerable<NumberedUnit> units = EnumerateUnitsAsync(intent, later, reader, abort, cancellationToken);
         await Parallel.ForEachAsync(units, options, (unit, _) => WriteUnitAsync(intent, unit, abort)).NoContext();
     }
 
@@ -455,7 +460,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             }
 
             _newLayout = _newLayout with { Size = _newLayout.Size + unit.Length };
-            intent.LastUnit = index;
+            intent.ScheduleUnitCleanup(index);
             yield return new NumberedUnit(index, unit);
         }
     }

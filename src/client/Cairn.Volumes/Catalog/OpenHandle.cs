@@ -258,30 +258,45 @@ internal sealed class OpenHandle
 
     /// <summary>Records that the monitors have found the handle valid, which renews its lease.</summary>
     /// <param name="record">The volume's record, or null if it is unchanged.</param>
+    /// <param name="epoch">The epoch in which the monitors verified the handle.</param>
+    /// <param name="sentAt">The timestamp from before the request was sent, at which the renewed lease starts.</param>
+    /// <param name="movedToPool">The volume's new pool, or null if it has not been moved.</param>
     private void Confirm(VolumeRecord? record, long epoch, long sentAt, long? movedToPool = null)
     {
         lock (_lock)
         {
+            // A new lease number invalidates what readers have cached under the previous record or an expired lease.
             bool hasNewerRecord = record is not null && record.Version > Record.Version;
             if (hasNewerRecord || !HasLease)
             {
                 Interlocked.Increment(ref _leaseNumber);
             }
 
-            // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest
-            // epoch.
-            if (record is not null && record.Version >= Record.Version)
+            if (record is not null)
             {
-                Record = record;
-                if (movedToPool is not null)
-                {
-                    _targets = [new VolumeTarget { Pool = movedToPool.Value, Id = record.Id }];
-                }
+                StoreUnlessOutdated(record, movedToPool);
             }
 
+            // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest
+            // epoch.
             VerifiedEpoch = Math.Max(VerifiedEpoch, epoch);
             _onChanged?.Invoke();
             Volatile.Write(ref _confirmedAt, Math.Max(_confirmedAt, sentAt));
+        }
+    }
+
+    /// <summary>Stores a record and its location, unless a newer one is known. The caller holds the lock.</summary>
+    private void StoreUnlessOutdated(VolumeRecord record, long? movedToPool)
+    {
+        if (record.Version < Record.Version)
+        {
+            return;
+        }
+
+        Record = record;
+        if (movedToPool is not null)
+        {
+            _targets = [new VolumeTarget { Pool = movedToPool.Value, Id = record.Id }];
         }
     }
 

@@ -34,16 +34,18 @@ internal sealed class CloneObjectMap(Volume volume, OpenHandle handle)
         bool isAlreadyLoading = Interlocked.Exchange(ref _isLoading, 1) != 0;
         if (!isAlreadyLoading)
         {
-            _ = LoadAsync(number);
+            _ = LoadInBackgroundAsync(number);
         }
     }
 
-    private async Task LoadAsync(long number)
+    /// <summary>Tries to load the chunk of the object map that covers an object, then allows the next load.</summary>
+    private async Task LoadInBackgroundAsync(long number)
     {
         try
         {
             if (volume.ExclusiveLock.IsOwner)
             {
+                // The lock is already owned, so this call only loads the chunk into the owner's own map.
                 await volume.ExclusiveLock.EnsureAcquiredAsync(first: number, last: number).NoContext();
             }
             else
@@ -61,17 +63,21 @@ internal sealed class CloneObjectMap(Volume volume, OpenHandle handle)
         }
     }
 
-    /// <summary>Loads an object's chunk of the map, unless the content can change without notice.</summary>
+    /// <summary>
+    /// Loads the chunk of the object map that covers an object, if this handle can have a read lease. That is a period
+    /// in which no other client can start to write to the clone.
+    /// </summary>
     private async Task LoadUnderLeaseAsync(long number)
     {
-        int leaseNumber = handle.LeaseNumber;
-        LeasedMap map = _map.LeaseNumber == leaseNumber ? _map : new LeasedMap(leaseNumber, new ObjectBitmap());
+        // The lease is chosen first, so that the result is never used if that lease ends during the query.
+        LeasedMap map = GetMapOfCurrentLease();
         if (map.Objects.IsLoaded(number) || !CanHaveLease())
         {
             return;
         }
 
-        // The cluster map may be older than the record. After a refresh, it shows any lock that the record reflects.
+        // The check above may have missed a writer's lock, because this client's cluster map can be older than the
+        // volume's record. It is repeated with a cluster map that is at least as new.
         await handle.RefreshAsync().NoContext();
         await handle.Catalog.Client.WaitForEpochAsync(handle.VerifiedEpoch, CancellationToken.None).NoContext();
         if (!CanHaveLease())
@@ -79,14 +85,28 @@ internal sealed class CloneObjectMap(Volume volume, OpenHandle handle)
             return;
         }
 
-        long first = ObjectBitmap.GetChunkStart(number);
-        long remaining = volume.CountObjects(volume.Info.DataEnd) - first;
-        string[] names = ObjectNames.GetRange(first, (int)Math.Clamp(remaining, 0, ObjectBitmap.ChunkObjects));
+        string[] names = GetObjectNamesOfChunk(number);
         (BitArray mayExist, _) = await volume
             .Views.QueryAsync(view => view.Objects.FindObjectsAsync(names, ObjectBitmap.QueryTimeout))
             .NoContext();
         map.Objects.LoadChunk(ObjectBitmap.GetChunkIndex(number), mayExist);
         _map = map;
+    }
+
+    /// <summary>Returns the stored object map, or an empty one if that belongs to an earlier lease.</summary>
+    private LeasedMap GetMapOfCurrentLease()
+    {
+        int leaseNumber = handle.LeaseNumber;
+        return _map.LeaseNumber == leaseNumber ? _map : new LeasedMap(leaseNumber, new ObjectBitmap());
+    }
+
+    /// <summary>Returns the names of the objects in the chunk that covers an object, up to the volume's end.</summary>
+    private string[] GetObjectNamesOfChunk(long number)
+    {
+        long first = ObjectBitmap.GetChunkStart(number);
+        long remaining = volume.CountObjects(volume.Info.DataEnd) - first;
+        int count = (int)Math.Clamp(remaining, 0, ObjectBitmap.ChunkObjects);
+        return ObjectNames.GetRange(first, count);
     }
 
     /// <summary>Whether the content cannot change before the record does, as far as the cluster map shows.</summary>

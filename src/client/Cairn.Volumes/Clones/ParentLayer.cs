@@ -19,7 +19,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     private readonly ObjectBitmap _objects = new();
 
     /// <summary>The objects that the parent has itself. It is loaded only if the parent is a clone too.</summary>
-    private readonly ObjectBitmap _ownObjects = new();
+    private readonly ObjectBitmap _storedObjects = new();
     private readonly SemaphoreSlim _queryLock = new(1, 1);
 
     /// <summary>
@@ -151,8 +151,9 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     }
 
     /// <summary>
-    /// Lists the numbers of all objects for which the parent has data. Unlike <see cref="ListObjectsAsync"/>, it lists
-    /// no object that is only assumed to exist, and waits for that object's PG instead.
+    /// Lists the numbers of all objects for which the parent has data. Existence is queried for a chunk of objects at a
+    /// time, and <see cref="ListObjectsAsync"/> assumes that those exist whose placement group (PG) did not reply. This
+    /// method instead confirms each object of such a chunk, and waits for its PG.
     /// </summary>
     public async IAsyncEnumerable<long> ListConfirmedObjectsAsync(
         [EnumeratorCancellation] CancellationToken cancellationToken
@@ -161,7 +162,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
         long confirmations = 0;
         await foreach (long number in ListObjectsAsync(0, long.MaxValue, cancellationToken).NoContext())
         {
-            if (!IsInexact(number))
+            if (!NeedsConfirmation(number))
             {
                 yield return number;
                 continue;
@@ -173,8 +174,8 @@ internal sealed class ParentLayer(Volume parent, long overlap)
                 yield return number;
             }
 
-            // The answer suggests that the outage is over, and then one query settles all other objects of the chunk.
-            // That query is repeated less and less often, because it takes seconds for as long as any PG is down.
+            // If all PGs are back, another query of the chunk saves confirming its other objects one by one. The query
+            // takes seconds while any PG is down, so it is tried only after 1, 2, 4, 8 and so on confirmations.
             confirmations++;
             if (long.IsPow2(confirmations))
             {
@@ -186,7 +187,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     /// <summary>
     /// Whether the parent may only be assumed to have data for this object, because a query timed out.
     /// </summary>
-    private bool IsInexact(long number) => _inexactChunks.ContainsKey(ObjectBitmap.GetChunkIndex(number));
+    private bool NeedsConfirmation(long number) => _inexactChunks.ContainsKey(ObjectBitmap.GetChunkIndex(number));
 
     /// <summary>Asks the OSDs, without a timeout, whether the parent has or inherits an object.</summary>
     private async Task<bool> ConfirmObjectAsync(long number)
@@ -212,7 +213,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     private ValueTask<ObjectChunk> ReadFromHolderAsync(long offset, int length, CancellationToken cancellationToken)
     {
         ParentLayer? grandparent = parent.View.Parent;
-        if (grandparent is not null && !_ownObjects.MayExist(offset >> _objectSizeLog2))
+        if (grandparent is not null && !_storedObjects.MayExist(offset >> _objectSizeLog2))
         {
             return grandparent.ReadAsync(offset, length, cancellationToken);
         }
@@ -264,34 +265,39 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     }
 
     /// <summary>
-    /// Queries and caches which objects the parent has or inherits in a chunk, which is a fixed-size run of object
-    /// numbers. The caller holds <see cref="_queryLock"/>.
+    /// Queries and caches which objects of a chunk (a fixed-size run of object numbers) the parent stores or inherits.
+    /// If a query times out, its unanswered objects are assumed to exist, and the chunk is marked as inexact. The
+    /// caller holds <see cref="_queryLock"/>.
     /// </summary>
     private async Task LoadChunkAsync(int chunk)
     {
         long firstObject = (long)chunk * ObjectBitmap.ChunkObjects;
         int count = (int)Math.Min(Objects - firstObject, ObjectBitmap.ChunkObjects);
-        (BitArray mayExist, bool timedOut) = await FindOwnObjectsAsync(firstObject, count).NoContext();
+        (BitArray stored, bool timedOut) = await FindStoredObjectsAsync(firstObject, count).NoContext();
 
-        // If the parent is a clone itself, it also has the objects that it inherits.
         ParentLayer? grandparent = parent.View.Parent;
-        if (grandparent is not null)
+        if (grandparent is null)
         {
-            _ownObjects.ReplaceChunk(chunk, mayExist);
-            await foreach (long inherited in grandparent.ListObjectsAsync(firstObject, firstObject + count).NoContext())
-            {
-                mayExist[(int)(inherited - firstObject)] = true;
-            }
+            _objects.ReplaceChunk(chunk, stored);
+            RecordExactness(chunk, isInexact: timedOut);
+            return;
         }
 
-        _objects.ReplaceChunk(chunk, mayExist);
+        // The parent is a clone itself, so reads must also know which objects it stores rather than inherits.
+        _storedObjects.ReplaceChunk(chunk, stored);
 
-        bool isGrandparentInexact = grandparent is not null && grandparent._inexactChunks.ContainsKey(chunk);
-        RecordExactness(chunk, isInexact: timedOut || isGrandparentInexact);
+        BitArray storedOrInherited = new(stored);
+        await foreach (long inherited in grandparent.ListObjectsAsync(firstObject, firstObject + count).NoContext())
+        {
+            storedOrInherited[(int)(inherited - firstObject)] = true;
+        }
+
+        _objects.ReplaceChunk(chunk, storedOrInherited);
+        RecordExactness(chunk, isInexact: timedOut || grandparent._inexactChunks.ContainsKey(chunk));
     }
 
     /// <summary>Asks the OSDs which of a run of objects the parent has itself, as opposed to inheriting them.</summary>
-    private Task<(BitArray MayExist, bool TimedOut)> FindOwnObjectsAsync(long firstObject, int count) =>
+    private Task<(BitArray MayExist, bool TimedOut)> FindStoredObjectsAsync(long firstObject, int count) =>
         parent.Views.QueryAsync(view =>
             view.Objects.FindObjectsAsync(ObjectNames.GetRange(firstObject, count), ObjectBitmap.QueryTimeout)
         );

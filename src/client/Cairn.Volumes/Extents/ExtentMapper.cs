@@ -32,22 +32,18 @@ internal sealed class ExtentMapper(Volume volume)
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        // A large range has too many objects to ask for by name, so the existing ones are listed first.
-        long[]? listedObjects = null;
-        long objectsInRange = (end - offset) >> _objectSizeLog2;
-        if (objectsInRange > ObjectBitmap.MaxProbedObjects)
+        ExistenceCache existence = new(end);
+        if (HasTooManyObjectsToProbe(end - offset))
         {
-            listedObjects = await ListObjectsAsync(cancellationToken).NoContext();
+            // A listing of the volume's objects reveals the holes between them, which then need no queries.
+            existence.Listing = await ListObjectsAsync(cancellationToken).NoContext();
         }
 
-        // With a listing, the objects after a batch may be skipped, so the query for existence does not look ahead.
-        ExistenceCache existence = new(end, objectsPerQuery: listedObjects is null ? FindBatchSize : MapBatchSize);
         while (offset < end)
         {
             cancellationToken.ThrowIfCancellationRequested();
 
-            // With a listing, everything up to the next listed object is a hole, and needs no query.
-            long holeEnd = listedObjects is null ? offset : SkipUnlistedObjects(listedObjects, offset, end);
+            long holeEnd = SkipKnownHole(existence, offset);
             if (holeEnd > offset)
             {
                 yield return new VolumeExtent(offset, holeEnd - offset, IsData: false);
@@ -55,8 +51,8 @@ internal sealed class ExtentMapper(Volume volume)
                 continue;
             }
 
-            long firstInBatch = GetObjectNumber(offset);
-            long batchEnd = Math.Min(end, GetObjectStart(firstInBatch + MapBatchSize));
+            // QueryAsync repeats the batch with a new view of the volume if it has been moved or flattened meanwhile.
+            long batchEnd = Math.Min(end, GetBatchEnd(offset));
             IEnumerable<VolumeExtent> batch = await volume
                 .Views.QueryAsync(view => MapBatchAsync(view, offset, batchEnd, existence))
                 .NoContext();
@@ -119,6 +115,14 @@ internal sealed class ExtentMapper(Volume volume)
 
         return await GetBatchExtentsAsync(view, from, to, cache.Found).NoContext();
     }
+
+    private bool HasTooManyObjectsToProbe(long length) => (length >> _objectSizeLog2) > ObjectBitmap.MaxProbedObjects;
+
+    private long GetBatchEnd(long offset) => GetObjectStart(GetObjectNumber(offset) + MapBatchSize);
+
+    /// <summary>Returns the end of the hole that the listing shows at an offset, or else that offset.</summary>
+    private long SkipKnownHole(ExistenceCache cache, long offset) =>
+        cache.Listing is null ? offset : SkipUnlistedObjects(cache.Listing, offset, cache.RangeEnd);
 
     /// <summary>Returns the first offset in a range that is within a listed object, or else the range's end.</summary>
     private long SkipUnlistedObjects(long[] listed, long offset, long end)
@@ -243,12 +247,18 @@ internal sealed class ExtentMapper(Volume volume)
     }
 
     /// <summary>Holds the result of the latest query for which objects exist. It can cover several batches.</summary>
-    private sealed class ExistenceCache(long rangeEnd, int objectsPerQuery)
+    private sealed class ExistenceCache(long rangeEnd)
     {
         /// <summary>The end of the whole range of bytes that is being mapped.</summary>
         public long RangeEnd => rangeEnd;
 
-        public int ObjectsPerQuery => objectsPerQuery;
+        /// <summary>The numbers of all objects that may exist, or null if they have not been listed.</summary>
+        public long[]? Listing { get; set; }
+
+        /// <summary>
+        /// A query covers many batches at once. With a listing, it covers only one, because the next may be skipped.
+        /// </summary>
+        public int ObjectsPerQuery => Listing is null ? FindBatchSize : MapBatchSize;
 
         public FoundObjects Found { get; set; } = new(Parent: null, First: 0, new BitArray(0));
     }

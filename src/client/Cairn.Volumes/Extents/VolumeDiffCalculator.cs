@@ -320,7 +320,8 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     }
 
     /// <summary>
-    /// Returns the extents of an object that have been written or zeroed since the snapshot, in order.
+    /// Returns the extents of an object that have been written or zeroed since the snapshot, in order. All ranges are
+    /// offsets in the volume.
     /// </summary>
     /// <param name="earlier">The volume as it was at the snapshot.</param>
     private async Task<IEnumerable<VolumeExtent>> GetChangedObjectExtentsAsync(long number, Volume earlier)
@@ -335,17 +336,23 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         }
 
         // A clone copies an inherited object from its parent before the first write, so the OSD reports all of it as
-        // changed. Only a comparison of the data shows what the user has changed.
-        bool mustCompareData = isEverInherited && !earlierData.IsEmpty && !data.IsEmpty;
+        // changed. Only a comparison shows which data is still the same, and none can be if either version is empty.
+        bool bothHaveData = !earlierData.IsEmpty && !data.IsEmpty;
+        bool mustCompareData = isEverInherited && bothHaveData;
         RangeSet changed = mustCompareData
             ? await CompareAsync(number, earlier).NoContext()
             : await GetChangedRangesAsync(number, earlier.Info.SnapshotId).NoContext();
 
-        // Everything by which the volume has grown counts as changed.
-        VolumeRange growth = new(earlier.Size, volume.Size);
-        changed = new RangeSet([.. changed.Ranges, growth]);
+        // The result is limited to where this object has or had data, so it includes only its part of the growth.
+        RangeSet changedOrGrown = IncludeVolumeGrowth(changed, earlier);
+        return ToWrittenAndZeroedExtents(changedOrGrown, data, earlierData);
+    }
 
-        return ToWrittenAndZeroedExtents(changed, data, earlierData);
+    /// <summary>Adds the range by which the volume has grown since the snapshot. It is empty if it has not.</summary>
+    private RangeSet IncludeVolumeGrowth(RangeSet changed, Volume earlier)
+    {
+        VolumeRange growth = new(earlier.Size, volume.Size);
+        return new RangeSet([.. changed.Ranges, growth]);
     }
 
     /// <summary>Divides changed ranges into data extents and holes, in order.</summary>

@@ -354,7 +354,8 @@ internal sealed class MirrorSynchronizer(
             return local;
         }
 
-        // An interrupted handover or a forced promotion can leave the right to write with the wrong copies.
+        // An interrupted handover or a forced promotion can leave the right to write with the wrong copies. Each
+        // call corrects this for its first argument, and may change the role, and so HasRightToWrite, of both copies.
         await CompleteHandoverOrDropDuplicateRightAsync(local, remote).NoContext();
         await CompleteHandoverOrDropDuplicateRightAsync(remote, local).NoContext();
 

@@ -356,8 +356,8 @@ internal sealed class VolumeImporter(VolumePool pool)
     }
 
     /// <summary>
-    /// Runs the work of an import job, and completes the job. If the work fails because of bad input, the job is closed
-    /// and then undone.
+    /// Runs the work of an import job, and completes the job. If the work fails because of bad input, it checks that
+    /// the job is still this process's, closes it, and undoes it. Any other error only closes the job.
     /// </summary>
     public async Task<VolumeInfo> RunAsync(
         RunningJob job,
@@ -377,9 +377,8 @@ internal sealed class VolumeImporter(VolumePool pool)
                 }
                 catch (Exception error) when (IsBadInput(error))
                 {
-                    // Another process may have replaced the job while its input stalled. The refresh then throws a
-                    // different error, so that the undo below does not affect that process's job.
-                    await job.Volume.RefreshAsync().NoContext();
+                    // If another process has replaced the job, this throws a different error, which skips the undo.
+                    await ThrowIfJobWasReplacedAsync(job).NoContext();
                     throw;
                 }
 
@@ -395,6 +394,11 @@ internal sealed class VolumeImporter(VolumePool pool)
             throw;
         }
     }
+
+    /// <summary>
+    /// Another process may replace a job whose input has stalled. That invalidates its handle, so a refresh fails.
+    /// </summary>
+    private static Task ThrowIfJobWasReplacedAsync(RunningJob job) => job.Volume.RefreshAsync();
 
     /// <summary>Removes the volume that an import has created, or restores the one that it has changed.</summary>
     /// <param name="error">Why the import failed. If the undo fails too, the exception reports both errors.</param>

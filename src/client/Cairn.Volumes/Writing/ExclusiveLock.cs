@@ -56,8 +56,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <summary>Whether this instance has ever owned the lock.</summary>
     private volatile bool _hasEverOwned;
 
-    /// <summary>Whether the lock has been interrupted, and has not been acquired again since.</summary>
-    private volatile bool _isInterrupted;
+    /// <summary>Whether an interrupted lock is being acquired again. It stays set if that fails.</summary>
+    private volatile bool _isReacquiring;
 
     /// <summary>The source of <see cref="Resumed"/>, or null if the lock is not interrupted.</summary>
     private TaskCompletionSource? _resumed;
@@ -242,7 +242,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return;
         }
 
-        _isInterrupted = true;
+        _isReacquiring = true;
         _isOwner = false;
         _ = ResumeAsync(resumed);
     }
@@ -305,23 +305,26 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
     }
 
+    /// <summary>
+    /// Asks the monitors to release the volume's lock, and to forget this process's address (endpoint), which they
+    /// remember for clients that reconnect. Nothing is sent if neither is needed, and a failure is ignored.
+    /// </summary>
+    /// <param name="mayReconnect">Whether this process's clients may reconnect, and so still need the endpoint.</param>
     private async Task SendReleaseAsync(bool mayReconnect)
     {
         _isOwner = false;
 
-        // After a move, the lock to release is the one in the volume's new namespace.
-        PoolContext objects = volume.Objects;
-        bool isHeld = TryClaimForRelease(objects.GetLock());
-
-        // The monitors remember the address (endpoint) of a former owner, in case its clients reconnect there. If none
-        // will, the release asks them to forget it, and is sent even if the lock is no longer held.
-        string endpointToForget = mayReconnect ? "" : volume.RequiredHandle.Endpoint;
+        // The registration keeps other users of the volume in this process from acquiring the lock during the release.
+        PoolContext lockNamespace = volume.Objects;
+        bool releasesLock = RegisterForReleaseIfHeld(lockNamespace.GetLock());
+        bool givesUpEndpoint = !mayReconnect && volume.RequiredHandle.Endpoint.Length > 0;
         try
         {
-            bool mustForgetEndpoint = _hasEverOwned && endpointToForget.Length > 0;
-            if (isHeld || mustForgetEndpoint)
+            // The monitors have the endpoint only if the lock was acquired at some time.
+            bool mustForgetEndpoint = givesUpEndpoint && _hasEverOwned;
+            if (releasesLock || mustForgetEndpoint)
             {
-                Command command = CreateReleaseCommand(objects, isHeld, endpointToForget);
+                Command command = CreateReleaseCommand(lockNamespace, releasesLock, givesUpEndpoint);
                 await catalog.SubmitAsync(command, CancellationToken.None).NoContext();
             }
         }
@@ -380,42 +383,43 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>
-    /// Decides, after the volume's writes have been interrupted, whether the lock is lost for good. Otherwise a move of
-    /// the volume may have suspended it, and it is acquired again.
+    /// Whether the lock is certainly lost, now that the OSDs reject this instance's writes. They also do that while the
+    /// volume is being moved, so in case of doubt the result is false, and the caller tries to acquire the lock again.
     /// </summary>
-    /// <param name="state">
-    /// The lock's owners according to the cluster map, each with the epoch in which it acquired the lock.
-    /// </param>
+    /// <param name="state">The lock's owners, each with the cluster map version (epoch) of its acquisition.</param>
     private bool IsClearlyLost(NamespaceLock state)
     {
-        // A job never resumes an interrupted lock.
+        // A job, such as an import, never acquires its lock a second time.
         if (_isJob)
         {
             return true;
         }
 
+        // Without an entry for this process, the lock was either taken over or has moved away with the volume.
         NamespaceLockOwner? ownEntry = FindOwnEntry(state);
         if (ownEntry is null)
         {
-            // A volume that has been moved leaves no state behind, so any state is evidence of a takeover.
-            return state.Owners.Count > 0 || state.TakenOverEndpoints.Count > 0;
+            return ShowsTakeover(state);
         }
 
-        // A move has suspended the lock, which this process keeps, but must acquire again.
-        if (IsSuspended(ownEntry))
+        // The entry is still this instance's, either unchanged or suspended for the duration of a move.
+        if (IsSuspended(ownEntry) || ownEntry.Epoch == AcquiredEpoch)
         {
             return false;
         }
 
-        // While the lock is being acquired again, an entry with another epoch may be the result of that attempt.
-        bool isFromAnotherAcquisition = ownEntry.Epoch != AcquiredEpoch;
-        return isFromAnotherAcquisition && !_isInterrupted;
+        // This process has acquired the lock once more. Unless this instance is doing that, another one has it now.
+        return !_isReacquiring;
     }
+
+    /// <summary>A volume that has been moved leaves no state behind, so any state is evidence of a takeover.</summary>
+    private static bool ShowsTakeover(NamespaceLock state) =>
+        state.Owners.Count > 0 || state.TakenOverEndpoints.Count > 0;
 
     /// <summary>
     /// Decides whether this instance may release the lock and, if so, registers it as the owner within this process.
     /// </summary>
-    private bool TryClaimForRelease(NamespaceLock state)
+    private bool RegisterForReleaseIfHeld(NamespaceLock state)
     {
         // The map decides, because the monitors may have granted the lock although the acquisition failed.
         NamespaceLockOwner? ownEntry = FindOwnEntry(state);
@@ -434,15 +438,15 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>
-    /// Acquires the volume's lock unless this instance has done so before, and loads the object map, which records the
-    /// objects that exist, for the objects from first to last, inclusive.
+    /// Prepares writes to the objects from first to last, inclusive: acquires the volume's lock unless this instance
+    /// has done so before, and loads the part of the object map that records which of those objects exist.
     /// </summary>
     /// <param name="getRefusalReason">Returns a reason not to accept the lock in a given state, or null.</param>
+    /// <exception cref="LockInterruptedException">The caller must retry after <see cref="Resumed"/>.</exception>
     private async Task AcquireAndLoadAsync(long first, long last, Func<NamespaceLock, string?>? getRefusalReason)
     {
-        // The recovery of an interrupted lock waits for all writes in flight, which may include the caller's. The
-        // caller must therefore give up, and retry afterward.
-        if (_isInterrupted && !Lost.IsCompleted)
+        // Acquiring an interrupted lock again waits for the caller's write to end, so waiting here would deadlock.
+        if (_isReacquiring && !Lost.IsCompleted)
         {
             throw new LockInterruptedException();
         }
@@ -458,20 +462,16 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
 
             if (!_hasEverOwned)
             {
-                await TakeOverAsync(first, getRefusalReason).NoContext();
+                await TakeOverAsync(objectToPreload: first, getRefusalReason).NoContext();
             }
             else if (getRefusalReason is not null)
             {
                 // The lock has been acquired before, but the caller may still refuse its present state.
-                (_, NamespaceLock state) = await GetStateFollowingMovesAsync().NoContext();
+                (_, NamespaceLock state) = await GetCurrentStateAsync().NoContext();
                 ThrowIfRefused(getRefusalReason, state);
             }
 
-            // A shared volume has no object map, because other clients create and remove objects at any time.
-            if (!_isShared)
-            {
-                await LoadMissingChunksAsync(first, last).NoContext();
-            }
+            await LoadObjectMapAsync(first, last).NoContext();
         }
         finally
         {
@@ -480,9 +480,16 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>Loads the object map for a range of objects. The caller holds <see cref="_acquireGate"/>.</summary>
-    private async Task LoadMissingChunksAsync(long first, long last)
+    private async Task LoadObjectMapAsync(long first, long last)
     {
         RequireGate();
+
+        // A shared volume has no object map, because other clients create and remove objects at any time.
+        if (_isShared)
+        {
+            return;
+        }
+
         for (long start = ObjectBitmap.GetChunkStart(first); start <= last; start += ObjectBitmap.ChunkObjects)
         {
             if (!Objects.IsLoaded(start))
@@ -522,7 +529,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
         catch (Exception)
         {
-            // The writes that are waiting to be repeated will find out and report why the lock was lost.
+            // The signal is completed normally. Each waiting write then retries, and reports why the lock was lost.
             MarkLost();
         }
 
@@ -549,7 +556,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             _writesSource = CancellationTokenSource.CreateLinkedTokenSource(LostToken);
 
             long previousEpoch = AcquiredEpoch;
-            await TakeOverAsync(first: 0, state => CanResume(state, previousEpoch) ? null : "lost").NoContext();
+            await TakeOverAsync(objectToPreload: 0, state => CanResume(state, previousEpoch) ? null : "lost")
+                .NoContext();
         }
         finally
         {
@@ -580,8 +588,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         return (objects, objects.GetLock());
     }
 
-    /// <summary>Returns the volume's current namespace, and the state of the lock there.</summary>
-    private async Task<(PoolContext Objects, NamespaceLock State)> GetStateFollowingMovesAsync()
+    /// <summary>Returns the volume's namespace, even if it has just been moved, and the lock's state there.</summary>
+    private async Task<(PoolContext Objects, NamespaceLock State)> GetCurrentStateAsync()
     {
         while (true)
         {
@@ -618,7 +626,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return;
         }
 
-        bool expectsToOwn = _hasEverOwned && !_closing.IsCancellationRequested && !_isInterrupted;
+        bool expectsToOwn = _hasEverOwned && !_closing.IsCancellationRequested && !_isReacquiring;
         if (expectsToOwn && !IsSuspended(ownEntry) && ownEntry?.Epoch != AcquiredEpoch)
         {
             MarkLost();
@@ -629,19 +637,15 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// Takes the volume's lock from any previous owner, none of whose writes can be applied afterward. The caller holds
     /// <see cref="_acquireGate"/>.
     /// </summary>
-    /// <param name="first">An object whose part of the map of existing objects is loaded along the way.</param>
-    private async Task TakeOverAsync(long first, Func<NamespaceLock, string?>? getRefusalReason)
+    /// <param name="objectToPreload">The query that fences the previous owner also finds out if this exists.</param>
+    /// <param name="getRefusalReason">Returns a reason not to take the lock from its present owners, or null.</param>
+    private async Task TakeOverAsync(long objectToPreload, Func<NamespaceLock, string?>? getRefusalReason)
     {
         RequireGate();
 
-        // The cluster sees this process as one writer, so only one of its instances may own the lock. An earlier
-        // instance gives way if it has lost the lock.
-        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock earlier && earlier != this)
-        {
-            NamespaceLockOwner? ownEntry = FindOwnEntry(volume.Objects.GetLock());
-            await earlier.GiveWayIfLostAsync(ownEntry, _closing.Token).NoContext();
-        }
-
+        // A process may open a volume several times, but the cluster sees it as one writer. So this instance must first
+        // become the only writer within the process.
+        await UnregisterOtherInstanceIfLostAsync().NoContext();
         RegisterAsProcessWriterOrRefuse();
 
         try
@@ -651,16 +655,29 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             // The previous owner may have flattened or resized the volume.
             await RefreshVolumeAsync().NoContext();
 
-            await FencePreviousOwnerAndLoadChunkAsync(first).NoContext();
+            await FencePreviousOwnerAndLoadChunkAsync(objectToPreload).NoContext();
         }
         catch (Exception e)
         {
+            // After a refusal, the volume does not wait for clients to reconnect, because they could not write.
             WasRefused = e is VolumeLockException;
             UnregisterAsProcessWriter();
             throw;
         }
 
         BeginOwnership();
+    }
+
+    /// <summary>Makes the process's registered writer give way if it is another one, and has lost the lock.</summary>
+    private Task UnregisterOtherInstanceIfLostAsync()
+    {
+        if (catalog.LockOwners.GetValueOrDefault(_key) is ExclusiveLock other && other != this)
+        {
+            NamespaceLockOwner? ownEntry = FindOwnEntry(volume.Objects.GetLock());
+            return other.GiveWayIfLostAsync(ownEntry, _closing.Token);
+        }
+
+        return Task.CompletedTask;
     }
 
     /// <summary>Makes this instance the process's only writer of the volume, or throws if another one is.</summary>
@@ -699,7 +716,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         volume.OnLockAcquired();
 
         Volatile.Write(ref _resumed, null);
-        _isInterrupted = false;
+        _isReacquiring = false;
         _hasEverOwned = true;
         _isOwner = true;
         WasRefused = false;
@@ -750,7 +767,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>
-    /// Asks the monitors for the volume's lock, and repeats the request if another client has won a race for it.
+    /// Asks the monitors for the volume's lock. They grant it only if its state is still the one that the request is
+    /// based on. If another client has won a race for it, the request is repeated with the new state.
     /// </summary>
     /// <param name="getRefusalReason">
     /// Lets the caller veto a takeover: it returns the reason, or null to accept the lock's state.
@@ -760,12 +778,11 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         bool isMapRefreshed = false;
         while (true)
         {
-            // A cached state suffices for the monitors, which reject an outdated one. A veto never reaches them, so it
-            // must be based on the volume's current location.
-            (PoolContext objects, NamespaceLock state) = getRefusalReason is null
+            // The monitors reject an outdated state, but nothing checks a veto, so a veto needs the current one.
+            (PoolContext lockNamespace, NamespaceLock state) = getRefusalReason is null
                 ? GetCachedState()
-                : await GetStateFollowingMovesAsync().NoContext();
-            _lockNamespace = objects;
+                : await GetCurrentStateAsync().NoContext();
+            _lockNamespace = lockNamespace;
 
             string? vetoReason = getRefusalReason?.Invoke(state);
             if (vetoReason is not null)
@@ -775,21 +792,23 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                     throw new VolumeLockException(vetoReason);
                 }
 
-                // The owner may have released the lock a moment ago, so only the latest map justifies a refusal.
+                // The owner may have released the lock a moment ago, so the caller is asked again with the latest map.
                 await catalog.Client.RefreshMapAsync(_closing.Token).NoContext();
                 isMapRefreshed = true;
                 continue;
             }
 
-            Command acquire = CreateAcquireCommand(objects, state);
-            CommandResult result = await SubmitAsync(acquire).NoContext();
+            CommandResult result = await SubmitAsync(CreateAcquireCommand(lockNamespace, state)).NoContext();
             if (result.Status == CommandStatus.Ok)
             {
                 AcquiredEpoch = result.Epoch;
+
+                // Processes that the takeover has evicted may rely on their caches until their leases have expired.
                 await catalog.WaitForLeasesAsync(result.Volume, _closing.Token).NoContext();
                 return;
             }
 
+            // The reply has also updated the cluster map, so after a lost race the next attempt sees the winner.
             ThrowUnlessRaceWasLost(result);
         }
     }
@@ -837,17 +856,17 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         return command;
     }
 
-    /// <param name="isHeld">Whether to release the lock. Otherwise the command only reports the endpoint.</param>
-    /// <param name="endpointToForget">The endpoint at which no client will reconnect, or an empty string.</param>
-    private Command CreateReleaseCommand(PoolContext objects, bool isHeld, string endpointToForget)
+    /// <param name="releasesLock">Whether to release the lock. Otherwise the command only reports the endpoint.</param>
+    /// <param name="givesUpEndpoint">Whether to report that no client will reconnect at this endpoint.</param>
+    private Command CreateReleaseCommand(PoolContext objects, bool releasesLock, bool givesUpEndpoint)
     {
         NamespaceRelease release = new()
         {
             Pool = objects.PoolId,
             Namespace = objects.Namespace,
-            LeftEndpoint = endpointToForget,
-            Entity = isHeld ? catalog.Client.Entity : "",
-            Incarnation = isHeld ? catalog.Client.Id : 0,
+            LeftEndpoint = givesUpEndpoint ? volume.RequiredHandle.Endpoint : "",
+            Entity = releasesLock ? catalog.Client.Entity : "",
+            Incarnation = releasesLock ? catalog.Client.Id : 0,
         };
         return new Command { NamespaceRelease = release };
     }
@@ -925,8 +944,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>
-    /// Lists the objects in a range that may exist, according to the object map. That is a cached bitmap, which is
-    /// loaded from the OSDs in chunks, and corrected where an object turns out not to exist.
+    /// Lists the objects in a range that may exist, according to the object map. That is a bitmap, which is loaded from
+    /// the OSDs in chunks. If loading times out, the unanswered objects are assumed to exist.
     /// </summary>
     /// <param name="to">The end of the range, exclusive.</param>
     private async IAsyncEnumerable<long> ProbeObjectsAsync(long first, long to)
@@ -937,7 +956,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             long chunkStart = ObjectBitmap.GetChunkStart(next);
             long endInChunk = Math.Min(to, chunkStart + ObjectBitmap.ChunkObjects);
 
-            // In a shared volume, other clients create and remove objects at any time, so the result is not kept.
+            // A shared volume uses a temporary map, because other clients create and remove objects at any time.
             ObjectBitmap objectMap = _isShared ? new ObjectBitmap() : Objects;
             if (!objectMap.IsLoaded(chunkStart))
             {
@@ -945,38 +964,48 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 objectMap.LoadChunk(ObjectBitmap.GetChunkIndex(chunkStart), exists);
             }
 
-            // A query that timed out has marked its unanswered objects as existing. Many candidates are then checked
-            // with the OSDs again.
             List<long> candidates = objectMap.FindAll(next, endInChunk);
-            BitArray? recheckedExistence = null;
-            if (ShouldQueryAgain(candidates.Count))
+            if (MayIncludeManyAssumedObjects(candidates))
             {
-                string[] names = [.. candidates.Select(ObjectNames.Get)];
-                recheckedExistence = await QueryAsync(names).NoContext();
-            }
-
-            for (int i = 0; i < candidates.Count; i++)
-            {
-                bool isProvenAbsent = recheckedExistence is not null && !recheckedExistence[i];
-                if (isProvenAbsent)
+                // One more query costs far less than the caller's work on each object that does not exist.
+                BitArray mayExist = await QueryAsync([.. candidates.Select(ObjectNames.Get)]).NoContext();
+                foreach (long number in DropAbsentAndCorrectMap(candidates, mayExist, first, to))
                 {
-                    CorrectObjectMap(absentObject: candidates[i], first, to);
-                    continue;
+                    yield return number;
                 }
-
-                yield return candidates[i];
+            }
+            else
+            {
+                foreach (long number in candidates)
+                {
+                    yield return number;
+                }
             }
 
             next = endInChunk;
         }
     }
 
-    /// <summary>
-    /// Whether to verify objects that the object map reports. After a timeout, it may report many that do not exist,
-    /// and asking again costs far less than removing each of them.
-    /// </summary>
-    private bool ShouldQueryAgain(int candidates) =>
-        !_isShared && _hasTimedOut && candidates > Volume.ObjectConcurrency;
+    /// <summary>Whether a timeout may have left many objects in the object map that do not exist.</summary>
+    private bool MayIncludeManyAssumedObjects(List<long> candidates) =>
+        !_isShared && _hasTimedOut && candidates.Count > Volume.ObjectConcurrency;
+
+    /// <summary>Yields the candidates that may exist, and corrects the object map for the others.</summary>
+    /// <param name="mayExist">One bit for each candidate.</param>
+    private IEnumerable<long> DropAbsentAndCorrectMap(List<long> candidates, BitArray mayExist, long first, long to)
+    {
+        for (int i = 0; i < candidates.Count; i++)
+        {
+            if (mayExist[i])
+            {
+                yield return candidates[i];
+            }
+            else
+            {
+                CorrectObjectMap(absentObject: candidates[i], first, to);
+            }
+        }
+    }
 
     /// <summary>
     /// Records that an object in the listed range turned out not to exist. Otherwise, each later discard of a few

@@ -29,11 +29,8 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         long end = offset + length;
         long started = volume.GetTimestamp();
 
-        // A volume may end in the middle of an object. A range that reaches that end is extended to the end of the
-        // object, so that the object can be removed. That is not safe in a shared volume, whose other writers may
-        // already know a larger size.
-        bool reachesVolumeEnd = end >= volume.Size && !volume.IsShared;
-        long extendedEnd = reachesVolumeEnd ? RoundUpToObjectBoundary(end) : end;
+        // A range at the volume's end is extended to the end of the last object, so that the object can be removed.
+        long extendedEnd = CanExtend(end) ? RoundUpToObjectBoundary(end) : end;
 
         // The ticket becomes ready when all earlier writes that overlap the range have completed. It covers the
         // extended range, because the volume may grow in the meantime.
@@ -48,13 +45,13 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
             {
                 try
                 {
+                    // The lock covers the whole volume. The arguments only select an object whose state is preloaded.
                     using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
                     await exclusiveLock.EnsureAcquiredAsync(first: firstObject, last: firstObject).NoContext();
 
-                    // If the volume has already grown, there may be data beyond its old end. Only the lock owner knows
-                    // the current size.
-                    bool stillReachesVolumeEnd = reachesVolumeEnd && end >= volume.Size;
-                    long punchEnd = stillReachesVolumeEnd ? extendedEnd : end;
+                    // Only now is the size certain. If the volume has grown, the extension may contain data.
+                    bool isAtVolumeEnd = end >= volume.Size;
+                    long punchEnd = isAtVolumeEnd ? extendedEnd : end;
                     await PunchRangeAsync(offset, punchEnd, isHint).NoContext();
                     return;
                 }
@@ -73,6 +70,12 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         }
     }
 
+    /// <summary>
+    /// Whether nothing is stored after a range, because it reaches the volume's end. That is never certain in a shared
+    /// volume, whose other writers may already know a larger size.
+    /// </summary>
+    private bool CanExtend(long end) => end >= volume.Size && !volume.IsShared;
+
     private long RoundUpToObjectBoundary(long offset) => layout.GetObjectStart(layout.CountObjects(offset));
 
     /// <summary>Removes the data beyond the volume's end after it has been shrunk.</summary>
@@ -87,22 +90,23 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
     }
 
     /// <summary>
-    /// Clears a range in each object that may have data there, and throws if the volume's lock has been lost.
+    /// Clears a range in each object that may have data there. It must not succeed if the volume's lock has been lost,
+    /// because the new owner may have created objects that this process does not know of.
     /// </summary>
-    /// <remarks>
-    /// Success must imply that this process still owns the lock. Any write to an OSD proves that. The handle's lease,
-    /// which is the monitors' recent confirmation of the handle, is weaker evidence.
-    /// </remarks>
+    /// <param name="isHint">Whether the request is only a discard, whose caller does not rely on the zeros.</param>
     private async Task PunchRangeAsync(long from, long to, bool isHint)
     {
-        bool hasObjects = false;
-        await Concurrency.ForEachAsync(ListObjectsAsync(from, to), Volume.ObjectConcurrency, VisitAsync).NoContext();
+        bool hasSentWrite = false;
+        Task PunchOneAsync(long number)
+        {
+            hasSentWrite = true;
+            return PunchObjectAsync(number, from, to, isHint);
+        }
 
-        // A range without objects needs no I/O, so no OSD has confirmed that this process may still write. The lease
-        // suffices for a hint, and for a job, whose completion the monitors check.
-        bool leaseSuffices = isHint || _isJob;
-        bool isConfirmed = hasObjects || (leaseSuffices && volume.RequiredHandle.HasLease);
-        if (!isConfirmed)
+        await Concurrency.ForEachAsync(ListObjectsAsync(from, to), Volume.ObjectConcurrency, PunchOneAsync).NoContext();
+
+        // The OSDs check the lock with every write. If there was none, the lock has to be checked separately.
+        if (!hasSentWrite && !CanSkipLockCheck(isHint))
         {
             await ConfirmLockAsync().NoContext();
         }
@@ -111,12 +115,16 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         {
             throw await exclusiveLock.GetLossErrorAsync().NoContext();
         }
+    }
 
-        Task VisitAsync(long number)
-        {
-            hasObjects = true;
-            return PunchObjectAsync(number, from, to, isHint);
-        }
+    /// <summary>
+    /// Whether the handle's lease, which is a recent confirmation by the monitors, is enough evidence that the lock is
+    /// still owned. It is for a hint, and for a job, whose completion the monitors check.
+    /// </summary>
+    private bool CanSkipLockCheck(bool isHint)
+    {
+        bool leaseSuffices = isHint || _isJob;
+        return leaseSuffices && volume.RequiredHandle.HasLease;
     }
 
     /// <summary>Lists the objects that may contribute data to a range of bytes, including inherited ones.</summary>

@@ -16,11 +16,11 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
     private readonly CancellationTokenSource _closing = new();
-    private int _waiting;
+    private int _waitingOperations;
     private string? _reason;
 
     /// <summary>The reason why operations are waiting, or null if none are.</summary>
-    public string? Reason => Volatile.Read(ref _waiting) > 0 ? Volatile.Read(ref _reason) : null;
+    public string? Reason => Volatile.Read(ref _waitingOperations) > 0 ? Volatile.Read(ref _reason) : null;
 
     /// <summary>
     /// Whether a retry can succeed. It cannot if the lock or data is lost, but a revoked key can be replaced.
@@ -51,10 +51,10 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
             return;
         }
 
-        // The owner is another policy, to which this one delegates its waits, so that the owner's volume reports the
-        // reason. A denial is final here, because the monitors have not checked the access rights to this content.
+        // The policy of a snapshot that is read through an open volume leaves the waiting to that volume's policy.
         if (owner is not null)
         {
+            // Access was checked only for the volume, so the caller may simply have no right to read the snapshot.
             if (error.Status == CairnStatus.PermissionDenied)
             {
                 ExceptionDispatchInfo.Throw(error);
@@ -64,16 +64,16 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
             return;
         }
 
-        // The reason is reported for as long as any operation is waiting.
+        // The Reason property shows this message for as long as any operation is waiting.
         Volatile.Write(ref _reason, error.Message);
-        Interlocked.Increment(ref _waiting);
+        Interlocked.Increment(ref _waitingOperations);
         try
         {
             await Task.Delay(RetryDelay, time, _closing.Token).NoContext();
         }
         finally
         {
-            Interlocked.Decrement(ref _waiting);
+            Interlocked.Decrement(ref _waitingOperations);
         }
     }
 
