@@ -126,8 +126,11 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public Task<(BackupInfo Backup, int Bytes)> StartAsync(string name, StartRecord record, CancellationToken token) =>
         StartAsync(name, record, resumed: "", token);
 
-    /// <inheritdoc cref="StartAsync(string, StartRecord, CancellationToken)"/>
+    /// <summary>
+    /// Enters a new backup in the inventory, the file that lists the volume's backups, and writes its start record.
+    /// </summary>
     /// <param name="resumed">The name of the attempt that the backup continues, or an empty string.</param>
+    /// <returns>The backup, and the number of bytes that were written to the target.</returns>
     public async Task<(BackupInfo Backup, int Bytes)> StartAsync(
         string name,
         StartRecord record,
@@ -136,18 +139,12 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     )
     {
         ChainState state = await ReadStateAsync(token);
+
+        // A backup may build only on backups whose data the inventory protects from garbage collection.
         RequireProtected(state, sources: [record.Parent, resumed]);
 
-        // The inventory is the file that lists the volume's backups. The backup enters it before it writes anything
-        // else. "Covered" means that the inventory names every backup that can need this one's data.
-        Inventory inventory = state.GetNextInventory();
-        inventory.Backups.Add(name);
-        inventory.Covered.Add(name);
-        inventory.Unfinished[name] = record;
-
-        // The parent has a manifest, so it is finished, even if its writer was killed before it could record that.
-        inventory.Unfinished.Remove(record.Parent);
-
+        // The inventory is written first, so that it names the backup before any of its files exists.
+        Inventory inventory = CreateInventoryWithNewBackup(state, name, record);
         int bytes = await WriteAsync(InventoryPath, inventory.ToByteArray(), token);
         bytes += await WriteAsync(GetStartPath(name), record.ToByteArray(), token);
 
@@ -360,6 +357,21 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
         _pendingTombstones.Clear();
         return plan.Missing;
+    }
+
+    /// <summary>Returns the next inventory, with a new backup entered as unfinished.</summary>
+    private static Inventory CreateInventoryWithNewBackup(ChainState state, string name, StartRecord record)
+    {
+        Inventory inventory = state.GetNextInventory();
+        inventory.Backups.Add(name);
+        inventory.Unfinished[name] = record;
+
+        // Only covered data may ever be deleted. New data is covered, because all of its users will be listed here.
+        inventory.Covered.Add(name);
+
+        // The parent has a manifest, so it is finished, even if its writer was killed before it could record that.
+        inventory.Unfinished.Remove(record.Parent);
+        return inventory;
     }
 
     private static BackupException CreateDamage(string path, string problem) =>

@@ -190,37 +190,21 @@ public sealed class BackupRepository : IDisposable
     /// </exception>
     public async Task RemoveAsync(IReadOnlyCollection<string> ids, CancellationToken cancellationToken = default)
     {
-        // A chain is the set of all backups of one volume. The same instance must remove the backups and collect their
-        // data, because it remembers the removals that a full target could not record.
+        // A chain is the set of all backups of one volume. Both steps below share these objects, because a chain
+        // remembers the removals that it could not record on a full disk, and records them once it has freed space.
         IEnumerable<string> chainIds = ids.Where(BackupChain.IsBackupId).Select(BackupChain.GetChainId).Distinct();
         Dictionary<string, BackupChain> chains = chainIds.ToDictionary(static id => id, GetChain);
 
-        // A failure is reported only after space has been freed, because an interrupted removal may have left the data
-        // of a backup that no longer exists.
         BackupException? removalFailure = await CaptureFailureAsync(() =>
             RemoveRecordsAsync(ids, chains, cancellationToken)
         );
 
-        try
-        {
-            await ForEachChainAsync(chains.Values, chain => chain.CollectAsync(cancellationToken));
-        }
-        catch (BackupException e) when (removalFailure is null)
-        {
-            // The backups are gone, but their space has not been freed.
-            throw new BackupException(e.Code, $"removed {string.Join(", ", ids)}, but: {e.Message}", e);
-        }
-        catch (BackupException e) when (removalFailure is not null && e.Message != removalFailure.Message)
-        {
-            // Both steps have failed, for different reasons. If the reason is the same, it is reported only once.
-            string message = $"{removalFailure.Message}; also, {e.Message}";
-            throw new BackupException(removalFailure.Code, message, removalFailure);
-        }
+        // Space is freed even if the removal has failed, because this or an earlier one may have left unneeded data.
+        BackupException? collectionFailure = await CaptureFailureAsync(() =>
+            ForEachChainAsync(chains.Values, chain => chain.CollectAsync(cancellationToken))
+        );
 
-        if (removalFailure is not null)
-        {
-            ExceptionDispatchInfo.Throw(removalFailure);
-        }
+        ThrowIfEitherFailed(ids, removalFailure, collectionFailure);
     }
 
     /// <summary>
@@ -439,6 +423,39 @@ public sealed class BackupRepository : IDisposable
         {
             return e;
         }
+    }
+
+    /// <summary>Reports the failures of removing backups and of freeing their space as one exception.</summary>
+    private static void ThrowIfEitherFailed(
+        IReadOnlyCollection<string> ids,
+        BackupException? removalFailure,
+        BackupException? collectionFailure
+    )
+    {
+        if (collectionFailure is null)
+        {
+            if (removalFailure is not null)
+            {
+                ExceptionDispatchInfo.Throw(removalFailure);
+            }
+
+            return;
+        }
+
+        if (removalFailure is null)
+        {
+            string onlyCollection = $"removed {string.Join(", ", ids)}, but: {collectionFailure.Message}";
+            throw new BackupException(collectionFailure.Code, onlyCollection, collectionFailure);
+        }
+
+        // Both steps have failed. If the reason is the same, it is reported only once.
+        if (collectionFailure.Message == removalFailure.Message)
+        {
+            ExceptionDispatchInfo.Throw(collectionFailure);
+        }
+
+        string both = $"{removalFailure.Message}; also, {collectionFailure.Message}";
+        throw new BackupException(removalFailure.Code, both, removalFailure);
     }
 
     /// <summary>Copies runs of blocks from a pack to their offsets in the buffer of their segment.</summary>

@@ -44,28 +44,17 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     {
         RequireConsistentSources(name, record, interrupted);
 
-        // The start record names the attempts whose segments this one adopts, which keeps their data from being
-        // deleted.
         Dictionary<long, SegmentObjects> adopted = await FindFinishedSegmentsAsync(interrupted, token);
-        record.Resumes.AddRange(adopted.Values.Select(static segment => segment.Owner).Distinct());
+        BackupInfo backup = await WriteStartRecordAsync(name, record, interrupted, adopted, token);
+        await InitializeManifestAsync(name, interrupted, adopted, token);
 
-        string resumed = interrupted?.Name ?? "";
-        (BackupInfo backup, int startBytes) = await chain.StartAsync(name, record, resumed, token);
-        _storedBytes = startBytes;
-
-        // The new manifest starts as the parent's, with the adopted segments replacing their older versions.
-        IEnumerable<SegmentObjects> inherited = await ReadParentOrAbandonAsync(name, interrupted, token);
-        AddToManifest(inherited.Concat(adopted.Values));
-
+        // The new start record keeps the adopted data from being deleted, so the earlier attempt is no longer needed.
         if (interrupted is not null)
         {
             await RemoveInterruptedAsync(interrupted.Name, record, token);
         }
 
-        SegmentWriter segments = new(engine, chain, name, segment => AddToManifest([segment]));
-        CopyTotals read = await segments.CopyAsync(source, stopping => ListDraftsAsync(adopted, stopping), token);
-        _storedBytes += segments.StoredBytes;
-
+        CopyTotals read = await WriteChangedSegmentsAsync(name, adopted, token);
         await FinishAsync(name, token);
 
         BackupInfo finished = backup with { IsComplete = true, HasBothRecords = true };
@@ -105,6 +94,63 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
             interrupted.Record!.Parent == record.Parent && interrupted.Record.Snapshot == record.Snapshot,
             $"backup {name} would adopt segments of {interrupted.Id}, which has another snapshot or parent"
         );
+    }
+
+    /// <summary>Writes the start record. It names the attempts that own the adopted data, which keeps it.</summary>
+    private async Task<BackupInfo> WriteStartRecordAsync(
+        string name,
+        StartRecord record,
+        BackupInfo? interrupted,
+        Dictionary<long, SegmentObjects> adopted,
+        CancellationToken token
+    )
+    {
+        record.Resumes.AddRange(adopted.Values.Select(static segment => segment.Owner).Distinct());
+
+        string resumed = interrupted?.Name ?? "";
+        (BackupInfo backup, int startBytes) = await chain.StartAsync(name, record, resumed, token);
+        _storedBytes = startBytes;
+        return backup;
+    }
+
+    /// <summary>
+    /// Fills the new backup's manifest (its list of segments) with those of the previous backup (the parent), and then
+    /// with the newer ones that it has adopted from an interrupted attempt.
+    /// </summary>
+    /// <param name="name">The name of the new backup, whose start record has been written.</param>
+    private async Task InitializeManifestAsync(
+        string name,
+        BackupInfo? interrupted,
+        Dictionary<long, SegmentObjects> adopted,
+        CancellationToken token
+    )
+    {
+        // The start record protects the data of both from now on, but either may have been removed just before.
+        if (interrupted is not null)
+        {
+            await AbandonIfRemovedAsync(name, required: interrupted.Name, token);
+        }
+
+        if (parent is not null)
+        {
+            IEnumerable<SegmentObjects> inherited = await ReadParentOrAbandonAsync(name, parent, token);
+            AddToManifest(inherited);
+        }
+
+        AddToManifest(adopted.Values);
+    }
+
+    /// <summary>Stores each changed segment that has not been adopted, and enters it in the future manifest.</summary>
+    private async Task<CopyTotals> WriteChangedSegmentsAsync(
+        string name,
+        Dictionary<long, SegmentObjects> adopted,
+        CancellationToken token
+    )
+    {
+        SegmentWriter segments = new(engine, chain, name, segment => AddToManifest([segment]));
+        CopyTotals read = await segments.CopyAsync(source, stopping => ListDraftsAsync(adopted, stopping), token);
+        _storedBytes += segments.StoredBytes;
+        return read;
     }
 
     /// <summary>
@@ -211,35 +257,25 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     }
 
     /// <summary>
-    /// Returns the segments of the parent, if there is one. If the parent or the interrupted attempt can no longer be
-    /// built on, it removes the new backup and throws.
+    /// Returns the segments of the backup that a new one builds on. If they are missing or corrupt, it removes the new
+    /// backup and throws.
     /// </summary>
-    /// <remarks>Whatever still exists after the start record has been written is safe from collectors.</remarks>
-    /// <param name="name">The name of the new backup, whose start record has been written.</param>
     private async Task<IEnumerable<SegmentObjects>> ReadParentOrAbandonAsync(
-        string name,
-        BackupInfo? interrupted,
+        string newName,
+        BackupInfo parentBackup,
         CancellationToken token
     )
     {
-        if (interrupted is not null)
-        {
-            await AbandonIfRemovedAsync(name, required: interrupted.Name, token);
-        }
-
-        if (parent is null)
-        {
-            return [];
-        }
-
         try
         {
-            return await chain.ReadParentManifestAsync(parent.Name, token);
+            return await chain.ReadParentManifestAsync(parentBackup.Name, token);
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
-            await chain.RemoveAsync(name, token);
-            await ThrowIfParentRemovedAsync(parent.Id, token);
+            await chain.RemoveAsync(newName, token);
+
+            // A parent that has just been removed also looks corrupt, but gets an error of its own.
+            await ThrowIfParentRemovedAsync(parentBackup.Id, token);
             throw;
         }
     }

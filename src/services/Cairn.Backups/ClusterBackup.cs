@@ -63,23 +63,13 @@ internal static class ClusterBackup
         return expiredByAll;
     }
 
-    /// <summary>Describes a synchronization as a backup, whose ID is the name of the snapshot that was sent.</summary>
+    /// <summary>
+    /// Reports the synchronization of a volume with its copy in another cluster in the form of an ordinary backup. The
+    /// name of the snapshot that was sent serves as the backup's ID.
+    /// </summary>
     private static BackupResult ToBackupResult(MirrorResult result, VolumeInfo volume, string targetName)
     {
-        VolumeInfo copy = result.Destination;
-        StartRecord record = new()
-        {
-            Pool = volume.Pool,
-            Volume = volume.Name,
-            Size = result.Source.Size,
-            Snapshot = result.Snapshot,
-            CreatedUnixMs = copy.Synchronized?.ToUnixTimeMilliseconds() ?? 0,
-        };
-        BackupInfo backup = new(result.Snapshot, IsComplete: true) { Record = record };
-
-        // Only the copy in this cluster records the name of the mirror.
-        string cluster = copy.MirrorName == "" ? $"cluster {targetName}" : "this cluster";
-        string readiness = copy.MirrorRole == MirrorRole.Ready ? ", which can be promoted" : "";
+        BackupInfo backup = new(result.Snapshot, IsComplete: true) { Record = ToStartRecord(result, volume) };
         return new BackupResult(
             backup,
             result.IsFull,
@@ -88,8 +78,31 @@ internal static class ClusterBackup
             StoredBytes: result.Bytes
         )
         {
-            Standby = $"{copy} in {cluster}{readiness}",
+            Standby = DescribeUpdatedCopy(result.Destination, targetName),
         };
+    }
+
+    /// <summary>Describes the snapshot that was sent, under the name that the volume has in this cluster.</summary>
+    private static StartRecord ToStartRecord(MirrorResult result, VolumeInfo volume)
+    {
+        return new StartRecord
+        {
+            Pool = volume.Pool,
+            Volume = volume.Name,
+            Size = result.Source.Size,
+            Snapshot = result.Snapshot,
+            CreatedUnixMs = result.Destination.Synchronized?.ToUnixTimeMilliseconds() ?? 0,
+        };
+    }
+
+    /// <summary>Describes the copy that has received the changes. After a failover, that is the local one.</summary>
+    private static string DescribeUpdatedCopy(VolumeInfo copy, string targetName)
+    {
+        // Only the copy in this cluster records the name of the mirror.
+        bool isRemote = copy.MirrorName == "";
+        string cluster = isRemote ? $"cluster {targetName}" : "this cluster";
+        string readiness = copy.MirrorRole == MirrorRole.Ready ? ", which can be promoted" : "";
+        return $"{copy} in {cluster}{readiness}";
     }
 
     private static async Task<CairnClient> ConnectAsync(TargetRecord target, CancellationToken token)

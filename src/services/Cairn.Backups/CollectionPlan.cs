@@ -41,13 +41,10 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
         return plan;
     }
 
-    /// <summary>
-    /// Returns the backups whose data directories are kept entirely: those that exist, and the attempts that a backup
-    /// without a manifest resumes.
-    /// </summary>
+    /// <summary>Returns the names of the backups whose data directories must be kept entirely.</summary>
     /// <remarks>
-    /// A manifest lists the data that a complete backup needs. Without one, the start record shows the parent and the
-    /// resumed attempts, whose data the backup may need.
+    /// A finished backup has a manifest that lists the files it needs, and the caller keeps those. For a backup without
+    /// a manifest, only the record that it wrote at its start shows what it may need.
     /// </remarks>
     /// <exception cref="BackupException">The records do not show which data one of the backups needs.</exception>
     private static HashSet<string> FindKeptOwners(ChainState state, ChainReferences references)
@@ -56,22 +53,32 @@ internal sealed record CollectionPlan(DataFile[] Garbage, string[] Tombstones, s
         HashSet<string> keptOwners = [.. backups];
         foreach (string name in backups.Except(references.Manifests))
         {
-            if (!references.Starts.TryGetValue(name, out StartRecord? start))
-            {
-                throw CreateRefusal(
-                    ErrorCode.DataCorrupt,
-                    $"the records of backup {state.Id}-{name} are missing or corrupt, "
-                        + "and nothing shows that it was removed",
-                    "Check that the target is complete, or remove that backup with 'cairn backup rm'"
-                );
-            }
+            StartRecord start = GetRequiredStartRecord(state, references, name);
 
+            // The backup may reuse its parent's files. They are kept anyway, provided that a manifest lists them.
             RequireParentManifest(state, references, name, start);
 
+            // It may also reuse any file of the interrupted backups that it resumes.
             keptOwners.UnionWith(start.Resumes);
         }
 
         return keptOwners;
+    }
+
+    /// <summary>Returns the start record of a backup without a manifest, or refuses the collection.</summary>
+    private static StartRecord GetRequiredStartRecord(ChainState state, ChainReferences references, string name)
+    {
+        if (!references.Starts.TryGetValue(name, out StartRecord? start))
+        {
+            throw CreateRefusal(
+                ErrorCode.DataCorrupt,
+                $"the records of backup {state.Id}-{name} are missing or corrupt, "
+                    + "and nothing shows that it was removed",
+                "Check that the target is complete, or remove that backup with 'cairn backup rm'"
+            );
+        }
+
+        return start;
     }
 
     /// <summary>Refuses to delete anything if the inventory does not cover all of the garbage.</summary>

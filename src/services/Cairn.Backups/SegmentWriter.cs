@@ -89,28 +89,31 @@ internal sealed class SegmentWriter(
         }
     }
 
-    /// <summary>Stores a batch as one pack, omitting the blocks that are zero.</summary>
+    /// <summary>
+    /// Stores a batch as one pack, which is a compressed file with the blocks that are not zero, and records the pack
+    /// in the draft of its segment. A batch of only zeros is recorded too, but needs no file.
+    /// </summary>
     /// <returns>True if all packs of the segment are stored now.</returns>
     private async Task<bool> WritePackAsync(SegmentDraft draft, ExtentBatch batch, CancellationToken token)
     {
-        int number = draft.FindPack(batch.Offset);
-        List<Range> ranges = ZeroBlocks.FindData(batch.Data.Span, minGapBytes: SegmentMap.BlockBytes);
-        if (ranges.Count > 0)
+        int packNumber = draft.FindPack(batch.Offset);
+        List<Range> dataRanges = ZeroBlocks.FindData(batch.Data.Span, minGapBytes: SegmentMap.BlockBytes);
+        if (dataRanges.Count > 0)
         {
-            // Like reading, compressing counts toward the duty cycle, but uploading does not.
+            // The pacer limits the share of time spent on reading and compressing. The upload runs outside of it.
             Func<CancellationToken, Task<int>> uploadAsync = await engine.Pacer.RunAsync(
-                () => Task.FromResult(EncodePack(draft.Number, number, batch.Data.Span, ranges)),
+                () => Task.FromResult(EncodePack(draft.Number, packNumber, batch.Data.Span, dataRanges)),
                 token
             );
             int packBytes = await uploadAsync(token);
             Interlocked.Add(ref _storedBytes, packBytes);
         }
 
-        List<int> dataBlocks = SelectBlocks(draft.Packs[number], ranges);
+        List<int> dataBlocks = SelectBlocks(draft.Packs[packNumber], dataRanges);
         SegmentIndex.Types.Pack pack = new()
         {
             Owner = name,
-            Number = number,
+            Number = packNumber,
             Blocks = dataBlocks.Count,
         };
         return draft.AddStoredPack(pack, dataBlocks);

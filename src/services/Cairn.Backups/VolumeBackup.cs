@@ -180,27 +180,30 @@ internal sealed class VolumeBackup(
     /// <summary>Returns the backups of a policy that its rules no longer retain.</summary>
     private static BackupInfo[] FindExpired(BackupInfo[] backups, string policy, BackupSchedule schedule)
     {
-        static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
-
-        BackupInfo[] ofPolicy = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
-        BackupInfo[] complete = [.. ofPolicy.Where(static backup => backup.IsComplete)];
+        // Backups that are known to be running or interrupted never expire.
+        BackupInfo[] candidates = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
+        BackupInfo[] complete = [.. candidates.Where(static backup => backup.IsComplete)];
         List<BackupInfo> expired = [.. schedule.FindExpired(complete, GetTimeMs)];
 
-        // An incomplete backup may never have been finished, so it must not take the place of any other. Each one is
-        // therefore judged separately, against the complete ones.
-        foreach (BackupInfo incomplete in ofPolicy.Except(complete))
-        {
-            BackupInfo[] completeAndThis = [.. ofPolicy.Where(backup => backup.IsComplete || backup == incomplete)];
-            if (schedule.FindExpired(completeAndThis, GetTimeMs).Contains(incomplete))
-            {
-                expired.Add(incomplete);
-            }
-        }
+        // The other candidates are doubtful, for example because they have lost a file.
+        IEnumerable<BackupInfo> doubtful = candidates.Except(complete);
+        expired.AddRange(doubtful.Where(backup => WouldExpireIfComplete(backup, candidates, schedule)));
 
         RequireNewestRetained(complete, expired, policy);
-
         return [.. expired];
     }
+
+    /// <summary>
+    /// Judges a doubtful backup against the complete ones only. It may be unusable, so it must not take the place of
+    /// any other backup.
+    /// </summary>
+    private static bool WouldExpireIfComplete(BackupInfo doubtful, BackupInfo[] candidates, BackupSchedule schedule)
+    {
+        BackupInfo[] completeAndThis = [.. candidates.Where(backup => backup.IsComplete || backup == doubtful)];
+        return schedule.FindExpired(completeAndThis, GetTimeMs).Contains(doubtful);
+    }
+
+    private static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
 
     /// <summary>Checks that the newest complete backup of a policy is not among the expired ones.</summary>
     private static void RequireNewestRetained(BackupInfo[] complete, List<BackupInfo> expired, string policy)

@@ -373,8 +373,8 @@ public readonly struct MultipartUploads(Bucket bucket)
     }
 
     /// <summary>
-    /// Adds the object and finishes the upload in one transaction. If the object has too many parts for its index
-    /// entry, they are first listed in a manifest in the data pool.
+    /// Adds the object and finishes the upload in one transaction. The object's index entry lists its parts. If they
+    /// are too many, the list is first stored as a blob of its own (a manifest), and the entry refers to that instead.
     /// </summary>
     /// <param name="upload">The upload as it was when its parts were listed.</param>
     /// <param name="attributes">The attributes of the new object.</param>
@@ -391,22 +391,32 @@ public readonly struct MultipartUploads(Bucket bucket)
     {
         BucketStore store = bucket.Store;
         bool isVersioned = bucket.IsVersioned;
-        string[] entryNames = [.. GetUploadNames(key, upload.Template.Id), .. VersionRules.GetNames(key)];
+        string uploadId = upload.Template.Id;
+
+        // The transaction reads the index entries of the upload and of the key's versions.
+        string[] entryNames = [.. GetUploadNames(key, uploadId), .. VersionRules.GetNames(key)];
 
         bool fitsInIndexEntry = content.Blobs.Count <= store.Options.InlineParts;
         if (fitsInIndexEntry)
         {
-            return bucket.CommitAsync(key, entryNames, bytes: 0, entries => AddObject(entries, manifest: null), token);
+            // No bytes are added to the quota, because the parts were counted when they were uploaded.
+            return bucket.CommitAsync(key, entryNames, bytes: 0, entries => AddObject(entries, content), token);
         }
 
-        // The list of blobs is stored as a blob of its own, which is passed to AddObject as the manifest.
         byte[] serialized = content.ToByteArray();
         Payload manifestPayload = new(new MemoryStream(serialized), serialized.Length);
-        return bucket.StoreAsync(key, manifestPayload, isInline: false, entryNames, AddObject, token);
+        return bucket.StoreAsync(
+            key,
+            manifestPayload,
+            isInline: false,
+            entryNames,
+            (entries, manifest) => AddObject(entries, new Content { Manifest = manifest }),
+            token
+        );
 
-        ObjectRecord AddObject(KeyTransaction entries, Blob? manifest)
+        ObjectRecord AddObject(KeyTransaction entries, Content contentInEntry)
         {
-            UploadRecord current = GetOpen(entries, upload.Template.Id);
+            UploadRecord current = GetOpen(entries, uploadId);
             if (current.Revision != upload.Revision)
             {
                 throw new S3Exception(S3Error.OperationAborted, "A part was uploaded during the completion.");
@@ -415,7 +425,7 @@ public readonly struct MultipartUploads(Bucket bucket)
             check?.Invoke(entries.GetLatest());
 
             MarkFinished(entries, upload, kept: content.Blobs);
-            attributes.Content = manifest is null ? content : new Content { Manifest = manifest };
+            attributes.Content = contentInEntry;
             return entries.Add(attributes, isVersioned, store.NowMs, random: store.Options.NewId());
         }
     }

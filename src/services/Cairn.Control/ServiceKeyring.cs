@@ -92,16 +92,22 @@ public sealed class ServiceKeyring
                 return known.Key;
             }
 
-            ulong[] expired = [.. _lookups.Keys.Where(other => IsExpiredFailure(_lookups[other]))];
-            foreach (ulong other in expired)
-            {
-                _lookups.Remove(other);
-            }
+            RemoveExpiredFailures();
 
             // The attempt runs outside of the lock. It cannot be canceled, because callers share it.
             Task<ServiceKey?> attempt = Task.Run(() => _run(monitors => FetchByIdAsync(monitors, id)));
             _lookups[id] = new Lookup(attempt, _time.GetTimestamp());
             return attempt;
+        }
+    }
+
+    /// <summary>Forgets the failed attempts that may be repeated by now. The caller holds the lock.</summary>
+    private void RemoveExpiredFailures()
+    {
+        ulong[] expired = [.. _lookups.Keys.Where(id => IsExpiredFailure(_lookups[id]))];
+        foreach (ulong id in expired)
+        {
+            _lookups.Remove(id);
         }
     }
 

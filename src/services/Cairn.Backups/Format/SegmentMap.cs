@@ -99,37 +99,36 @@ internal sealed class SegmentMap
     }
 
     /// <summary>
-    /// Removes the changed blocks from the map of blocks to packs (stored objects), along with some unchanged blocks
-    /// whose packs are mostly unused.
+    /// Decides which blocks the next backup stores, and unmaps them. This map records in which pack (a file of an
+    /// earlier backup) each block is stored.
     /// </summary>
     /// <param name="changes">Disjoint ranges, in bytes from the start of the segment.</param>
     /// <returns>The blocks that must be stored unless they are zero, in ascending order.</returns>
     public int[] Apply(IReadOnlyList<VolumeExtent> changes)
     {
-        // Every changed block loses its old place. Only those that have data now must be stored.
-        List<int> blocksToStore = [];
-        int changedBlocks = 0;
+        // The stored copy of every changed block is obsolete. A block that has become a hole needs no new copy.
+        List<int> writtenBlocks = [];
+        int changedCount = 0;
         foreach (VolumeExtent change in changes)
         {
             (int first, int count) = ToBlockRange(change);
             Array.Fill(_places, Unmapped, first, count);
-            changedBlocks += count;
+            changedCount += count;
 
             if (change.IsData)
             {
-                blocksToStore.AddRange(Enumerable.Range(first, count));
+                writtenBlocks.AddRange(Enumerable.Range(first, count));
             }
         }
 
-        // Some unchanged blocks are stored again too, so that their mostly unused packs can be deleted. With this
-        // budget, random overwrites settle at about 1.6 times the live data.
-        AddBlocksToMove(blocksToStore, budget: changedBlocks * 2 / 3);
-        foreach (int block in blocksToStore)
+        // Some unchanged blocks are stored again too, so that their mostly obsolete packs can be deleted.
+        List<int> movedBlocks = ChooseBlocksToMove(writtenBlocks.Count, GetMoveBudget(changedCount));
+        foreach (int block in movedBlocks)
         {
             _places[block] = Unmapped;
         }
 
-        return [.. blocksToStore.Order()];
+        return [.. writtenBlocks.Concat(movedBlocks).Order()];
     }
 
     /// <summary>Records a new pack.</summary>
@@ -214,15 +213,21 @@ internal sealed class SegmentMap
     private static int CountNewPacks(int blocks) => Math.Min(PacksPerBackup, (blocks + PackBlocks - 1) / PackBlocks);
 
     /// <summary>
+    /// Returns how many unchanged blocks a backup may store again. A larger share would save space but slow backups
+    /// down. With this one, random overwrites settle at about 1.6 times the live data.
+    /// </summary>
+    private static int GetMoveBudget(int changedBlocks) => changedBlocks * 2 / 3;
+
+    /// <summary>
     /// Adds up to a budget of blocks from the packs that are less than half live, the emptiest first.
     /// </summary>
-    private static void AddBlocksOfSparsePacks(List<int> blocksToStore, List<LivePack> packs, int budget)
+    private static void AddBlocksOfSparsePacks(List<int> moved, List<LivePack> packs, int budget)
     {
         IEnumerable<LivePack> sparse = packs.Where(static pack => pack.IsMostlyDead);
         foreach (LivePack pack in sparse.OrderBy(static pack => pack.LiveFraction))
         {
             int count = Math.Min(budget, pack.LiveBlocks.Length);
-            blocksToStore.AddRange(pack.LiveBlocks.AsSpan(0, count));
+            moved.AddRange(pack.LiveBlocks.AsSpan(0, count));
             budget -= count;
         }
     }
@@ -241,22 +246,24 @@ internal sealed class SegmentMap
     }
 
     /// <summary>Chooses unchanged blocks to store again, so that their old packs are no longer needed.</summary>
-    /// <param name="blocksToStore">The blocks that will be stored, to which the chosen ones are added.</param>
+    /// <param name="writtenCount">The number of changed blocks that will be stored in any case.</param>
     /// <param name="budget">The number of blocks to move. More are moved if <see cref="MaxPacks"/> requires it.</param>
-    private void AddBlocksToMove(List<int> blocksToStore, int budget)
+    private List<int> ChooseBlocksToMove(int writtenCount, int budget)
     {
         // A live block is one that the segment still reads from its pack. While the index could get too many packs, the
         // last pack, which has the fewest live blocks, is moved entirely.
         List<LivePack> packs = ListLivePacks();
-        while (packs.Count + CountNewPacks(blocksToStore.Count + budget) > MaxPacks)
+        List<int> moved = [];
+        while (packs.Count + CountNewPacks(writtenCount + moved.Count + budget) > MaxPacks)
         {
             int[] live = packs[^1].LiveBlocks;
             packs.RemoveAt(packs.Count - 1);
-            blocksToStore.AddRange(live);
+            moved.AddRange(live);
             budget = Math.Max(budget - live.Length, 0);
         }
 
-        AddBlocksOfSparsePacks(blocksToStore, packs, budget);
+        AddBlocksOfSparsePacks(moved, packs, budget);
+        return moved;
     }
 
     /// <summary>

@@ -21,6 +21,12 @@ public sealed class S3Catalog
 
     private const string ObjectName = "catalog";
 
+    /// <summary>Makes an await ignore the outcome of its task, and yield even if that task has already ended.</summary>
+    private const ConfigureAwaitOptions IgnoreFailureAndYield =
+        ConfigureAwaitOptions.SuppressThrowing
+        | ConfigureAwaitOptions.ForceYielding
+        | ConfigureAwaitOptions.ContinueOnCapturedContext;
+
     private readonly Lock _gate = new();
     private readonly PoolContext _pool;
 
@@ -212,26 +218,12 @@ public sealed class S3Catalog
     /// <summary>
     /// Waits for the previous refresh, reads the catalog's version, and returns a view of that version.
     /// </summary>
-    /// <remarks>
-    /// At most one refresh is running, and one is queued behind it. Callers share the queued one, because the running
-    /// one may have read the version before they arrived.
-    /// </remarks>
+    /// <remarks>Refreshes run one after the other, so <see cref="_view"/> needs no lock.</remarks>
     private async Task<S3CatalogView> RefreshAsync(Task previous)
     {
-        // The outcome of the previous refresh is irrelevant. The await always yields, so that the caller can store this
-        // task in _queued and release the lock before the rest runs.
-        await previous.ConfigureAwait(
-            ConfigureAwaitOptions.SuppressThrowing
-                | ConfigureAwaitOptions.ForceYielding
-                | ConfigureAwaitOptions.ContinueOnCapturedContext
-        );
-
-        // This refresh is about to read, so later callers must queue a new one.
-        lock (_gate)
-        {
-            _running = _queued;
-            _queued = null;
-        }
+        // Yielding lets GetViewAsync store this task as the queued refresh, which callers share until it starts.
+        await previous.ConfigureAwait(IgnoreFailureAndYield);
+        MarkQueuedRefreshAsRunning();
 
         // A view caches records, so it is kept for as long as the catalog is unchanged.
         ObjectInfo info = await _pool.StatAsync(ObjectName);
@@ -241,5 +233,15 @@ public sealed class S3Catalog
         }
 
         return _view;
+    }
+
+    /// <summary>Makes later callers queue a new refresh, because this one may read before they arrive.</summary>
+    private void MarkQueuedRefreshAsRunning()
+    {
+        lock (_gate)
+        {
+            _running = _queued;
+            _queued = null;
+        }
     }
 }

@@ -38,6 +38,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         );
 
         using SegmentCipher? cipher = key is null ? null : new(key, blob.Id);
+
+        // From here on, the size of the blob counts the bytes that have been read from the stream.
         long maxSize = blob.Size;
         blob.Size = 0;
 
@@ -54,15 +56,16 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                     await writesInFlight.Dequeue();
                 }
 
+                // The chunk is appended to the blob. Stored sizes exceed plain ones by the tags that encryption adds.
                 long storedOffset = SegmentCipher.GetStoredSize(blob);
                 byte[]? largeBuffer = TryRentLargeBuffer(blob, maxSize);
                 Task write = Task.CompletedTask;
                 try
                 {
-                    // Encryption adds tags, so more bytes may be stored than were read.
+                    // A blob is stored as several objects (pieces), and a chunk must not span two of them.
                     Memory<byte> chunk = LimitToPiece(largeBuffer ?? smallBuffer, storedOffset);
                     (int plainBytes, int storedBytes) = await FillAsync(source, chunk, cipher, storedOffset, token);
-                    GrowWithinLimit(blob, plainBytes, maxSize);
+                    blob.Size = AddWithinLimit(blob.Size, plainBytes, maxSize);
 
                     // Only the end of the stream leaves a chunk partly filled.
                     hasMore = storedBytes == chunk.Length;
@@ -244,17 +247,15 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         return plain.Slice((int)skip, (int)count);
     }
 
-    /// <summary>
-    /// Adds the bytes that have been read to the size of a blob, or throws if that makes it too large.
-    /// </summary>
-    private static void GrowWithinLimit(Blob blob, int plainBytes, long maxSize)
+    /// <summary>Returns the size of a blob after more bytes have been read, or throws if that is too large.</summary>
+    private static long AddWithinLimit(long size, int plainBytes, long maxSize)
     {
-        if (plainBytes > maxSize - blob.Size)
+        if (plainBytes > maxSize - size)
         {
             throw new S3Exception(S3Error.EntityTooLarge, $"The body is longer than {maxSize} bytes.");
         }
 
-        blob.Size += plainBytes;
+        return size + plainBytes;
     }
 
     /// <summary>

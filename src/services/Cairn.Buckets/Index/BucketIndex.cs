@@ -45,8 +45,8 @@ internal sealed class BucketIndex(
 
     /// <summary>Reads a key's entries, and commits the changes that a function makes, atomically.</summary>
     /// <remarks>
-    /// This is optimistic concurrency: each attempt reads a snapshot, runs the function on it, and writes the changes
-    /// on the condition that nothing it has read has changed.
+    /// Each attempt reads a snapshot from the shard (part of the index) that owns the key, runs the function on it, and
+    /// writes the changes on the condition that nothing it has read has changed. Any obstacle starts a new attempt.
     /// </remarks>
     /// <param name="entryNames">The entries that the function probably needs.</param>
     /// <param name="decide">Can be called several times, so it must have no other effects.</param>
@@ -87,23 +87,19 @@ internal sealed class BucketIndex(
                 continue;
             }
 
-            // A seal means that the bucket is being removed. A client's write cancels the removal and lifts the seal.
-            // Cleanup has no cancelRemoval, and ignores seals.
+            // A seal means that the bucket is being removed. A write cancels that removal, except in the index for
+            // cleanup, which has no function to do so.
             if (shard.Header.IsSealed && cancelRemoval is not null)
             {
                 await cancelRemoval(token);
-                await map.TryAsync(shard.Id, shard.Change(static header => header.IsSealed = false), token);
+                await TryUnsealAsync(shard, token);
                 continue;
             }
 
-            // The guard makes the write fail if the shard's header has changed. The write cannot be canceled, or a
-            // client could skip the quota accounting by disconnecting.
-            ObjectOperation write = transaction.AddTo(shard.Guard());
-            OperationResult? committed = await map.TryAsync(shard.Id, write, CancellationToken.None);
+            OperationResult? committed = await TryCommitAsync(shard, transaction);
             if (committed is not null)
             {
-                long newWeight = GetNewWeight(committed);
-                await RunPostCommitWorkAsync(shard, key, newWeight, transaction);
+                await RunPostCommitWorkAsync(shard, key, transaction, committed);
                 return result;
             }
 
@@ -159,67 +155,29 @@ internal sealed class BucketIndex(
     private static long GetNewWeight(OperationResult committed) =>
         BinaryPrimitives.ReadInt64LittleEndian(committed.Steps[^1].Data.Span);
 
-    /// <summary>Starts a transaction that knows the value or the absence of each named entry.</summary>
-    private static KeyTransaction CreateSnapshot(string key, string[] entryNames, StepOutput namedEntries)
-    {
-        // The read omits the entries that do not exist, but the snapshot must record their absence.
-        KeyTransaction transaction = new(key);
-        foreach (string name in entryNames)
-        {
-            transaction.Load(name, ReadOnlyMemory<byte>.Empty);
-        }
-
-        foreach ((string name, ReadOnlyMemory<byte> raw) in namedEntries.Entries)
-        {
-            transaction.Load(name, raw);
-        }
-
-        return transaction;
-    }
-
-    /// <summary>
-    /// Loads the newest noncurrent version, if the page has one, under both its alias and its real name.
-    /// </summary>
-    private static void LoadNewestNoncurrent(KeyTransaction transaction, string alias, StepOutput page)
-    {
-        if (page.Entries is [var newest])
-        {
-            transaction.Load(alias, newest.Value);
-            transaction.Load(newest.Key, newest.Value);
-        }
-    }
-
     /// <summary>Reads the shard that owns a key, and a snapshot of the named entries.</summary>
     private async Task<(IndexShard, KeyTransaction)> LoadAsync(string key, string[] entryNames, CancellationToken token)
     {
-        // A caller cannot know the name of the newest noncurrent version, so it asks for an alias: the prefix of all
-        // noncurrent versions. The newest is the first entry with that prefix.
-        string newestAlias = IndexNames.Format(Space.Noncurrent, key);
-        bool needsNewest = entryNames.Contains(newestAlias);
-        IndexShard shard = await map.ReadAsync(key, AddReadSteps, token);
+        SnapshotQuery query = new(key, entryNames);
+        IndexShard shard = await map.ReadAsync(key, query.AddSteps, token);
 
         Invariant.Require(
             shard.EndsAfter(key) && !shard.IsRetired,
             $"key '{key}' was read from the index shard '{shard.Id}', which does not own it"
         );
 
-        KeyTransaction transaction = CreateSnapshot(key, entryNames, namedEntries: shard.Steps[0]);
+        return (shard, query.CreateSnapshot(shard.Steps));
+    }
 
-        if (needsNewest)
-        {
-            LoadNewestNoncurrent(transaction, newestAlias, page: shard.Steps[1]);
-        }
+    private Task<OperationResult?> TryUnsealAsync(IndexShard shard, CancellationToken token) =>
+        map.TryAsync(shard.Id, shard.Change(static header => header.IsSealed = false), token);
 
-        return (shard, transaction);
-
-        void AddReadSteps(ObjectOperation read)
-        {
-            read.GetOmapKeys(entryNames);
-            if (needsNewest)
-            {
-                read.GetOmapRange(new OmapQuery { Prefix = newestAlias }, max: 1);
-            }
-        }
+    /// <returns>Null if the shard's header or one of the entries has changed since it was read.</returns>
+    private Task<OperationResult?> TryCommitAsync(IndexShard shard, KeyTransaction transaction)
+    {
+        // The write cannot be canceled, or a client could skip the quota accounting by disconnecting.
+        ObjectOperation write = transaction.AddTo(shard.Guard());
+        return map.TryAsync(shard.Id, write, CancellationToken.None);
     }
 
     /// <summary>Waits briefly for a split, and finishes the split if the transaction has waited for too long.</summary>
@@ -257,9 +215,14 @@ internal sealed class BucketIndex(
     /// <summary>
     /// Starts a split in the background if a commit has made its shard too heavy, and accounts for the commit.
     /// </summary>
-    private async Task RunPostCommitWorkAsync(IndexShard shard, string key, long newWeight, KeyTransaction committed)
+    private async Task RunPostCommitWorkAsync(
+        IndexShard shard,
+        string key,
+        KeyTransaction committed,
+        OperationResult reply
+    )
     {
-        if (ShouldSplit(newWeight, committed))
+        if (ShouldSplit(GetNewWeight(reply), committed))
         {
             _ = DeferOnFailureAsync("split an index shard", token =>
                 map.EditOnceAsync(shard.Id, () => map.Editor.SplitAsync(key, token))
@@ -285,5 +248,65 @@ internal sealed class BucketIndex(
         int quarter = limit / 4;
         long oldWeight = newWeight - committed.Delta.Weight;
         return newWeight / quarter > oldWeight / quarter;
+    }
+
+    /// <summary>Reads the named entries of a key, and turns the results into a snapshot.</summary>
+    private sealed class SnapshotQuery(string key, string[] entryNames)
+    {
+        // These are the positions of the steps that AddSteps adds.
+        private const int NamedEntriesStep = 0;
+        private const int NewestNoncurrentStep = 1;
+
+        /// <summary>
+        /// A caller cannot know the name of the newest noncurrent version, so it asks for this alias: the prefix of all
+        /// noncurrent versions. The newest is the first entry with that prefix.
+        /// </summary>
+        private readonly string _newestAlias = IndexNames.Format(Space.Noncurrent, key);
+
+        private bool NeedsNewest => entryNames.Contains(_newestAlias);
+
+        public void AddSteps(ObjectOperation read)
+        {
+            read.GetOmapKeys(entryNames);
+            if (NeedsNewest)
+            {
+                read.GetOmapRange(new OmapQuery { Prefix = _newestAlias }, max: 1);
+            }
+        }
+
+        /// <summary>Starts a transaction that knows the value or the absence of each named entry.</summary>
+        public KeyTransaction CreateSnapshot(IReadOnlyList<StepOutput> results)
+        {
+            // The read omits the entries that do not exist, but the snapshot must record their absence.
+            KeyTransaction transaction = new(key);
+            foreach (string name in entryNames)
+            {
+                transaction.Load(name, ReadOnlyMemory<byte>.Empty);
+            }
+
+            foreach ((string name, ReadOnlyMemory<byte> raw) in results[NamedEntriesStep].Entries)
+            {
+                transaction.Load(name, raw);
+            }
+
+            if (NeedsNewest)
+            {
+                LoadNewestNoncurrent(transaction, page: results[NewestNoncurrentStep]);
+            }
+
+            return transaction;
+        }
+
+        /// <summary>
+        /// Loads the newest noncurrent version, if the page has one, under both its alias and its real name.
+        /// </summary>
+        private void LoadNewestNoncurrent(KeyTransaction transaction, StepOutput page)
+        {
+            if (page.Entries is [var newest])
+            {
+                transaction.Load(_newestAlias, newest.Value);
+                transaction.Load(newest.Key, newest.Value);
+            }
+        }
     }
 }

@@ -174,6 +174,22 @@ internal readonly struct ShardEditor(ShardMap map)
     private static ObjectOperation WhileFilling() =>
         new ObjectOperation().CompareXattr(IndexShard.HeaderName, ValueComparison.Equal, FillingHeader);
 
+    /// <summary>Returns the change that gives the range and the link of a retired shard to its predecessor.</summary>
+    private static ObjectOperation CreateTakeOver(IndexShard previous, IndexShard retired)
+    {
+        return previous.Change(header =>
+        {
+            header.State = ShardState.Merging;
+            header.High = retired.Header.High;
+            header.Next = retired.Header.Next;
+
+            // These record what RemoveMergedAsync must remove, so that any gateway can finish the merge.
+            header.Boundary = retired.Header.Low;
+            header.Merged = retired.Id;
+            header.MergedSpare = retired.Header.Spare;
+        });
+    }
+
     /// <summary>Divides entries into batches that each fit in one operation.</summary>
     private static List<List<OmapEntry>> CreateBatches(IReadOnlyList<OmapEntry> entries)
     {
@@ -249,18 +265,18 @@ internal readonly struct ShardEditor(ShardMap map)
     private Task RemoveAsync(string id, CancellationToken token) =>
         map.TryAsync(id, new ObjectOperation().Remove(), token);
 
-    /// <summary>Chooses where to split a shard, by adding up the sizes (weights) of its first entries.</summary>
+    /// <summary>
+    /// Chooses where to split a shard. Its first entries stay, until their total size (weight) is large enough.
+    /// </summary>
     /// <param name="writtenKey">The key whose write has caused the split.</param>
-    /// <returns>The first key that moves to the new shard, or null if no key is left to move.</returns>
+    /// <returns>The first key that does not stay, or null if there is none.</returns>
     private async Task<string?> FindBoundaryAsync(IndexShard shard, string writtenKey, CancellationToken token)
     {
+        // The cursor continues into later shards, so the caller must check that the result is in this one.
         IndexCursor cursor = new(map, IndexNames.AllSpaces, prefix: "", after: shard.Header.Low, PageEntries);
         string? lastKeptKey = null;
         long keptWeight = 0;
-
-        // Half of the weight limit stays in the shard, or up to seven eighths while the entries precede the written
-        // key.
-        while (keptWeight < GetWeightToKeep(lastKeptKey, writtenKey))
+        while (!HasKeptEnough(keptWeight, lastKeptKey, writtenKey))
         {
             IndexItem? item = await cursor.NextAsync(token);
             if (item is null)
@@ -279,22 +295,23 @@ internal readonly struct ShardEditor(ShardMap map)
             return null;
         }
 
-        // All entries of one key must stay in one shard.
+        // A key can have several entries, such as its versions, and all of them must stay in one shard.
         cursor.Seek(IndexNames.After(lastKeptKey));
         IndexItem? firstMoved = await cursor.NextAsync(token);
         return firstMoved?.Key;
     }
 
     /// <summary>
-    /// Returns the weight that a split leaves in a shard: half of the limit, or up to seven eighths until the written
+    /// Whether a split has left enough weight in a shard: half of the limit, or up to seven eighths until the written
     /// key is reached.
     /// </summary>
-    private long GetWeightToKeep(string? lastKeptKey, string writtenKey)
+    private bool HasKeptEnough(long keptWeight, string? lastKeptKey, string writtenKey)
     {
         // Ascending keys all go to the end of the last shard. The fewer entries move, the shorter their writers wait.
         bool isBeforeWrittenKey = lastKeptKey is not null && IndexNames.Compare(lastKeptKey, writtenKey) < 0;
         long eighth = map.Options.ShardWeight / 8;
-        return isBeforeWrittenKey ? 7 * eighth : 4 * eighth;
+        long weightToKeep = isBeforeWrittenKey ? 7 * eighth : 4 * eighth;
+        return keptWeight >= weightToKeep;
     }
 
     /// <summary>Reads a page of entries, or returns null if the shard's header has changed.</summary>
@@ -404,36 +421,31 @@ internal readonly struct ShardEditor(ShardMap map)
     }
 
     /// <summary>
-    /// Activates the new shard of a split by giving it its key range, unless another gateway already has. Until then,
-    /// that shard is in the state Filling.
+    /// Activates the new shard (the target) of a split, after the entries have been copied to it. Several gateways may
+    /// be running the same split, and one of them may even have finished it long ago.
     /// </summary>
-    /// <param name="copied">The usage of the entries that have been copied to the target.</param>
-    /// <returns>False if the target no longer exists, because the split was finished long ago.</returns>
-    private async Task<bool> TryActivateTargetAsync(IndexShard shard, BucketUsage copied, CancellationToken token)
+    /// <param name="copied">The usage of the copied entries.</param>
+    /// <returns>
+    /// True if this or another gateway has activated the target. False if none has, and the source has changed since.
+    /// </returns>
+    private async Task<bool> TryActivateTargetAsync(IndexShard source, BucketUsage copied, CancellationToken token)
     {
-        string targetId = shard.Header.Spare;
-        ShardHeader targetHeader = new()
-        {
-            Low = shard.Header.Boundary,
-            High = shard.Header.High,
-            Next = shard.Header.Next,
-        };
-        ObjectOperation activate = WhileFilling();
-        AddActivation(activate, targetHeader, copied);
-        await map.TryAsync(targetId, activate, token);
+        // Each shard reserves an ID, its spare, for the target of its next split.
+        string targetId = source.Header.Spare;
 
-        // The target is read back, because its state counts whether this gateway or another has activated it.
+        // The activation fails if another gateway was faster, so its result is ignored and the target is read back.
+        await map.TryAsync(targetId, CreateTargetActivation(source, copied), token);
         IndexShard? target = await map.TryReadAsync(targetId, addSteps: null, token);
-        if (target is not null && target.Header.State != ShardState.Filling)
+        bool isActivated = target is not null && target.Header.State != ShardState.Filling;
+        if (isActivated)
         {
             return true;
         }
 
-        // The target is missing or was not activated. That is harmless if the source's header has changed since,
-        // because the split is then over. Otherwise the split must not continue, because it would trim the only copy of
-        // the entries.
-        OperationResult? headerCheck = await map.TryAsync(shard.Id, shard.Guard(), token);
-        bool isStillSplitting = headerCheck is not null;
+        // If the source is still splitting, the target has been lost, and continuing would delete the only copy of the
+        // entries. A guard is an operation that succeeds only if the header is unchanged.
+        OperationResult? guardResult = await map.TryAsync(source.Id, source.Guard(), token);
+        bool isStillSplitting = guardResult is not null;
         if (isStillSplitting)
         {
             throw new CairnException(
@@ -443,6 +455,20 @@ internal readonly struct ShardEditor(ShardMap map)
         }
 
         return false;
+    }
+
+    /// <summary>Returns the operation that gives the target of a split its range, if it is still filling.</summary>
+    private ObjectOperation CreateTargetActivation(IndexShard source, BucketUsage copied)
+    {
+        ShardHeader targetHeader = new()
+        {
+            Low = source.Header.Boundary,
+            High = source.Header.High,
+            Next = source.Header.Next,
+        };
+        ObjectOperation activate = WhileFilling();
+        AddActivation(activate, targetHeader, copied);
+        return activate;
     }
 
     /// <summary>
@@ -498,25 +524,17 @@ internal readonly struct ShardEditor(ShardMap map)
     /// <summary>Merges an empty, retired shard into its predecessor, which takes over its key range.</summary>
     private async Task MergeAsync(IndexShard retired, CancellationToken token)
     {
+        // The shards form a linked list in key order. The predecessor owns the keys just before the retired shard's.
         IndexShard previous = await ReadActiveAsync(retired.Header.Low, token, isBefore: true);
-        if (previous.Header.Next != retired.Id)
+        bool isAlreadyUnlinked = previous.Header.Next != retired.Id;
+        if (isAlreadyUnlinked)
         {
-            // The retired shard has already been unlinked.
             await RemoveAsync(retired.Id, token);
             return;
         }
 
-        // The predecessor gets the range and the link of the retired shard. It also records what the next step must
-        // remove: that shard's hint, object and spare.
-        ObjectOperation takeOver = previous.Change(header =>
-        {
-            header.State = ShardState.Merging;
-            header.High = retired.Header.High;
-            header.Next = retired.Header.Next;
-            header.Boundary = retired.Header.Low;
-            header.Merged = retired.Id;
-            header.MergedSpare = retired.Header.Spare;
-        });
+        // The takeover begins the predecessor's part of the merge, which finishes by removing the retired shard.
+        ObjectOperation takeOver = CreateTakeOver(previous, retired);
         await BeginAndFinishAsync(previous, takeOver, token);
     }
 

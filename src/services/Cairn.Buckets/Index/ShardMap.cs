@@ -60,38 +60,26 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         bool isBefore = false
     )
     {
-        // The cache cannot answer a search for the keys before a key. Without a candidate, the hints are consulted.
-        string? candidateId = isBefore ? null : FindCached(key);
-
-        // This is the shard whose link has led to the candidate, or null if the cache or a hint has.
-        IndexShard? linkedFrom = null;
+        Candidate candidate = FindCachedCandidate(key, isBefore) ?? await FindHintAsync(key, isBefore, token);
         ShardLink lastBrokenLink = default;
         while (true)
         {
-            string? hintFirstKey = null;
-            if (candidateId is null)
-            {
-                (hintFirstKey, candidateId) = await FindHintAsync(key, isBefore, token);
-                linkedFrom = null;
-            }
-
-            IndexShard? shard = await TryReadAsync(candidateId, addSteps, token);
+            IndexShard? shard = await TryReadAsync(candidate.Id, addSteps, token);
             if (shard is null)
             {
-                // The shard has been removed. The same link cannot lead to a removed shard twice, unless the index is
-                // damaged.
-                lastBrokenLink = ThrowIfBrokenAgain(linkedFrom, lastBrokenLink);
-                await ForgetMissingShardAsync(candidateId, hintFirstKey, token);
-                candidateId = null;
+                // The shard has been removed. If the same link leads to it twice, the index is damaged.
+                lastBrokenLink = ThrowIfBrokenAgain(candidate.LinkedFrom, lastBrokenLink);
+                await ForgetMissingShardAsync(candidate, token);
+                candidate = await FindHintAsync(key, isBefore, token);
                 continue;
             }
 
             if (shard.IsRetired)
             {
                 // The shard is being merged into its predecessor. Finishing the merge gives its keys an owner again.
-                RemoveFromCache(candidateId);
+                RemoveFromCache(candidate.Id);
                 await Editor.FinishAsync(shard, token);
-                candidateId = null;
+                candidate = await FindHintAsync(key, isBefore, token);
                 continue;
             }
 
@@ -99,13 +87,12 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
             if (!IsSearchedShard(shard, key, isBefore))
             {
                 // The key is in a later shard.
-                linkedFrom = shard;
-                candidateId = shard.Header.Next;
+                candidate = new Candidate(shard.Header.Next, LinkedFrom: shard);
                 continue;
             }
 
-            // The search had to follow a link to this shard, so the shard's hint may be missing.
-            if (linkedFrom is not null)
+            // The search had to follow a link, so the shard's hint may be missing. Publishing the shard writes it.
+            if (candidate.LinkedFrom is not null)
             {
                 await PublishAsync(shard.Id, token);
             }
@@ -322,16 +309,15 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     }
 
     /// <summary>Removes a shard that does not exist from the cache, and removes the hint that has led to it.</summary>
-    /// <param name="hintFirstKey">The first key in that hint, or null if no hint was used.</param>
-    private Task ForgetMissingShardAsync(string id, string? hintFirstKey, CancellationToken token)
+    private Task ForgetMissingShardAsync(Candidate missing, CancellationToken token)
     {
-        RemoveFromCache(id);
-        if (hintFirstKey is null)
+        RemoveFromCache(missing.Id);
+        if (missing.HintFirstKey is null)
         {
             return Task.CompletedTask;
         }
 
-        return RemoveHintAsync(hintFirstKey, id, token);
+        return RemoveHintAsync(missing.HintFirstKey, missing.Id, token);
     }
 
     /// <summary>Changes a hint and the bucket's total atomically, and retries after a conflict.</summary>
@@ -364,10 +350,8 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         }
     }
 
-    /// <summary>
-    /// Returns the first key and the ID of the last hinted shard that could own a key, or else of the root.
-    /// </summary>
-    private async Task<(string Low, string Id)> FindHintAsync(string key, bool isBefore, CancellationToken token)
+    /// <summary>Returns the last hinted shard that could own a key, or else the root.</summary>
+    private async Task<Candidate> FindHintAsync(string key, bool isBefore, CancellationToken token)
     {
         // The bound is exclusive. Appending a NUL includes the shard that starts at the key itself.
         string bound = isBefore ? key : key + "\0";
@@ -381,11 +365,18 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         IndexShard root = await ReadRootAsync(read => read.GetOmapRange(query, max: 1), token);
         if (root.Steps[0].Entries is not [var hint])
         {
-            return (Low: "", RootId);
+            return new Candidate(RootId, HintFirstKey: "");
         }
 
         string low = hint.Key[HintSpace.Length..];
-        return (low, ParseHint(hint.Value).Id);
+        return new Candidate(ParseHint(hint.Value).Id, HintFirstKey: low);
+    }
+
+    private Candidate? FindCachedCandidate(string key, bool isBefore)
+    {
+        // The cache cannot answer a search for the keys before a key.
+        string? id = isBefore ? null : FindCached(key);
+        return id is null ? null : new Candidate(id);
     }
 
     /// <summary>
@@ -445,6 +436,11 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     }
 
     private readonly record struct CachedRange(string Low, string High, string Id);
+
+    /// <summary>A shard that a search reads next, and what has led to it: a hint, a link, or else the cache.</summary>
+    /// <param name="HintFirstKey">The first key in the hint, if a hint has led to the shard.</param>
+    /// <param name="LinkedFrom">The shard's predecessor, if its link has led to the shard.</param>
+    private readonly record struct Candidate(string Id, string? HintFirstKey = null, IndexShard? LinkedFrom = null);
 
     /// <summary>Identifies a link to the next shard by the header that contains it.</summary>
     private readonly record struct ShardLink(string FromId, long Generation);
