@@ -40,23 +40,21 @@ internal sealed class BenchPlan(BenchOptions options, ulong seed)
 
     /// <summary>
     /// Returns the chunks (parts of objects) whose contents are known: those that an operation has written, and that
-    /// no failed operation has touched. An operation's chunk follows from its number, so the run can be replayed.
+    /// no failed operation has touched. Every write to a chunk stores the same data, so their order does not matter.
     /// </summary>
     /// <param name="operations">The number of operations that were started. They are numbered from 0.</param>
     /// <param name="failed">The numbers of those that failed.</param>
     public IReadOnlyList<long> GetAcknowledgedChunks(long operations, IReadOnlySet<long> failed)
     {
         HashSet<long> uncertain = [.. failed.Select(GetChunkNumber)];
-        HashSet<long> written = [];
-        for (long operation = 0; operation < operations; operation++)
-        {
-            // A long run revisits its chunks, so the replay can stop early. A chunk count of 0 means no limit.
-            bool hasSeenEveryChunk = ChunkCount != 0 && written.Count + uncertain.Count >= ChunkCount;
-            if (hasSeenEveryChunk)
-            {
-                break;
-            }
 
+        // A long run revisits its chunks, so the loop stops once it has found all that are not uncertain.
+        bool isUnlimited = ChunkCount == 0;
+        long maxWritten = isUnlimited ? long.MaxValue : ChunkCount - uncertain.Count;
+
+        HashSet<long> written = [];
+        for (long operation = 0; operation < operations && written.Count < maxWritten; operation++)
+        {
             long chunk = GetChunkNumber(operation);
             if (!uncertain.Contains(chunk))
             {

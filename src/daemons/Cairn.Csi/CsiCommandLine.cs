@@ -212,15 +212,15 @@ internal static class CsiCommandLine
     {
         ParseResult parsed = host.Arguments;
         ILogger logger = host.Logger;
-        HostedService service = host.StartService(GetClientName(parsed));
+        string clientName = GetClientName(parsed);
+        HostedService service = host.StartService(clientName);
         await using ServiceClient monitors = CreateServiceClient(service.Config);
         string socket = Path.GetFullPath(parsed.GetRequiredValue(Socket));
 
-        string client = GetClientName(parsed);
         ClusterVolumes cluster = new(monitors);
-        NodeDevices devices = new(client, cluster, new VolumeAttacher(), TimeProvider.System);
+        NodeDevices devices = new(clientName, cluster, new VolumeAttacher(), TimeProvider.System);
         FileSystems fileSystems = new(parsed.GetRequiredValue(FileSystem), logger);
-        NodeService node = new(client, cluster, devices, fileSystems);
+        NodeService node = new(clientName, cluster, devices, fileSystems);
 
         await using WebApplication server = await ListenAsync(
             parsed,

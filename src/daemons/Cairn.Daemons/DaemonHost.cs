@@ -237,7 +237,10 @@ public sealed class DaemonHost : IDisposable
         }
     }
 
-    /// <summary>Reports the exit reason of a monitor or an OSD, and records a bug as a crash.</summary>
+    /// <summary>
+    /// Reports the failure that has stopped this process. A service reports only a bug. A cluster member (a monitor or
+    /// an OSD) sends its exit reason to the monitors, and records a bug as a crash in its data directory.
+    /// </summary>
     private async Task ReportFailureAsync(Exception failure)
     {
         bool isBug = !Description.IsOperationalError(failure);

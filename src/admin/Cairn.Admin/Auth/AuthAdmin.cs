@@ -270,7 +270,9 @@ public sealed class AuthAdmin
     /// Changes the grants of a service's client, and creates it if necessary. Capabilities can only be replaced as a
     /// whole, so this starts again if another command has changed them since they were read.
     /// </summary>
-    /// <param name="editMon">Maps the present mon grants to the wanted ones. It is called once in each round.</param>
+    /// <param name="editMon">
+    /// Maps the present mon grants to the wanted ones. It must be idempotent, as it is called until nothing changes.
+    /// </param>
     /// <param name="editOsd">Does the same for the OSD grants.</param>
     internal async Task EditGrantsAsync(
         string client,

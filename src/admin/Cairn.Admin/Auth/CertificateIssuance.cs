@@ -69,7 +69,10 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         return HasValidCertificate(directory, request.Entity, map);
     }
 
-    /// <summary>Has the monitors sign the certificates, by creating join tokens and redeeming them at once.</summary>
+    /// <summary>
+    /// Has the monitors sign a new key, by creating join tokens and redeeming them at once. One token yields a
+    /// certificate that keeps the previous ones valid. Unless they are to be kept, another token then revokes them.
+    /// </summary>
     private async Task<IssuedCertificate> IssueThroughMonitorsAsync(
         string outputDirectory,
         CancellationToken cancellationToken
@@ -80,28 +83,47 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         Token keepingToken = await CreateTokenAsync(request with { KeepOld = true }, cancellationToken);
 
         using ECDsa key = ClusterCa.GenerateKey();
-        (X509Certificate2 certificate, TrustedCas trustedCas) = await RedeemAsync(keepingToken);
+        await RedeemAndStoreAsync(keepingToken, key, outputDirectory, cancellationToken);
+        if (revokingToken is null)
+        {
+            return CreateResult(outputDirectory, revokedPrevious: false);
+        }
+
+        PublicKey publicKey = new(key);
+        await RevokePreviousAsync(outputDirectory, key, () => RedeemAsync(revokingToken, publicKey, cancellationToken));
+        return CreateResult(outputDirectory, revokedPrevious: true);
+    }
+
+    /// <summary>Redeems a join token, and writes the trusted CAs, the key and its certificate to a directory.</summary>
+    private async Task RedeemAndStoreAsync(
+        Token token,
+        ECDsa key,
+        string directory,
+        CancellationToken cancellationToken
+    )
+    {
+        (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
+            token,
+            new PublicKey(key),
+            monitors.Time,
+            cancellationToken
+        );
         using (certificate)
         {
-            PemFile.WriteTrustedCas(outputDirectory, trustedCas);
-            PemFile.WriteIdentity(outputDirectory, request.Entity, key, certificate);
+            PemFile.WriteTrustedCas(directory, trustedCas);
+            PemFile.WriteIdentity(directory, request.Entity, key, certificate);
         }
+    }
 
-        if (revokingToken is not null)
-        {
-            await RevokePreviousAsync(outputDirectory, key, IssueRevokingAsync);
-        }
-
-        return CreateResult(outputDirectory, revokedPrevious: revokingToken is not null);
-
-        async Task<X509Certificate2> IssueRevokingAsync()
-        {
-            (X509Certificate2 revoking, _) = await RedeemAsync(revokingToken);
-            return revoking;
-        }
-
-        Task<(X509Certificate2, TrustedCas)> RedeemAsync(Token token) =>
-            CertificateClient.RedeemJoinTokenAsync(token, new PublicKey(key), monitors.Time, cancellationToken);
+    private async Task<X509Certificate2> RedeemAsync(Token token, PublicKey key, CancellationToken cancellationToken)
+    {
+        (X509Certificate2 certificate, _) = await CertificateClient.RedeemJoinTokenAsync(
+            token,
+            key,
+            monitors.Time,
+            cancellationToken
+        );
+        return certificate;
     }
 
     private Task<Token> CreateTokenAsync(IssuanceRequest tokenRequest, CancellationToken cancellationToken) =>
@@ -215,8 +237,24 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             return CreateResult(outputDirectory, revokedPrevious: false);
         }
 
+        return await TryIssueOnlineAsync(signer, trustedCas, outputDirectory, oldGeneration, cancellationToken);
+    }
+
+    /// <summary>
+    /// Stores a certificate with the generation that the monitors assign. If they are unavailable and nothing has to be
+    /// revoked, the generation is estimated instead.
+    /// </summary>
+    /// <returns>Null if the cluster now uses another CA.</returns>
+    private async Task<IssuedCertificate?> TryIssueOnlineAsync(
+        LocalSigner signer,
+        TrustedCas trustedCas,
+        string outputDirectory,
+        uint oldGeneration,
+        CancellationToken cancellationToken
+    )
+    {
         // This host may have no certificate of its own, so it connects with a temporary one that the CA signs.
-        EntityIdentity admin = ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time);
+        EntityIdentity admin = signer.Ca.CreateEphemeralIdentity(EntityName.Client("admin"), trustedCas, monitors.Time);
         await using MonitorConnection adminConnection = monitors.WithIdentity(admin);
 
         ProbeReply[] replies = await ProbeMonitorsAsync(adminConnection, cancellationToken);
@@ -250,21 +288,30 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         }
 
         signer.Store(outputDirectory, generation.Value);
-        if (!request.KeepOld)
+        if (request.KeepOld)
         {
-            await RevokePreviousAsync(outputDirectory, signer.Key, IssueRevokingAsync);
+            return CreateResult(outputDirectory, revokedPrevious: false);
         }
 
-        return CreateResult(outputDirectory, revokedPrevious: !request.KeepOld);
+        await RevokePreviousAsync(outputDirectory, signer.Key, () =>
+            RevokeAndSignAsync(adminConnection, signer, cancellationToken)
+        );
+        return CreateResult(outputDirectory, revokedPrevious: true);
+    }
 
-        async Task<X509Certificate2> IssueRevokingAsync()
-        {
-            // The command expects no identity. Otherwise a thief could defeat it by raising the generation repeatedly.
-            AuthIssue issue = new() { Certificate = signer.Describe(), Confirm = request.Confirm };
-            Command command = new() { AuthIssue = issue };
-            CommandResult result = await adminConnection.ExecuteCommandAsync(command, cancellationToken);
-            return signer.Sign(result.Generation);
-        }
+    /// <summary>Revokes the certificates of all other keys, and signs the new key with the new generation.</summary>
+    private async Task<X509Certificate2> RevokeAndSignAsync(
+        MonitorConnection adminConnection,
+        LocalSigner signer,
+        CancellationToken cancellationToken
+    )
+    {
+        // The command is not conditional on the entity's identity (Command.Expected). Otherwise the thief of a key
+        // could make it fail by raising the generation repeatedly.
+        AuthIssue issue = new() { Certificate = signer.Describe(), Confirm = request.Confirm };
+        Command command = new() { AuthIssue = issue };
+        CommandResult result = await adminConnection.ExecuteCommandAsync(command, cancellationToken);
+        return signer.Sign(result.Generation);
     }
 
     /// <returns>

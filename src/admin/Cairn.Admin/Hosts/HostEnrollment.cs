@@ -155,8 +155,8 @@ internal static class HostEnrollment
     }
 
     /// <summary>
-    /// Lets a host's join token also obtain the certificates of the host's daemons. For each daemon, this registers a
-    /// child token, and copies the child's claim (the part that is exchanged for a certificate) into the host's token.
+    /// Lets a host's join token also obtain the certificates of the host's daemons, by adding a claim for each daemon.
+    /// A claim is a secret that the monitors exchange for one certificate.
     /// </summary>
     private static async Task AddDaemonClaimsAsync(
         MonitorConnection monitors,
@@ -165,20 +165,27 @@ internal static class HostEnrollment
         CancellationToken cancellationToken
     )
     {
+        Token hostToken = enrollment.Token;
         foreach (EntityName daemon in enrollment.Daemons)
         {
-            // An OSD that is up again when the token is redeemed has not lost its key, which must then stay valid.
-            bool mayReplaceKeyWhileRunning = !daemon.IsOsd;
-            IssuanceRequest request = new(daemon, Hosts: [], Confirm: mayReplaceKeyWhileRunning);
+            // The claim comes from a token for the daemon, which is valid only as long as its parent exists.
             Token daemonToken = await JoinTokenFactory.CreateAsync(
                 monitors,
-                request,
+                CreateDaemonRequest(daemon),
                 lifetime,
                 cancellationToken,
-                parent: enrollment.Token
+                parent: hostToken
             );
-            enrollment.Token.DaemonClaims.Add(daemonToken.Claim);
+            hostToken.DaemonClaims.Add(daemonToken.Claim);
         }
+    }
+
+    /// <summary>Describes a daemon's new certificate, which revokes its old ones.</summary>
+    private static IssuanceRequest CreateDaemonRequest(EntityName daemon)
+    {
+        // Without a confirmation, the token is refused if the daemon is in service. That protects an OSD that has come
+        // up again, and so still has its key. A monitor needs the confirmation even if it is out of the quorum.
+        return new IssuanceRequest(daemon, Hosts: [], Confirm: !daemon.IsOsd);
     }
 
     /// <summary>

@@ -52,7 +52,9 @@ public sealed partial class ServerCertificate
     public static async Task<ServerCertificate> LoadAsync(string certificatePath, string keyPath, ILogger logger)
     {
         ServerCertificate certificate = new(certificatePath, keyPath, logger);
-        await certificate.SwitchToAsync(certificate.ReadFiles());
+        PemContents contents = certificate.ReadFiles();
+        certificate._lastContents = contents;
+        await certificate.SwitchToAsync(contents);
         return certificate;
     }
 
@@ -71,13 +73,7 @@ public sealed partial class ServerCertificate
     {
         try
         {
-            PemContents? previous = _lastContents;
-            PemContents contents = ReadFiles();
-            if (contents != previous)
-            {
-                await SwitchToAsync(contents);
-                _problem = null;
-            }
+            await SwitchIfFilesChangedAsync();
         }
         catch (IOException e)
         {
@@ -119,15 +115,30 @@ public sealed partial class ServerCertificate
     /// <exception cref="IOException">A file cannot be read.</exception>
     private PemContents ReadFiles()
     {
-        _lastContents = null;
         try
         {
-            _lastContents = new PemContents(File.ReadAllText(CertificatePath), File.ReadAllText(_keyPath));
-            return _lastContents;
+            return new PemContents(File.ReadAllText(CertificatePath), File.ReadAllText(_keyPath));
         }
         catch (Exception e) when (e is UnauthorizedAccessException or ArgumentException)
         {
             throw CreateReadError(e);
+        }
+    }
+
+    /// <exception cref="IOException">A file cannot be read, or its new contents cannot be used.</exception>
+    private async Task SwitchIfFilesChangedAsync()
+    {
+        PemContents? previous = _lastContents;
+
+        // If this read fails, the next contents count as new even if they are the same, and so can clear the problem.
+        _lastContents = null;
+        PemContents contents = ReadFiles();
+        _lastContents = contents;
+
+        if (contents != previous)
+        {
+            await SwitchToAsync(contents);
+            _problem = null;
         }
     }
 

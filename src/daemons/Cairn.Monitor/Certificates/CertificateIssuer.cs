@@ -212,8 +212,8 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
-    /// Requires that the cluster issued a certificate and has not revoked it, and returns its holder. A certificate
-    /// is revoked by the ID of its key, or together with all others of its entity up to a generation number.
+    /// Requires that the cluster issued a certificate and has not revoked it, and returns its holder. The certificate
+    /// may have expired.
     /// </summary>
     private Credential RequireRenewable(X509Certificate2 certificate)
     {
@@ -233,19 +233,27 @@ internal sealed class CertificateIssuer(
             throw CreateDeniedException(ErrorCode.CertificateRejected, revocation);
         }
 
-        // The new certificate has the same generation, so it is harmless if this monitor has not seen a revocation yet.
-        // However, a generation that was never issued must have been forged with an old CA's key, and no revocation
-        // would cover it.
-        uint nextGeneration = feed.State.Map?.GetNextCertGeneration(holder.Name.ToString()) ?? 0;
-        if (holder.Generation > nextGeneration)
+        RequireKnownGeneration(holder);
+        return holder;
+    }
+
+    /// <summary>
+    /// Rejects a certificate whose generation is higher than any that this monitor knows to have been issued.
+    /// Revocations cover generations up to a number, and a renewal keeps the generation. So renewing a revoked one is
+    /// harmless, but a high one that was forged with an old CA's key would escape every revocation.
+    /// </summary>
+    private void RequireKnownGeneration(Credential holder)
+    {
+        // This is the generation of a certificate that is issued now, so existing ones may have it too.
+        uint highestGeneration = feed.State.Map?.GetNextCertGeneration(holder.Name.ToString()) ?? 0;
+        if (holder.Generation > highestGeneration)
         {
+            // This monitor may only be behind the others, so the error is one that the caller can retry.
             throw CreateRpcException(
                 StatusCode.Unavailable,
                 $"mon.{settings.Name} has no record of certificate generation {holder.Generation} for {holder.Name}"
             );
         }
-
-        return holder;
     }
 
     /// <summary>Submits the command that consumes a token, or returns its result if it was submitted before.</summary>

@@ -156,64 +156,80 @@ internal sealed class NewMonitorGuard(
     }
 
     /// <summary>
-    /// Decides which candidates to vote for. If the others have a quorum without this monitor, it abstains. Otherwise,
-    /// as when a second monitor joins the first, it votes for those with the newest log. It first waits for enough
-    /// replies that one of them must have every acknowledged entry.
+    /// Decides which candidates this monitor may vote for while it is new. A new monitor may have lost its disk, so its
+    /// own log cannot show whether a candidate has every committed entry. The logs of established monitors can.
     /// </summary>
     /// <param name="others">The other members.</param>
     /// <param name="replies">The reply of each of them, or null if it did not respond.</param>
     private void RestrictVotes(MonitorPeer[] others, ProbeReply?[] replies)
     {
         ProbeReply[] received = [.. replies.OfType<ProbeReply>()];
-
-        // An established monitor is one that is not new, so its log has every entry that it has acknowledged.
         int establishedCount = received.Count(static reply => !reply.IsNew);
         int memberCount = members.Members.Count;
-        int quorumSize = (memberCount / 2) + 1;
 
+        // The reported logs must include every committed entry that survives. That is so if all have replied,
+        // or if the members that are silent or new are too few to have committed an entry on their own.
         bool haveAllReplied = received.Length == others.Length;
-        bool overlapsEveryQuorum = establishedCount + quorumSize > memberCount;
-        bool hasEnoughReplies = haveAllReplied || overlapsEveryQuorum;
+        int silentOrNewCount = memberCount - establishedCount;
+        bool hasEnoughReplies = haveAllReplied || !IsMajority(silentOrNewCount, memberCount);
         if (received.Length == 0 || !hasEnoughReplies)
         {
             return; // The previous restriction stays in effect.
         }
 
-        bool othersHaveQuorum = establishedCount >= quorumSize;
-        if (othersHaveQuorum)
+        if (IsMajority(establishedCount, memberCount))
         {
+            // The established monitors can elect a leader safely without this one.
             Abstain();
             return;
         }
 
+        // This monitor's vote is needed, as when a second monitor joins the first.
         VoteForNewestLogs(others, replies);
     }
 
-    /// <summary>Restricts the votes to the monitors whose logs end at the newest position.</summary>
+    private static bool IsMajority(int count, int memberCount) => count > memberCount / 2;
+
+    /// <summary>
+    /// Lets this monitor vote only for the monitors whose logs end at the newest position. While there is no leader,
+    /// this is decided again after every poll.
+    /// </summary>
     private void VoteForNewestLogs(MonitorPeer[] others, ProbeReply?[] replies)
     {
         ProbeReply[] received = [.. replies.OfType<ProbeReply>()];
         (ulong Term, ulong Index) newest = received.Max(GetLastLogPosition);
 
-        // A monitor that is behind may always be the first candidate. Abstaining half of the time gives the newest one
-        // a chance.
-        bool isAnyBehind = received.Any(reply => !reply.IsNew && GetLastLogPosition(reply) != newest);
-        if (isAnyBehind && Random.Shared.Next(2) != 0)
+        // Unless this monitor abstains, it still grants pre-votes to a monitor that is behind, whose futile elections
+        // can keep the newest one from ever standing. A coin toss breaks that cycle. New monitors never stand.
+        bool isAnyCandidateBehind = received.Any(reply => !reply.IsNew && GetLastLogPosition(reply) != newest);
+        if (isAnyCandidateBehind && TossCoin())
         {
             Abstain();
             return;
         }
 
-        List<MonitorPeer> candidates = [];
+        node.RestrictVotesTo(FindPeersAt(newest, others, replies));
+    }
+
+    private static bool TossCoin() => Random.Shared.Next(2) != 0;
+
+    /// <summary>Returns the monitors that have replied that their log ends at this position.</summary>
+    private static List<MonitorPeer> FindPeersAt(
+        (ulong Term, ulong Index) position,
+        MonitorPeer[] others,
+        ProbeReply?[] replies
+    )
+    {
+        List<MonitorPeer> peers = [];
         foreach ((MonitorPeer peer, ProbeReply? reply) in others.Zip(replies))
         {
-            if (reply is not null && GetLastLogPosition(reply) == newest)
+            if (reply is not null && GetLastLogPosition(reply) == position)
             {
-                candidates.Add(peer);
+                peers.Add(peer);
             }
         }
 
-        node.RestrictVotesTo(candidates);
+        return peers;
     }
 
     private void Abstain() => node.RestrictVotesTo([]);

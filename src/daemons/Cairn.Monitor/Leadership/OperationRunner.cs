@@ -181,10 +181,34 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     }
 
     /// <summary>
-    /// Asks an OSD to stop, and repeats the request until the OSD no longer responds. An OSD is marked down before it
-    /// closes its store, and responds until then. Only afterward can its disk be wiped.
+    /// Makes one attempt to stop an OSD. The caller has added its entry to <see cref="_stopRequests"/>, which prevents
+    /// a second attempt until this one removes it.
     /// </summary>
     private async Task StopAsync(OsdId osd, string address)
+    {
+        try
+        {
+            await RequestStopUntilUnreachableAsync(osd, address);
+        }
+        catch (RpcException e)
+        {
+            // Until the next attempt, the operation's status shows the administrator this message.
+            _stopRequests[osd] =
+                $"cannot stop {osd} ({e.Status.Detail}); run 'systemctl stop cairn-osd@{osd.Value}' on its host";
+            await Task.Delay(RetryInterval, time);
+        }
+        finally
+        {
+            _stopRequests.TryRemove(osd, out _);
+        }
+    }
+
+    /// <summary>
+    /// Asks an OSD to stop until it no longer responds, or gives up after <see cref="StallTime"/>. An OSD is marked
+    /// down early, but responds until it closes its store. Only then can its disk be wiped.
+    /// </summary>
+    /// <exception cref="RpcException">The OSD did not accept the first request.</exception>
+    private async Task RequestStopUntilUnreachableAsync(OsdId osd, string address)
     {
         bool wasEverAccepted = false;
         try
@@ -202,20 +226,7 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         }
         catch (RpcException) when (wasEverAccepted)
         {
-            // The OSD accepted the request and no longer responds, so it has stopped.
-            _stopRequests[osd] = NoFailure;
-        }
-        catch (RpcException e)
-        {
-            // The failure is shown as the operation's blocker during the delay. After it, an evaluation tries again.
-            _stopRequests[osd] =
-                $"cannot stop {osd} ({e.Status.Detail}); run 'systemctl stop cairn-osd@{osd.Value}' on its host";
-            await Task.Delay(RetryInterval, time);
-        }
-        finally
-        {
-            // The entry exists only while a request is in progress, so that a later evaluation can start another.
-            _stopRequests.TryRemove(osd, out _);
+            // This is the expected end: the OSD accepted the request and no longer responds, so it has stopped.
         }
     }
 

@@ -23,8 +23,9 @@ internal sealed class WalOverwriteMarker(string directory)
     public long First { get; private set; }
 
     /// <summary>
-    /// Truncates the log before the entries that were being overwritten. That is safe: a newer leader had rejected the
-    /// old entries, and has not counted the new ones yet. Call this before the log is opened.
+    /// Repairs the Raft log if the monitor stopped while it was overwriting entries with those of a newer leader. The
+    /// log may then be a mix of both, so it is cut off where the overwrite began. Nothing committed is lost: the leader
+    /// had rejected the old entries, and the new ones were not acknowledged yet. Call this before the log is opened.
     /// </summary>
     /// <exception cref="IOException">The checkpoint has a format that this release does not support.</exception>
     public static void TruncateIfInterrupted(string directory)
@@ -36,20 +37,27 @@ internal sealed class WalOverwriteMarker(string directory)
             return; // No overwrite was in progress.
         }
 
+        TruncateLogBefore(directory, firstOverwritten);
+        marker.Clear();
+    }
+
+    /// <summary>
+    /// Makes the log end just before an entry, unless that entry is committed. The Raft library takes the log's end
+    /// from its checkpoint file, so it is enough to lower the last index there.
+    /// </summary>
+    private static void TruncateLogBefore(string directory, long firstOverwritten)
+    {
         string checkpointPath = Path.Combine(directory, "checkpoint");
         byte[] checkpoint = ReadCheckpoint(checkpointPath, firstOverwritten);
-
         long commitIndex = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(CommitIndexOffset));
         long lastIndex = BinaryPrimitives.ReadInt64LittleEndian(checkpoint.AsSpan(LastIndexOffset));
 
-        // Lowering the checkpoint's last index truncates the log. That is skipped if the entry has since been
-        // committed, or if the log already ends before it.
-        if (commitIndex < firstOverwritten && firstOverwritten <= lastIndex)
+        bool isInLog = firstOverwritten <= lastIndex;
+        bool isCommitted = firstOverwritten <= commitIndex;
+        if (isInLog && !isCommitted)
         {
             WriteDurably(checkpointPath, LastIndexOffset, firstOverwritten - 1);
         }
-
-        marker.Clear();
     }
 
     /// <summary>Reads the Raft library's checkpoint file, and requires that it has the supported format.</summary>

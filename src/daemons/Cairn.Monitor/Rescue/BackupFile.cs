@@ -38,7 +38,7 @@ internal static class BackupFile
         MonitorState saved = state.WithoutCommandResults() with
         {
             History = MapHistory.Create(map),
-            Secrets = SealSecrets(state.Secrets, map),
+            Secrets = SealsSecrets(map) ? SealSecrets(state.Secrets, map) : SelectServiceKeys(state.Secrets),
         };
         byte[] snapshot = MonitorStateCodec.Encode(saved);
 
@@ -53,14 +53,17 @@ internal static class BackupFile
     /// <summary>Whether the secrets in a backup of this map are sealed.</summary>
     public static bool SealsSecrets(OsdMap map) => !map.Encryption.RecoveryKey.IsEmpty;
 
-    /// <summary>Seals the secrets for the recovery key. The monitors' own, the recovery keys, are left out.</summary>
+    /// <summary>Returns the only secrets that a backup may contain unsealed.</summary>
+    private static SecretStore SelectServiceKeys(SecretStore secrets) =>
+        SecretStore.Create(secrets.All.Where(static s => ServiceKeyOwner.Find(s.Owner) is not null));
+
+    /// <summary>
+    /// Encrypts the secrets with the public half of the cluster's recovery key. The secrets that the monitors own are
+    /// left out, because they are the recovery keys themselves.
+    /// </summary>
     private static SecretStore SealSecrets(SecretStore secrets, OsdMap map)
     {
-        if (!SealsSecrets(map))
-        {
-            return SecretStore.Create(secrets.All.Where(static s => ServiceKeyOwner.Find(s.Owner) is not null));
-        }
-
+        // An invalid key is null. It prevents a backup only if there is a secret to seal.
         using RecoveryKey? key = RecoveryKey.FromPublicKey(map.Encryption.RecoveryKey);
         List<Secret> sealedSecrets = [];
         foreach (Secret secret in secrets.Without(SecretStore.Monitors).All)

@@ -238,16 +238,15 @@ internal sealed class CommandRpcHandler(
         CancellationToken cancellationToken
     )
     {
-        bool needsSafetyCheck = IsDestructiveAndNotForced(command);
+        // A client may send copies of a command through several monitors, and each is checked at a different moment.
+        bool mustAgreeWithCopies = MayCopiesBeJudgedDifferently(command);
 
-        // A client may send copies of a command through several monitors. They must all get the same result, although
-        // each is checked at a different moment.
-        bool copiesShareResult = needsSafetyCheck && HasValidId(command);
-
+        // The refusal is null if the command is safe or has no check.
         ChangeResult? refusal = await safety.CheckAsync(change, cancellationToken);
-        if (copiesShareResult)
+        if (mustAgreeWithCopies)
         {
-            return await ProposeOrJoinApprovedCopy(change, refusal).WaitAsync(cancellationToken);
+            // If another copy was approved, this one gets its result. Otherwise it is refused or proposed as below.
+            return await JoinApprovedCopyOrDecide(change, refusal).WaitAsync(cancellationToken);
         }
 
         if (refusal is not null)
@@ -258,6 +257,10 @@ internal sealed class CommandRpcHandler(
         return await proposer.ProposeAsync(change, cancellationToken);
     }
 
+    /// <summary>Whether a command has a safety check, and an ID by which its copies are recognized.</summary>
+    private static bool MayCopiesBeJudgedDifferently(Command command) =>
+        IsDestructiveAndNotForced(command) && HasValidId(command);
+
     private static bool IsDestructiveAndNotForced(Command command)
     {
         // IsForced returns null for a command that is not destructive.
@@ -265,13 +268,13 @@ internal sealed class CommandRpcHandler(
     }
 
     /// <summary>
-    /// Proposes a checked command. A client may send copies through several monitors, and each is checked at a
-    /// different moment. Once one has been approved, the others share its result, because a refusal would claim that
+    /// Refuses or proposes a checked command. A client may send copies through several monitors, and each is checked at
+    /// a different moment. Once one has been approved, the others share its result, because a refusal would claim that
     /// nothing was changed.
     /// </summary>
     /// <param name="change">The change that contains the command.</param>
     /// <param name="refusal">The outcome of this copy's safety check, or null if it has passed.</param>
-    private Task<ChangeResult> ProposeOrJoinApprovedCopy(Change change, ChangeResult? refusal)
+    private Task<ChangeResult> JoinApprovedCopyOrDecide(Change change, ChangeResult? refusal)
     {
         lock (_approved)
         {

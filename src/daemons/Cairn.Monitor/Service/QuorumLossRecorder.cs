@@ -69,6 +69,10 @@ internal sealed class QuorumLossRecorder(
         }
     }
 
+    /// <summary>
+    /// If this monitor is the leader and has recently been without one, compares that period with those of the other
+    /// monitors, and logs an outage if they show that the quorum was lost.
+    /// </summary>
     private async Task RecordIfLostAsync(CancellationToken stop)
     {
         if (!node.IsLeader || feed.State.Map is null || GetLatestPeriod() is null)
@@ -76,18 +80,15 @@ internal sealed class QuorumLossRecorder(
             return;
         }
 
-        ProbeReply?[] replies = await Task.WhenAll(
-            members.Others.Select(other => gateway.TryProbeAsync(other, confirm: false, stop))
-        );
+        IEnumerable<LeaderlessPeriod> others = await ProbeOtherPeriodsAsync(stop);
 
         // The period is read after the probes, so that its times refer to about the same moment as theirs.
         LeaderlessPeriod? own = GetLatestPeriod();
-        if (own is null || own.EndedMsAgo == 0)
+        if (own is null || IsOngoing(own))
         {
             return;
         }
 
-        IEnumerable<LeaderlessPeriod> others = replies.Select(static r => r?.Leaderless).OfType<LeaderlessPeriod>();
         HealthUpdate? update = QuorumLossPolicy.Evaluate(
             own,
             others,
@@ -101,4 +102,15 @@ internal sealed class QuorumLossRecorder(
             await proposer.ProposeAsync(new Change { HealthUpdate = update }, stop);
         }
     }
+
+    /// <summary>Returns the latest period without a leader of each other monitor that answers and has one.</summary>
+    private async Task<IEnumerable<LeaderlessPeriod>> ProbeOtherPeriodsAsync(CancellationToken stop)
+    {
+        ProbeReply?[] replies = await Task.WhenAll(
+            members.Others.Select(other => gateway.TryProbeAsync(other, confirm: false, stop))
+        );
+        return replies.Select(static r => r?.Leaderless).OfType<LeaderlessPeriod>();
+    }
+
+    private static bool IsOngoing(LeaderlessPeriod period) => period.EndedMsAgo == 0;
 }

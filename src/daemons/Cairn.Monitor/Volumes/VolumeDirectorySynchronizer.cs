@@ -105,32 +105,46 @@ internal sealed class VolumeDirectorySynchronizer(
 
     /// <summary>
     /// Loads a pool's volume directory, an object that lists its volumes, into the monitors' catalog. If the pool has
-    /// volumes and clients can still write to the directory, this step only freezes it.
+    /// volumes and clients can still change the directory, this call only makes it read-only, and the next loads it.
     /// </summary>
     private async Task LoadAsync(PoolContext context, MonitorState state, CancellationToken stop)
     {
+        // The first save after a load must not rely on what an earlier save wrote.
         _savedCatalog = null;
+
         OsdMap map = state.Map ?? throw new InvalidOperationException("the cluster has no map yet");
         Dictionary<string, byte[]> entries = await ReadAllAsync(context, stop);
         IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool, entries);
-        PoolCatalog? knownCatalog = state.Volumes.Pools.GetValueOrDefault(pool);
-
-        // A frozen directory rejects writes from clients.
-        bool isFrozen = map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog);
-        bool mustFreezeFirst = !isFrozen && (volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool));
-        if (mustFreezeFirst)
+        if (MustFreezeFirst(map, volumes))
         {
-            // Clients may change the directory until it is frozen, so the next step reads it again.
             await ProposeAsync(new Change { CatalogFreeze = new CatalogFreeze { Pool = pool } }, stop);
             return;
         }
 
+        // If the catalog is marked as untrusted, a client may have forged a clone's link to a parent in another pool.
+        // Such links are then edited out of the volumes.
+        PoolCatalog? knownCatalog = state.Volumes.Pools.GetValueOrDefault(pool);
         CatalogLoader.DropUntrustedParents(map, pool, knownCatalog, volumes);
+
         byte[]? storedVersion = entries.GetValueOrDefault(VolumeDirectory.VersionKey);
         foreach (Change change in CatalogLoader.CreateChanges(pool, knownCatalog, volumes, storedVersion))
         {
             await ProposeAsync(change, stop);
         }
+    }
+
+    /// <summary>Whether clients can still write to the directory, and the pool shows any sign of volumes.</summary>
+    private bool MustFreezeFirst(OsdMap map, IReadOnlyList<VolumeState> volumes)
+    {
+        // OSDs reject clients' writes to the directory of a pool that has this flag.
+        bool isFrozen = map.Pools[pool].Flags.HasFlag(PoolFlags.VolumeCatalog);
+        if (isFrozen)
+        {
+            return false;
+        }
+
+        // The map may have locks, snapshots or schedules of volumes even if the directory lists none.
+        return volumes.Count > 0 || CatalogLoader.HasVolumeState(map, pool);
     }
 
     /// <summary>

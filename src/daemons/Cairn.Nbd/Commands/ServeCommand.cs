@@ -71,7 +71,6 @@ internal static class ServeCommand
         string endpointId
     )
     {
-        TimeProvider time = host.Time;
         ILogger logger = host.Logger;
         CancellationToken stopping = host.Stopping;
         RequestBudget budget = new(BufferBytes);
@@ -83,23 +82,16 @@ internal static class ServeCommand
         // The attach server starts before the cluster is connected, so that devices can be detached while the cluster
         // is down. Their users may be waiting for that.
         await using AttachServer? attachServer = options.AllowsAttach
-            ? await AttachServer.StartAsync(
-                options.Driver,
-                volumeProvider.Task,
-                budget,
-                writers,
-                time,
-                logger,
-                stopping
-            )
+            ? await StartAttachServerAsync(host, options, volumeProvider.Task, budget, writers)
             : null;
         if (attachServer is not null)
         {
+            // The attach server is useful even without the cluster. Notifying again below is harmless.
             host.NotifyReady();
         }
 
         // The attach server has to stay available through an outage, so with it, connecting never gives up.
-        CairnClientOptions cluster = new(options.Config) { LoggerFactory = host.Loggers, Time = time };
+        CairnClientOptions cluster = new(options.Config) { LoggerFactory = host.Loggers, Time = host.Time };
         bool retryForever = attachServer is not null;
         await using CairnClient client = await ConnectAsync(cluster, retryForever, logger, stopping);
         host.NotifyReady();
@@ -133,6 +125,16 @@ internal static class ServeCommand
             await attachServer.WhenStoppedAsync();
         }
     }
+
+    /// <param name="volumeProvider">Completes once the cluster is connected.</param>
+    private static Task<AttachServer> StartAttachServerAsync(
+        DaemonHost host,
+        NbdOptions options,
+        Task<IDeviceVolumeProvider> volumeProvider,
+        RequestBudget budget,
+        LocalWriterRegistry writers
+    ) =>
+        AttachServer.StartAsync(options.Driver, volumeProvider, budget, writers, host.Time, host.Logger, host.Stopping);
 
     /// <summary>
     /// Loads this server's key, and warns about each TLS address that its certificate does not cover.

@@ -87,13 +87,14 @@ internal sealed class DeviceManager(
         Export export = await volumes.OpenAsync(volume, cancellationToken).ConfigureAwait(false);
         DeviceBackendId backend = CreateBackendId(volume, export, isReadOnly, isForGuests: guest is not null);
 
-        // Unless a new device takes ownership of the export, it is closed at the end.
+        // The export is the open volume. A new device takes ownership of it, and otherwise it is closed at the end.
         bool deviceOwnsExport = false;
         try
         {
             await RequireAttachableAsync(volume, backend, guest, cancellationToken).ConfigureAwait(false);
             RegisterWriter(volume, backend);
 
+            // If the guest is migrating here, its old host (the source) hands the lock over later.
             string[] handoverSources = await LockOrPlanHandoverAsync(
                     volumes,
                     export,
@@ -104,37 +105,38 @@ internal sealed class DeviceManager(
                 )
                 .ConfigureAwait(false);
 
-            await _attachGate.WaitAsync(cancellationToken).ConfigureAwait(false);
-            try
+            // Another call may have attached the volume meanwhile, so the check is repeated while no other can.
+            using GateScope gate = await EnterAttachGateAsync(cancellationToken).ConfigureAwait(false);
+            AttachedDevice? device = FindServed(backend);
+            RequireCompatible(device, backend, guest);
+            if (device is null)
             {
-                // Another call may have attached the volume since the first check.
-                AttachedDevice? device = FindServed(backend);
-                RequireCompatible(device, backend, guest);
-                if (device is null)
-                {
-                    device = await AttachedDevice
-                        .ConnectAsync(context, backend, export, handoverSources)
-                        .ConfigureAwait(false);
-                    deviceOwnsExport = true;
-                    RegisterNewDevice(volumes, device, handoverSources);
-                    context.Logger.DeviceAttached(device.Number, volume);
-                }
+                device = await AttachedDevice
+                    .ConnectAsync(context, backend, export, handoverSources)
+                    .ConfigureAwait(false);
+                deviceOwnsExport = true;
+                RegisterNewDevice(volumes, device, handoverSources);
+                context.Logger.DeviceAttached(device.Number, volume);
+            }
 
-                return await PublishDeviceAsync(device, guest).ConfigureAwait(false);
-            }
-            finally
-            {
-                _attachGate.Release();
-            }
+            return await PublishDeviceAsync(device, guest).ConfigureAwait(false);
         }
         finally
         {
             if (!deviceOwnsExport)
             {
-                context.Writers.RemoveDevice(backend);
+                // This undoes only what this call did. An existing device has its own registration and reference.
+                UnregisterWriter(backend);
                 await volumes.CloseAsync(export).ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>Keeps other calls from attaching or releasing devices, until the result is disposed.</summary>
+    private async Task<GateScope> EnterAttachGateAsync(CancellationToken cancellationToken)
+    {
+        await _attachGate.WaitAsync(cancellationToken).ConfigureAwait(false);
+        return new GateScope(_attachGate);
     }
 
     /// <summary>Records a device's virtual machine if there is one, adds its symlink, and returns its status.</summary>
@@ -175,24 +177,17 @@ internal sealed class DeviceManager(
     private async Task<List<Task>> RemoveGuestFromDevicesAsync(string guest, string volume)
     {
         List<Task> volumesClosed = [];
-        await _attachGate.WaitAsync().ConfigureAwait(false);
-        try
+        using GateScope gate = await EnterAttachGateAsync(CancellationToken.None).ConfigureAwait(false);
+        foreach ((int number, DeviceBackendId backend) in FindDevicesOfGuest(guest, volume).ToArray())
         {
-            foreach ((int number, DeviceBackendId backend) in FindDevicesOfGuest(guest, volume).ToArray())
+            string[] otherGuests = [.. markers.Guests.Get(number).Except([guest])];
+            if (otherGuests.Length == 0)
             {
-                string[] otherGuests = [.. markers.Guests.Get(number).Except([guest])];
-                if (otherGuests.Length == 0)
-                {
-                    Task volumeClosed = await DisconnectAsync(number, backend).ConfigureAwait(false);
-                    volumesClosed.Add(volumeClosed);
-                }
-
-                markers.Guests.Add(number, otherGuests); // This replaces the list of guests that is stored.
+                Task volumeClosed = await DisconnectAsync(number, backend).ConfigureAwait(false);
+                volumesClosed.Add(volumeClosed);
             }
-        }
-        finally
-        {
-            _attachGate.Release();
+
+            markers.Guests.Add(number, otherGuests); // This replaces the list of guests that is stored.
         }
 
         return volumesClosed;
@@ -265,19 +260,13 @@ internal sealed class DeviceManager(
     /// <summary>
     /// Describes the device that an attach request asks for. The device of a snapshot is always read-only.
     /// </summary>
-    /// <param name="volume">The export name that the caller asked for.</param>
-    private static DeviceBackendId CreateBackendId(string volume, Export export, bool isReadOnly, bool isForGuests)
+    /// <param name="isForGuests">Whether virtual machines will use the device.</param>
+    private static DeviceBackendId CreateBackendId(string exportName, Export export, bool isReadOnly, bool isForGuests)
     {
         VolumeInfo info = export.Volume.Info;
         bool isSnapshot = info.SnapshotId != 0;
-
-        // The caller may know the volume by a name from before a move, and expects that path.
-        ExportName? requestedName = ExportName.Parse(volume);
-        bool keepsRequestedName = requestedName is not null && (isForGuests || !isSnapshot);
-        string name = keepsRequestedName ? $"{requestedName}" : $"{info}";
-
         return new DeviceBackendId(
-            name,
+            ChooseDeviceName(exportName, info, isForGuests),
             info.Identity.Pool,
             info.Identity.Id,
             IsReadOnly: isReadOnly || isSnapshot,
@@ -287,6 +276,22 @@ internal sealed class DeviceManager(
         {
             IsForGuests = isForGuests,
         };
+    }
+
+    /// <summary>Returns the name in a device's path, which has the form POOL/VOLUME or POOL/VOLUME@SNAPSHOT.</summary>
+    private static string ChooseDeviceName(string exportName, VolumeInfo info, bool isForGuests)
+    {
+        // A snapshot may be requested by its ID, but appears under its name. Only a virtual machine needs exactly the
+        // path that it asked for.
+        bool isSnapshot = info.SnapshotId != 0;
+        if (isSnapshot && !isForGuests)
+        {
+            return info.ToString();
+        }
+
+        // The caller may know the volume by a name from before a move, and expects that path.
+        ExportName? requestedName = ExportName.Parse(exportName);
+        return requestedName?.ToString() ?? info.ToString();
     }
 
     /// <summary>
@@ -414,6 +419,9 @@ internal sealed class DeviceManager(
             );
         }
     }
+
+    /// <summary>Ends the registration of this very instance. That of an equal one is not affected.</summary>
+    private void UnregisterWriter(DeviceBackendId backend) => context.Writers.RemoveDevice(backend);
 
     /// <summary>Writes a device's list of virtual machines, with this one added if there is one.</summary>
     private void AddGuest(int number, Guest? guest)
@@ -676,15 +684,21 @@ internal sealed class DeviceManager(
     {
         try
         {
-            while (true)
+            ResumeOutcome outcome = await ResumeOnceAsync(number, backend).ConfigureAwait(false);
+            while (outcome is ResumeOutcome.RetryNow or ResumeOutcome.RetryLater)
             {
-                bool isFinished = await TryResumeAsync(number, backend).ConfigureAwait(false);
-                if (isFinished)
+                if (outcome == ResumeOutcome.RetryLater)
                 {
-                    break;
+                    await Task.Delay(RetryDelay, context.Time, context.Stopping).ConfigureAwait(false);
                 }
 
-                await Task.Delay(RetryDelay, context.Time, context.Stopping).ConfigureAwait(false);
+                outcome = await ResumeOnceAsync(number, backend).ConfigureAwait(false);
+            }
+
+            if (outcome == ResumeOutcome.Served)
+            {
+                await links.AddAsync(number, backend).ConfigureAwait(false);
+                context.Logger.DeviceResumed(number, backend.Volume);
             }
 
             UnregisterWriterUnlessServed(number, backend);
@@ -701,51 +715,49 @@ internal sealed class DeviceManager(
         bool isServed = ReferenceEquals(_served.GetValueOrDefault(number)?.Backend, backend);
         if (!isServed)
         {
-            context.Writers.RemoveDevice(backend);
+            UnregisterWriter(backend);
         }
     }
 
-    /// <summary>Makes one attempt to serve a device of the previous process, or to complete its detach.</summary>
-    /// <returns>
-    /// True if the device is now served or no longer exists, and false if the attempt must be retried.
-    /// </returns>
-    private async Task<bool> TryResumeAsync(int number, DeviceBackendId backend)
+    /// <summary>
+    /// Makes one attempt to serve a block device that the previous process left in the kernel. A device that is marked
+    /// as detached is removed instead.
+    /// </summary>
+    private async Task<ResumeOutcome> ResumeOnceAsync(int number, DeviceBackendId backend)
     {
         try
         {
-            // The backend is compared too, because the device number may have been reused for another volume.
-            bool stillExists = context.Driver.ListDevices().GetValueOrDefault(number) == backend.ToString();
-            if (!stillExists)
+            if (!ExistsInKernel(number, backend))
             {
-                return true;
+                return ResumeOutcome.Removed;
             }
 
             if (markers.Detached.Contains(number))
             {
                 await CompleteDetachAsync(number, backend).ConfigureAwait(false);
-                return true;
+                return ResumeOutcome.Removed;
             }
 
             await ServeInheritedDeviceAsync(number, backend).ConfigureAwait(false);
+            return ResumeOutcome.Served;
         }
         catch (VolumeNotFoundException e)
         {
-            // The volume was removed after the lock was lost, or while it was attached read-only. The device's users
-            // need I/O errors in order to release it, so it is marked as detached, and the nested call disconnects it.
+            // The volume no longer exists. The next attempt detaches the device, so that its users get I/O errors.
             context.Logger.DeviceError(number, backend.Volume, e.Message);
             markers.Detached.Add(number);
-            return await TryResumeAsync(number, backend).ConfigureAwait(false);
+            return ResumeOutcome.RetryNow;
         }
         catch (Exception e) when (e is IOException or CairnException or ExportException)
         {
             context.Logger.DeviceError(number, backend.Volume, e.Message);
-            return false;
+            return ResumeOutcome.RetryLater;
         }
-
-        await links.AddAsync(number, backend).ConfigureAwait(false);
-        context.Logger.DeviceResumed(number, backend.Volume);
-        return true;
     }
+
+    /// <summary>Whether the kernel still has this device. Its number may have been reused for another volume.</summary>
+    private bool ExistsInKernel(int number, DeviceBackendId backend) =>
+        context.Driver.ListDevices().GetValueOrDefault(number) == backend.ToString();
 
     /// <summary>Removes a device that is marked as detached from the kernel, and deletes its symlink.</summary>
     private async Task CompleteDetachAsync(int number, DeviceBackendId backend)
@@ -843,7 +855,7 @@ internal sealed class DeviceManager(
         if (device.IsLockLost && IsStillServed(device))
         {
             markers.Lost.Add(device.Number);
-            context.Writers.RemoveDevice(device.Backend);
+            UnregisterWriter(device.Backend);
         }
     }
 
@@ -861,7 +873,7 @@ internal sealed class DeviceManager(
         }
 
         _served.TryRemove(KeyValuePair.Create(device.Number, device));
-        context.Writers.RemoveDevice(device.Backend);
+        UnregisterWriter(device.Backend);
         await volumes.CloseAsync(device.Export).ConfigureAwait(false);
     }
 
@@ -883,6 +895,21 @@ internal sealed class DeviceManager(
 
     /// <summary>A device as the kernel lists it, whether or not this process serves it.</summary>
     private sealed record KernelDevice(int Number, DeviceBackendId Backend);
+
+    /// <summary>Releases a gate that has been entered.</summary>
+    private readonly struct GateScope(SemaphoreSlim gate) : IDisposable
+    {
+        public void Dispose() => gate.Release();
+    }
+
+    /// <summary>The result of one attempt to resume a device of the previous process.</summary>
+    private enum ResumeOutcome
+    {
+        Served,
+        Removed,
+        RetryNow,
+        RetryLater,
+    }
 }
 
 /// <summary>The current status of an attached device.</summary>

@@ -32,8 +32,8 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
         while (!stopped.IsCompleted)
         {
             bool hasGuestWritten = _written.Task.IsCompleted;
-            bool isFinished = await TryFinishAsync(hasGuestWritten, onAcquired).ConfigureAwait(false);
-            if (isFinished)
+            HandoverOutcome outcome = await AttemptAsync(hasGuestWritten, onAcquired).ConfigureAwait(false);
+            if (outcome != HandoverOutcome.Pending)
             {
                 return;
             }
@@ -44,53 +44,77 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
     }
 
     /// <summary>
-    /// Acquires the volume's lock if the virtual machine's migration has completed, that is, if the source host has
-    /// released the lock or the guest has written here. The outcome is passed to the writes that wait for it.
+    /// Makes one attempt to acquire the volume's lock for a virtual machine that is migrating to this host. Its writes
+    /// wait for <see cref="_acquired"/>: they proceed if the lock is acquired, and fail if it is lost to another host.
     /// </summary>
     /// <param name="hasGuestWritten">Whether the virtual machine has tried to write on this host.</param>
-    /// <returns>True if the lock was acquired or is lost, and false if the attempt has to be repeated.</returns>
-    private async Task<bool> TryFinishAsync(bool hasGuestWritten, Action onAcquired)
+    private async Task<HandoverOutcome> AttemptAsync(bool hasGuestWritten, Action onAcquired)
     {
-        // AcquireLockAsync may check a newer state of the lock. The last state checked explains its exception.
-        bool isLostToThirdHost = false;
-        string? RecheckLock(NamespaceLock latest)
-        {
-            isLostToThirdHost = IsOwnedByThirdHost(latest);
-            return isLostToThirdHost || IsStillMigrating(latest, hasGuestWritten) ? "is locked by another host" : null;
-        }
-
+        MigrationObserver migration = new(volume, sources, hasGuestWritten);
         try
         {
-            NamespaceLock state = volume.Objects.GetLock();
-            isLostToThirdHost = IsOwnedByThirdHost(state);
-            if (!isLostToThirdHost && IsStillMigrating(state, hasGuestWritten))
+            migration.Observe(volume.Objects.GetLock());
+            if (migration.IsInProgress)
             {
-                return false;
+                return HandoverOutcome.Pending;
             }
 
-            // If the lock is lost, this throws, and its exception fails the waiting writes.
-            await volume.AcquireLockAsync(RecheckLock).ConfigureAwait(false);
+            // That state may be outdated, so this call checks again. It throws if the lock must not be taken.
+            await volume.AcquireLockAsync(migration.ObserveAndGetRefusalReason).ConfigureAwait(false);
             onAcquired();
             _acquired.SetResult();
-            return true;
+            return HandoverOutcome.Acquired;
         }
-        catch (CairnException e) when (isLostToThirdHost || volume.Lost.IsCompleted)
+        catch (CairnException e) when (migration.IsLostToThirdHost || volume.Lost.IsCompleted)
         {
             _acquired.SetException(e);
-            return true;
+            return HandoverOutcome.Lost;
         }
-        catch (Exception e) when (e is IOException or OperationCanceledException or ObjectDisposedException)
+        catch (Exception e) when (LeavesHandoverPending(e))
         {
-            // A strict lock has to be released first, or the device is being detached.
-            return false;
+            return HandoverOutcome.Pending;
         }
     }
 
-    private bool IsStillMigrating(NamespaceLock state, bool hasGuestWritten) =>
-        !hasGuestWritten && IsOwnedBySource(state);
+    /// <summary>
+    /// Whether an error leaves the outcome open. An <see cref="IOException"/> is a refusal of the lock: the migration
+    /// may still be in progress, or the old host has yet to release a strict lock. The rest occur during a detach.
+    /// </summary>
+    private static bool LeavesHandoverPending(Exception error) =>
+        error is IOException or OperationCanceledException or ObjectDisposedException;
 
-    private bool IsOwnedBySource(NamespaceLock state) => state.Owners.Any(owner => sources.Contains(owner.Endpoint));
+    private enum HandoverOutcome
+    {
+        Pending,
+        Acquired,
+        Lost,
+    }
 
-    private bool IsOwnedByThirdHost(NamespaceLock state) =>
-        state.Owners.Any(owner => !sources.Contains(owner.Endpoint) && owner.Endpoint != volume.Handle!.Endpoint);
+    /// <summary>Infers how far the migration is from the state of the lock that it has observed last.</summary>
+    private sealed class MigrationObserver(Volume volume, string[] sources, bool hasGuestWritten)
+    {
+        /// <summary>Whether a host other than the old one and this one owns the lock.</summary>
+        public bool IsLostToThirdHost { get; private set; }
+
+        /// <summary>Whether the old host still owns the lock, and the virtual machine has not written here.</summary>
+        public bool IsInProgress { get; private set; }
+
+        public void Observe(NamespaceLock state)
+        {
+            IsLostToThirdHost = state.Owners.Any(owner => IsThirdHost(owner.Endpoint));
+            IsInProgress = !IsLostToThirdHost && !hasGuestWritten && IsOwnedBySource(state);
+        }
+
+        /// <returns>Why this host must not take over the lock, or null if it may.</returns>
+        public string? ObserveAndGetRefusalReason(NamespaceLock state)
+        {
+            Observe(state);
+            return IsLostToThirdHost || IsInProgress ? "is locked by another host" : null;
+        }
+
+        private bool IsOwnedBySource(NamespaceLock state) =>
+            state.Owners.Any(owner => sources.Contains(owner.Endpoint));
+
+        private bool IsThirdHost(string endpoint) => !sources.Contains(endpoint) && endpoint != volume.Handle!.Endpoint;
+    }
 }

@@ -311,8 +311,8 @@ internal sealed class ExportManager(
 
             if (closing is not null)
             {
-                // A process owns a volume's lock only once, so the close in progress would also release it for the new
-                // user.
+                // The volume's lock belongs to the whole process. If the volume were opened now, the close in progress
+                // would release the new export's lock too.
                 await closing.Closed.WaitAsync(cancellationToken).ConfigureAwait(false);
                 continue;
             }

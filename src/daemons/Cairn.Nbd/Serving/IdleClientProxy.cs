@@ -79,29 +79,37 @@ internal sealed class IdleClientProxy(
     /// </summary>
     private async Task KeepVolumeOpenAsync(CancellationToken stopping)
     {
-        Export export = await exports
-            .OpenAsync(binding.Name, caller: null, isNewClient: static () => false, resumed: binding, stopping)
-            .ConfigureAwait(false);
+        Export export = await ReopenVolumeAsync(stopping).ConfigureAwait(false);
         VolumeClient client = RegisterAsClient(export);
+        await ReacquireLockIfWriterAsync(client, stopping).ConfigureAwait(false);
 
-        bool needsLock = binding.Role == ClientRole.Writer && !export.Volume.IsReadOnly;
+        // If the lock is lost, the client is marked as displaced, so that it cannot write when it returns.
+        CancellationToken lockLost = export.Volume.ExclusiveLock.LostToken;
+        using CancellationTokenRegistration onLoss = lockLost.Register(() => client.AdvanceRole(ClientRole.Displaced));
+        _ready.TrySetResult();
+
+        // If the server stops, this throws, and the volume deliberately stays open for the next server.
+        await WaitWhileNeededAsync(export, stopping).ConfigureAwait(false);
+
+        exports.WriterAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
+        await exports.CloseAsync(export).ConfigureAwait(false);
+    }
+
+    /// <summary>Opens what the client had open. It is local, so it has no authenticated caller.</summary>
+    private Task<Export> ReopenVolumeAsync(CancellationToken stopping) =>
+        exports.OpenAsync(binding.Name, caller: null, isNewClient: static () => false, resumed: binding, stopping);
+
+    /// <summary>Errors are ignored, because the volume is kept open even if the lock is refused.</summary>
+    private async Task ReacquireLockIfWriterAsync(VolumeClient client, CancellationToken stopping)
+    {
+        bool needsLock = binding.Role == ClientRole.Writer && !client.Volume.IsReadOnly;
         if (needsLock)
         {
-            // The volume is kept open even if the lock is refused.
             await exports
                 .WriterAdmissionPolicy.AdmitAsync(client)
                 .WaitAsync(stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-
-        using CancellationTokenRegistration displaceOnLockLoss = export.Volume.ExclusiveLock.LostToken.Register(() =>
-            client.AdvanceRole(ClientRole.Displaced)
-        );
-        _ready.TrySetResult();
-        await WaitWhileNeededAsync(export, stopping).ConfigureAwait(false);
-
-        exports.WriterAdmissionPolicy.Unregister(client, disconnectedCleanly: true);
-        await exports.CloseAsync(export).ConfigureAwait(false);
     }
 
     /// <summary>Registers this proxy as a client of the volume, under the idle client's process.</summary>

@@ -83,13 +83,13 @@ internal sealed class NbdConnection(
                 or AuthenticationException
                 or OperationCanceledException;
 
-    /// <summary>Releases the socket, the connection's place within the limits, and its export.</summary>
+    /// <summary>Releases the socket, the connection's place within the limits, and its volume (export).</summary>
     private async Task CloseAsync(CancellationToken stopping)
     {
-        // During a shutdown, the registry's file may already belong to the next server.
-        if (reconnects is not null && _binding is not null && !stopping.IsCancellationRequested)
+        // The clients are recorded in a file, which may already belong to the next server if this one is stopping.
+        if (!stopping.IsCancellationRequested)
         {
-            reconnects.Remove(_binding, _mayReconnect);
+            RecordDisconnect();
         }
 
         _channel.Dispose();
@@ -102,14 +102,29 @@ internal sealed class NbdConnection(
         }
 
         logger.ClientDisconnected(_client, export.Volume.Info.ToString());
-
-        // A strict lock keeps other writers out, so it is not released for a restart of the server. The next server
-        // takes it over, as after a crash.
-        bool keepsLock = _mayReconnect && stopping.IsCancellationRequested && export.Volume.Info.HasStrictLock;
-        if (!keepsLock)
+        if (!MustStayOpenForNextServer(export, stopping))
         {
             await exportManager.CloseAsync(export, _mayReconnect).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Records that a local client has disconnected, and whether it may reconnect.</summary>
+    private void RecordDisconnect()
+    {
+        if (reconnects is not null && _binding is not null)
+        {
+            reconnects.Remove(_binding, _mayReconnect);
+        }
+    }
+
+    /// <summary>
+    /// Closing an export releases its lock. A strict lock must keep other writers out while the server restarts, so its
+    /// export is left open, and the next server takes the lock over as it would after a crash.
+    /// </summary>
+    private bool MustStayOpenForNextServer(Export export, CancellationToken stopping)
+    {
+        bool isInterruptedByShutdown = _mayReconnect && stopping.IsCancellationRequested;
+        return isInterruptedByShutdown && export.Volume.Info.HasStrictLock;
     }
 
     /// <summary>Runs the transmission phase: serves the client's requests until the connection ends.</summary>

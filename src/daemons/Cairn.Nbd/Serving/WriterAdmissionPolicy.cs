@@ -76,10 +76,11 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         return client;
     }
 
-    /// <summary>Acquires the lock for a client. Await this before the client's first write.</summary>
+    /// <summary>Acquires the volume's lock for a client. Await this before the client's first write.</summary>
     /// <exception cref="VolumeLockException">The client is not allowed to write.</exception>
     public async Task AdmitAsync(VolumeClient client)
     {
+        // Clients must not write to a volume that a block device of this host writes to.
         if (!writers.TryAddClient(client))
         {
             throw new VolumeLockException(
@@ -92,20 +93,15 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         {
             await client.Volume.AcquireLockAsync(state => RefuseOrDisplaceOthers(client, state)).ConfigureAwait(false);
         }
-        catch (VolumeLockException e) when (e.Reason == ErrorCode.VolumeFenced && client.Role == ClientRole.Writer)
+        catch (VolumeLockException e) when (IsFormerWriterFenced(client, e))
         {
-            // This client has written before and is now fenced, so its cached data may be stale.
+            // The client's cached data may be stale, so it is barred from writing again.
             client.AdvanceRole(ClientRole.Displaced);
             throw;
         }
-        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse && e is not VolumeLockException)
+        catch (VolumeException e) when (IsLockedByThisProcess(e))
         {
-            string mode = client.Volume.IsShared ? "exclusive" : "shared";
-            throw new VolumeLockException(
-                $"volume {client.Volume.Info} is already locked by this server in {mode} mode",
-                e,
-                e.Reason
-            );
+            throw CreateModeConflictError(client.Volume, e);
         }
 
         RecordAsWriter(client);
@@ -170,7 +166,32 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         }
     }
 
-    /// <summary>Records a client as a writer, after this server has acquired the volume's lock.</summary>
+    /// <summary>Whether a client that has written before was refused because it has lost the lock since.</summary>
+    private static bool IsFormerWriterFenced(VolumeClient client, VolumeLockException error) =>
+        error.Reason == ErrorCode.VolumeFenced && client.Role == ClientRole.Writer;
+
+    /// <summary>
+    /// Whether another open instance of the volume in this process has the lock. The monitors' refusal has the same
+    /// code, but is a <see cref="VolumeLockException"/>.
+    /// </summary>
+    private static bool IsLockedByThisProcess(VolumeException error) =>
+        error.Reason == ErrorCode.VolumeInUse && error is not VolumeLockException;
+
+    /// <summary>Clients of the same mode use the same instance, so the one with the lock has the other mode.</summary>
+    private static VolumeLockException CreateModeConflictError(Volume volume, VolumeException cause)
+    {
+        string otherMode = volume.IsShared ? "exclusive" : "shared";
+        return new VolumeLockException(
+            $"volume {volume.Info} is already locked by this server in {otherMode} mode",
+            cause,
+            cause.Reason
+        );
+    }
+
+    /// <summary>
+    /// Records a client as a writer, after this server has acquired the volume's lock. Earlier writers that have not
+    /// reconnected yet (absent writers) are usually displaced by it, which means that they may not write again.
+    /// </summary>
     /// <exception cref="VolumeLockException">The client was displaced, or another one holds a strict lock.</exception>
     private void RecordAsWriter(VolumeClient client)
     {
@@ -181,28 +202,37 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
                 throw new VolumeLockException(DisplacedReason);
             }
 
-            // To the monitors, all clients of this server are one writer, so a strict lock, which allows only one
-            // writer, is enforced among them here.
-            bool isStrict = client.Volume is { Info.HasStrictLock: true, IsShared: false };
-            if (isStrict && _admitted.Any(other => IsRivalWriter(other, client)))
+            bool allowsOnlyOneWriter = client.Volume is { Info.HasStrictLock: true, IsShared: false };
+            if (allowsOnlyOneWriter)
             {
-                throw new VolumeLockException(
-                    $"volume {client.Volume.Info} has a strict lock, which is held by another client of this server",
-                    code: ErrorCode.VolumeInUse
-                );
+                RequireNoRivalWriter(client);
             }
 
             _admitted.Add(client);
 
-            // Earlier writers that have not reconnected yet must not write after this one. The exception is a writer
-            // that resumes after a restart: without a strict lock, those that wrote side by side return in any order.
-            bool isResumingWriter = client.Role == ClientRole.Writer;
-            if (isStrict || !isResumingWriter)
+            // Clients that wrote side by side before a restart may return in any order, and do not displace each other.
+            bool isFirstWrite = client.Role != ClientRole.Writer;
+            if (isFirstWrite || allowsOnlyOneWriter)
             {
                 DisplaceAbsentWriters(client.Volume);
             }
 
             client.AdvanceRole(ClientRole.Writer);
+        }
+    }
+
+    /// <summary>
+    /// Enforces a strict lock among the clients of this server, which the monitors see as one writer. The caller holds
+    /// <see cref="_lock"/>.
+    /// </summary>
+    private void RequireNoRivalWriter(VolumeClient client)
+    {
+        if (_admitted.Any(other => IsRivalWriter(other, client)))
+        {
+            throw new VolumeLockException(
+                $"volume {client.Volume.Info} has a strict lock, which is held by another client of this server",
+                code: ErrorCode.VolumeInUse
+            );
         }
     }
 
@@ -233,23 +263,26 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     /// <summary>Returns why the data that a client has cached may be stale, or null if it is current.</summary>
     private string? GetStaleCacheReason(VolumeClient client, NamespaceLock state)
     {
-        if (IsFromStaleProcess(client))
+        if (HadVolumeOpenWhenLockWasLost(client))
         {
             return DisplacedReason;
         }
 
         ClientRole role = client.Role;
-        if (!IsStale(role, endpointId, state))
+        bool mayHaveMissedAnotherWriter = IsStale(role, endpointId, state);
+        if (!mayHaveMissedAnotherWriter)
         {
             return null;
         }
 
-        if (role != ClientRole.Unknown)
+        bool isKnownToHaveUsedVolume = role != ClientRole.Unknown;
+        if (isKnownToHaveUsedVolume)
         {
             return DisplacedReason;
         }
 
-        // Only a client that is older than this server can have had the volume open through the previous server.
+        // Without a record, the client can have old data only from the server that ran here before this one. A client
+        // that started later never used that server.
         if (StartedAfterThisServer(client))
         {
             return null;
@@ -260,7 +293,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     }
 
     /// <summary>Whether the client's process had the volume open when its lock was lost.</summary>
-    private bool IsFromStaleProcess(VolumeClient client)
+    private bool HadVolumeOpenWhenLockWasLost(VolumeClient client)
     {
         TimeSpan[] staleStartTimes = FindStaleProcesses(client.VolumeId);
         return staleStartTimes.Length > 0 && client.StartTime is { } start && staleStartTimes.Contains(start);

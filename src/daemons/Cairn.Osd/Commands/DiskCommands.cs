@@ -32,9 +32,11 @@ internal static class DiskCommands
         }
     }
 
+    /// <summary>Runs a command, and turns exceptions into a message and an exit code.</summary>
+    public delegate Task<int> ToolRunner(Func<Task<int>> command);
+
     /// <summary>Creates the command that lists the disks of this host in one of four formats.</summary>
-    /// <param name="runWithErrorHandling">Runs a command, and turns exceptions into a message and an exit code.</param>
-    public static Command CreateListCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> runWithErrorHandling)
+    public static Command CreateListCommand(Option<string> conf, ToolRunner runWithErrorHandling)
     {
         Option<bool> free = new("--free") { Description = "Print only the paths of disks available for new OSDs." };
         Option<bool> json = new("--json") { Description = "Print the list as JSON, for scripts." };
@@ -45,13 +47,24 @@ internal static class DiskCommands
         };
 
         Command list = new("disks", "List the disks on this host and their contents.") { conf, free, json, encoded };
-        list.SetAction((parsed, _) => runWithErrorHandling(() => RunAsync(parsed)));
+        SetSynchronousAction(list, Run, runWithErrorHandling);
         return list;
 
-        Task<int> RunAsync(ParseResult parsed)
+        void Run(ParseResult parsed)
         {
             Guid fsid = GetFsidIfConfigured(parsed, conf);
             PrintDisks(fsid, parsed.GetValue(encoded), parsed.GetValue(json), parsed.GetValue(free));
+        }
+    }
+
+    /// <summary>Makes a command run an action, and exit with 0 unless that throws.</summary>
+    private static void SetSynchronousAction(Command command, Action<ParseResult> run, ToolRunner runWithErrorHandling)
+    {
+        command.SetAction((parsed, _) => runWithErrorHandling(() => RunAsync(parsed)));
+
+        Task<int> RunAsync(ParseResult parsed)
+        {
+            run(parsed);
             return Task.FromResult(0);
         }
     }
@@ -79,11 +92,7 @@ internal static class DiskCommands
     }
 
     /// <summary>Creates the command that prints the ID or UUID of a store's OSD.</summary>
-    /// <inheritdoc cref="CreateListCommand"/>
-    public static Command CreateIdentifyCommand(
-        Option<string> conf,
-        Func<Func<Task<int>>, Task<int>> runWithErrorHandling
-    )
+    public static Command CreateIdentifyCommand(Option<string> conf, ToolRunner runWithErrorHandling)
     {
         Argument<string> store = new("store")
         {
@@ -100,17 +109,16 @@ internal static class DiskCommands
             conf,
             uuid,
         };
-        identify.SetAction((parsed, _) => runWithErrorHandling(() => RunAsync(parsed)));
+        SetSynchronousAction(identify, Run, runWithErrorHandling);
         return identify;
 
-        Task<int> RunAsync(ParseResult parsed)
+        void Run(ParseResult parsed)
         {
             string path = parsed.GetRequiredValue(store);
             Guid fsid = KnownOptions.LoadConfig(parsed.GetValue(conf), ClientName).Fsid;
             StoreIdentity owner = GetStoreOwner(path, fsid);
 
             Console.WriteLine(parsed.GetValue(uuid) ? $"{owner.OsdUuid}" : $"{owner.OsdId}");
-            return Task.FromResult(0);
         }
     }
 
@@ -127,8 +135,7 @@ internal static class DiskCommands
     }
 
     /// <summary>Creates the command that wipes a disk, after checking that the cluster no longer needs it.</summary>
-    /// <inheritdoc cref="CreateListCommand"/>
-    public static Command CreateZapCommand(Option<string> conf, Func<Func<Task<int>>, Task<int>> runWithErrorHandling)
+    public static Command CreateZapCommand(Option<string> conf, ToolRunner runWithErrorHandling)
     {
         Argument<string> diskArgument = new("disk") { Description = "Block device, or the data directory of an OSD." };
         Option<bool> confirm = new("--yes-i-really-mean-it")

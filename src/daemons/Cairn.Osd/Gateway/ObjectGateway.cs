@@ -249,7 +249,10 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
     }
 
     /// <summary>Posts an operation to the shard of its PG, and waits for the reply.</summary>
-    /// <returns>Null if the PG has moved to another OSD in the meantime.</returns>
+    /// <returns>
+    /// Null if the PG has dropped the operation, for example because it has moved to another OSD. The caller must then
+    /// retry the same request, which this method has marked as resent if it may have been executed.
+    /// </returns>
     private async Task<OperateReply?> ExecuteLocallyAsync(
         OsdMap map,
         PgId pg,
@@ -271,13 +274,18 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         shard.Post(new ClientRequestWorkItem(clientRequest));
 
         OperateReply? result = await replySink.Result.WaitAsync(context.CancellationToken);
-        if (result is null && !replySink.WasDroppedUnexecuted)
+        if (result is null)
         {
-            // The next attempt, here or on another OSD, may be a second copy of a write that has been executed.
-            request.Op.Resent = true;
+            if (!replySink.WasDroppedUnexecuted)
+            {
+                // The next attempt, here or on another OSD, may be a second copy of a write that has been executed.
+                request.Op.Resent = true;
+            }
+
+            return null;
         }
 
-        if (result?.Reply is not null)
+        if (result.Reply is not null)
         {
             // The client has no map, so every reply carries the snapshot epoch. This OSD may know a newer one by now,
             // which is harmless.

@@ -63,7 +63,9 @@ internal sealed class CacheAutotuner
         RemoveExpiredSamples(timestamp);
         _nonCacheSamples.Enqueue(new NonCacheSample(timestamp, nonCacheBytes));
 
-        long cacheLimit = ComputeCacheLimit();
+        // The cache gets what the recent peak of all other memory use leaves of the target.
+        long peakNonCacheBytes = _nonCacheSamples.Max(static sample => sample.Bytes);
+        long cacheLimit = Math.Clamp(_targetBytes - peakNonCacheBytes, _minCache, _maxCache);
 
         // A full collection that the runtime started itself also postpones the next one.
         if (now.FullCollections != _seenFullCollections)
@@ -72,7 +74,8 @@ internal sealed class CacheAutotuner
             _lastCollectionAt = timestamp;
         }
 
-        bool shouldCollect = ShouldCollect(now, nonCacheBytes, cacheLimit, timestamp);
+        TimeSpan sinceLastCollection = _time.GetElapsedTime(_lastCollectionAt, timestamp);
+        bool shouldCollect = ShouldCollect(now, nonCacheBytes, cacheLimit, sinceLastCollection);
         if (shouldCollect)
         {
             _lastCollectionAt = timestamp;
@@ -80,13 +83,6 @@ internal sealed class CacheAutotuner
         }
 
         return (cacheLimit, shouldCollect);
-    }
-
-    /// <summary>Gives the cache what the recent peak of all other memory use leaves of the target.</summary>
-    private long ComputeCacheLimit()
-    {
-        long peakNonCacheBytes = _nonCacheSamples.Max(static sample => sample.Bytes);
-        return Math.Clamp(_targetBytes - peakNonCacheBytes, _minCache, _maxCache);
     }
 
     private void RemoveExpiredSamples(long timestamp)
@@ -107,7 +103,7 @@ internal sealed class CacheAutotuner
     /// from small writes can linger. A collection is worthwhile if the cache had to evict useful data, or if the
     /// process uses too much memory even with the smallest cache.
     /// </summary>
-    private bool ShouldCollect(MemorySample now, long nonCacheBytes, long cacheLimit, long timestamp)
+    private bool ShouldCollect(MemorySample now, long nonCacheBytes, long cacheLimit, TimeSpan sinceLastCollection)
     {
         bool exceedsTarget = nonCacheBytes + Math.Min(now.Cache, cacheLimit) > _targetBytes;
         bool isCacheTooSmall = now.HasEvicted && cacheLimit < _maxCache;
@@ -122,7 +118,6 @@ internal sealed class CacheAutotuner
         }
 
         int divisor = nonCacheBytes > _nearTarget ? GcTimeDivisorNearTarget : GcTimeDivisor;
-        TimeSpan sinceLastCollection = _time.GetElapsedTime(_lastCollectionAt, timestamp);
         return sinceLastCollection >= divisor * now.FullPause;
     }
 

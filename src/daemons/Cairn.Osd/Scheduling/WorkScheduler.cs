@@ -97,14 +97,15 @@ internal sealed class WorkScheduler<T>
         ClassQueue? queue = SelectByReservation(nowUs);
         if (queue is not null)
         {
-            work = DequeueFrom(queue, byReservation: true, nowUs);
+            work = DequeueFrom(queue, nowUs);
             return true;
         }
 
         queue = SelectByWeight(nowUs);
         if (queue is not null)
         {
-            work = DequeueFrom(queue, byReservation: false, nowUs);
+            queue.RefundReservationOfFirstItem();
+            work = DequeueFrom(queue, nowUs);
             return true;
         }
 
@@ -224,24 +225,15 @@ internal sealed class WorkScheduler<T>
     }
 
     /// <summary>
-    /// Removes the first item of a class, and computes the tags of the item after it. A tag is the real or virtual time
-    /// at which the class's reservation, limit or weight next allows it to run.
+    /// Removes the first item of a queue, and computes the tags of the next, which determine when that one may run.
     /// </summary>
-    private T DequeueFrom(ClassQueue queue, bool byReservation, long nowUs)
+    private T DequeueFrom(ClassQueue queue, long nowUs)
     {
         QueuedItem taken = queue.Waiting.Dequeue();
         _count--;
         _virtualTime = Math.Max(_virtualTime, queue.WeightTag);
-        if (!byReservation)
-        {
-            // The reservation tag was already advanced for this item. The item runs by weight instead, which does
-            // not use up the reservation, so the tag is moved back.
-            queue.ReservationTag -= queue.GetReservationTagIncrement(taken.Cost);
-        }
 
-        // A class may exceed its limit through its reservation or while clients are idle. It is not penalized for that
-        // later.
-        queue.LimitTag = Math.Min(queue.LimitTag, nowUs);
+        queue.ForgiveExceededLimit(nowUs);
         if (queue.Waiting.TryPeek(out QueuedItem head))
         {
             queue.UpdateTags(head.Cost, head.ArrivedUs, _virtualTime);
@@ -326,7 +318,19 @@ internal sealed class WorkScheduler<T>
             WeightTag = Math.Max(virtualTime, WeightTag + (cost / _share.Weight));
         }
 
-        public double GetReservationTagIncrement(double cost) =>
+        /// <summary>
+        /// Undoes the first item's advance of the reservation tag. The item runs by weight instead, which does not use
+        /// up the reservation.
+        /// </summary>
+        public void RefundReservationOfFirstItem() => ReservationTag -= GetReservationTagIncrement(Waiting.Peek().Cost);
+
+        /// <summary>
+        /// A class may exceed its limit through its reservation or while clients are idle. Its limit tag is then in the
+        /// future, where it would delay later items, so it is moved back to the present.
+        /// </summary>
+        public void ForgiveExceededLimit(long nowUs) => LimitTag = Math.Min(LimitTag, nowUs);
+
+        private double GetReservationTagIncrement(double cost) =>
             _share.Reservation > 0 ? cost * MicrosecondsPerSecond / _share.Reservation : 0;
     }
 }

@@ -29,8 +29,8 @@ internal sealed class PgLoader(
     private readonly LogThrottle _logThrottle = new();
 
     /// <summary>
-    /// Finds the stored PGs, and fetches the maps that they need. It retries, without a timeout, until the monitors
-    /// have the maps that this OSD has seen and continue that history.
+    /// Finds the stored PGs, and fetches the cluster maps that they need. It retries, without a timeout, while the
+    /// monitors are unavailable, or their maps are older than or contradict those that this OSD has seen.
     /// </summary>
     /// <param name="storedMap">The map in the store, or null if the OSD has never had one.</param>
     public async Task<LoadResult> LoadPgsAndMapsAsync(OsdMap? storedMap, CancellationToken stopping)

@@ -298,14 +298,15 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     }
 
     /// <summary>
-    /// Starts the requests that are within their client's quota, and schedules another run for the rest.
+    /// Passes the requests that are within their client's quota to the disk scheduler, and schedules another run of the
+    /// shard for the rest.
     /// </summary>
     private void RunFairQueue()
     {
         FairClientQueue<ClientRequest> fairQueue = _requests.FairQueue;
         while (fairQueue.TryDequeue(_services.Clock.MonotonicUs, out ClientRequest? request))
         {
-            // A request that the disk scheduler does not admit now stays in its queue.
+            // If the disk scheduler does not admit the request now, it queues the request, which is started later.
             if (_disk.TryAdmit(request))
             {
                 _requests.StartRequest(request);
@@ -313,12 +314,18 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             }
         }
 
-        if (!fairQueue.HasWaiting)
+        if (fairQueue.HasWaiting)
         {
-            return;
+            ScheduleRunForWaitingClients(fairQueue);
         }
+    }
 
-        // The remaining clients have used up their quota for this round, or are paused after expensive requests.
+    /// <summary>
+    /// Schedules the run in which the fair queue can continue. A client that has used up its quota gets a new one in
+    /// the next round, but one that is paused after expensive requests must wait until its pause ends.
+    /// </summary>
+    private void ScheduleRunForWaitingClients(FairClientQueue<ClientRequest> fairQueue)
+    {
         bool canContinueInNextRound = fairQueue.NextAtUs <= _services.Clock.MonotonicUs;
         if (canContinueInNextRound)
         {

@@ -142,7 +142,8 @@ internal static class S3CommandLine
         TimeSpan day = parsed.GetValue(Day);
         S3Metrics metrics = new();
         MajorityClock clock = new(time);
-        ProblemReporter problems = new(Connect, S3MaintenanceLoop.GetInterval(garbageDelay, day), time, logger);
+        TimeSpan maintenanceInterval = S3MaintenanceLoop.GetInterval(garbageDelay, day);
+        ProblemReporter problems = new(Connect, maintenanceInterval, time, logger);
         BucketOptions options = new()
         {
             GarbageDelay = garbageDelay,
@@ -155,14 +156,15 @@ internal static class S3CommandLine
         BucketStore store = await BucketStore.OpenAsync(client, options, stopping);
         await SetClockAsync(clock, Connect, time, logger, stopping);
 
-        // The key is fetched before the first request, so that authentication never depends on a quorum.
+        // The service key unseals the secrets of access keys. It is fetched before the first request, so that
+        // authentication never depends on a quorum.
         ServiceKeyring keyring = new(ServiceKeyOwner.S3, Connect, time);
         await keyring.GetCurrentAsync(stopping);
 
         string[] domains = parsed.GetValue(Domains) ?? [];
         bool logsAccess = !parsed.GetValue(Quiet);
-        using MasterKeys keys = new(Connect, store.Catalog);
-        using S3Gateway gateway = new(store, keys, keyring, metrics, problems, domains, logsAccess, time, logger);
+        using MasterKeys masterKeys = new(Connect, store.Catalog);
+        using S3Gateway gateway = new(store, masterKeys, keyring, metrics, problems, domains, logsAccess, time, logger);
 
         await using WebApplication server = CreateServer(parsed, serverSettings, time);
         await StartServerAsync(server, gateway, logger, stopping);
@@ -173,7 +175,7 @@ internal static class S3CommandLine
         await host.WaitUntilStoppedAsync(
             server.WaitForShutdownAsync(stopping),
             problems.RunAsync(
-                check: monitors => RefreshAndFindProblemsAsync(monitors, clock, keys, stopping),
+                check: monitors => RefreshAndFindProblemsAsync(monitors, clock, masterKeys, stopping),
                 stopping
             ),
             maintenance.RunAsync(stopping)
