@@ -61,6 +61,28 @@ public sealed class PgLogTests
     }
 
     [Fact]
+    public void A_rewind_forgets_the_rewound_requests_but_not_the_dropped_ones()
+    {
+        PgOptions options = new() { DupsTracked = 10 };
+        Epoch epoch = new(1);
+        PgLog log = new();
+        for (ulong version = 1; version <= 20; version++)
+        {
+            log.Append(CreateEntry(LogEntryKind.Modify, version) with { Request = new RequestId(7, version) });
+        }
+
+        log.TrimTo(new Eversion(epoch, 15), options, epoch);
+        log.RewindTo(new Eversion(epoch, 17));
+
+        Assert.True(log.Floors.Covers(new RequestId(7, 10), Eversion.Zero));
+
+        // A rewound write has been undone, so a copy that its client resends must be executed.
+        RequestId rewound = new(7, 18);
+        Assert.False(log.TryFindRequest(rewound, out _));
+        Assert.False(log.Floors.Covers(rewound, Eversion.Zero));
+    }
+
+    [Fact]
     public void A_client_cannot_raise_the_floor_of_another_entity()
     {
         RequestFloors floors = new();
