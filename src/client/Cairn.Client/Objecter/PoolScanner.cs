@@ -70,8 +70,9 @@ internal sealed class PoolScanner(
 
     /// <summary>Asks every placement group (PG) of the pool which of these objects exist in the namespace.</summary>
     /// <remarks>
-    /// The query is also a barrier. Once a PG has replied, it applies no more operations that the client's map forbids
-    /// at the time of the call. Its reply is durable.
+    /// The query is also a barrier against a previous writer. A PG replies only once it has this client's map, and so
+    /// rejects the writers that this map forbids. They therefore cannot create an object after the reply, which is
+    /// durable. Every PG is asked for this reason, even if none of the names belongs to it.
     /// </remarks>
     /// <param name="timeout">
     /// How long to wait for a PG. If it does not reply, its objects are reported as existing.
@@ -91,7 +92,7 @@ internal sealed class PoolScanner(
             OsdMap map = objecter.Map!;
             PgId[] pgs = [.. TakeoverProtocol.GetBarrierPgs(map, pool.Id)];
 
-            // Each object is assumed to exist until its PG replies that it does not.
+            // Each object is assumed to exist. Each PG's query clears the bits of those that the PG does not have.
             var mayExist = new BitArray(names.Count, defaultValue: true);
             ILookup<PgId, int> indexesByPg = GroupIndexesByPg(map, names, poolExists: pgs.Length > 0);
 

@@ -81,6 +81,7 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
                 return false;
             }
 
+            // The batch starts empty, and AddToBatch accounts for this operation like for any other.
             _isBatchOpen = true;
             _hasOnlySmallWrites = true;
             _batchSize = 0;

@@ -117,7 +117,10 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         MarkCopiedUp(number);
     }
 
-    /// <summary>Lists the objects in a range that the clone has or inherits from its parent.</summary>
+    /// <summary>
+    /// Lists the objects in a range that the clone has or inherits from its parent, for a caller that will change them.
+    /// Only the volume's writer can know which objects exist, so that cache (the object map) is part of the lock.
+    /// </summary>
     /// <param name="to">The end of the range, exclusive.</param>
     public async IAsyncEnumerable<long> ListOwnOrInheritedObjectsAsync(long from, long to)
     {
