@@ -178,6 +178,10 @@ internal sealed class VolumeBackup(
     }
 
     /// <summary>Returns the backups of a policy that its rules no longer retain.</summary>
+    /// <remarks>
+    /// A rule such as <c>daily=7</c> retains the first backup of each of the last seven days that have one, as for
+    /// snapshots. The newest complete backup is always retained, and no backup expires because of its age alone.
+    /// </remarks>
     private static BackupInfo[] FindExpired(BackupInfo[] backups, string policy, BackupSchedule schedule)
     {
         // Backups that are known to be running or interrupted never expire.

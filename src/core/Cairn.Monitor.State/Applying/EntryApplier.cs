@@ -221,6 +221,7 @@ internal sealed class EntryApplier
     /// </summary>
     private ChangeResult ApplyWithSafetyRevision(Change change, int index)
     {
+        // The first entries in a log of release 0.1 may be provisional, and were applied without a safety revision.
         if (_isProvisional || !IsDestructive(change))
         {
             return ApplyChange(change, index);

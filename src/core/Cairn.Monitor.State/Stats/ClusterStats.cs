@@ -150,7 +150,8 @@ public sealed class ClusterStats
     /// <param name="staleAfterMs">If a primary is silent for this long, its PGs are shown as stale.</param>
     public PgView[] GetPgViews(ClusterMapping clusterMapping, long nowMs, long staleAfterMs)
     {
-        // The mapping is kept, so that later reports can be verified without running CRUSH.
+        // The mapping is kept, so that later reports can be verified without running CRUSH. That restarts the
+        // count of PGs that had to be mapped one by one because the previous mapping was outdated.
         _lastMapping = clusterMapping;
         _individualMappings = 0;
 

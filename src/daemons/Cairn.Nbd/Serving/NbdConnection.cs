@@ -189,6 +189,10 @@ internal sealed class NbdConnection(
         }
     }
 
+    /// <summary>
+    /// Registers this connection as a user of a volume. Connections count as one writer if they come from the same
+    /// local process or, over TCP, from the same address with the same client name.
+    /// </summary>
     private VolumeClient RegisterVolumeClient(Volume volume)
     {
         string peer = socket.RemoteEndPoint is IPEndPoint remote

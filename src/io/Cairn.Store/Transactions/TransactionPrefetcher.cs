@@ -65,7 +65,8 @@ internal static class TransactionPrefetcher
     }
 
     /// <summary>
-    /// Looks up what a client's operation needs. It has not been validated yet, so only a bounded part is considered.
+    /// Looks up what a client's operation needs, only so that it is cached when the operation runs. The operation has
+    /// not been validated yet, so only a bounded part of it is considered.
     /// </summary>
     /// <returns>
     /// Always true. The result exists only because this runs as a query of the index, which must return one.

@@ -249,6 +249,8 @@ internal sealed class ShardedOp : IGatherObserver
         ReadOnlyMemory<byte>[] oldData = _oldData ?? [];
         RequireCompleteOldData(_plan, oldData);
 
+        // The data changes describe the whole object. The plan was made from the same changes, and turns them into the
+        // bytes of data or parity that each shard writes.
         DataChanges data = ListDataChanges(changes);
         List<RangeWrite>[] writesByShard = _plan.Encode(oldData, _allocate);
 
