@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Maps.Snapshots;
 
 namespace Cairn.Backups;
@@ -62,6 +63,26 @@ internal sealed class BackupSchedule
     /// </param>
     public bool IsLate(long sinceMs, long nowMs) => Math.Abs(nowMs - sinceMs) > (2 * ShortestPeriodMs) + GraceMs;
 
+    /// <summary>Returns the backups of a policy that its rules no longer retain.</summary>
+    /// <remarks>
+    /// A rule such as <c>daily=7</c> retains the first backup of each of the last seven days that have one, as for
+    /// snapshots. The newest complete backup is always retained, and no backup expires because of its age alone.
+    /// </remarks>
+    public BackupInfo[] FindExpiredBackups(BackupInfo[] backups, string policy)
+    {
+        // Backups that are known to be running or interrupted never expire.
+        BackupInfo[] candidates = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
+        BackupInfo[] complete = [.. candidates.Where(static backup => backup.IsComplete)];
+        List<BackupInfo> expired = [.. FindExpired(complete, GetTimeMs)];
+
+        // The other candidates are doubtful, for example because they have lost a file.
+        IEnumerable<BackupInfo> doubtful = candidates.Except(complete);
+        expired.AddRange(doubtful.Where(backup => WouldExpireIfComplete(backup, candidates)));
+
+        RequireNewestRetained(complete, expired, policy);
+        return [.. expired];
+    }
+
     /// <summary>
     /// Returns the backups that no rule retains. The newest is always kept, and none is removed for its age alone.
     /// </summary>
@@ -79,6 +100,28 @@ internal sealed class BackupSchedule
         SnapshotSchedule schedule = new(Id: default, _rules) { SnapshotIds = ids };
         ImmutableArray<ulong> expiredIds = schedule.FindExpired(snapshots);
         return expiredIds.Where(id => id != snapshots.Newest).Select(id => backups[id - 1]);
+    }
+
+    /// <summary>
+    /// Judges a doubtful backup against the complete ones only. It may be unusable, so it must not take the place of
+    /// any other backup.
+    /// </summary>
+    private bool WouldExpireIfComplete(BackupInfo doubtful, BackupInfo[] candidates)
+    {
+        BackupInfo[] completeAndThis = [.. candidates.Where(backup => backup.IsComplete || backup == doubtful)];
+        return FindExpired(completeAndThis, GetTimeMs).Contains(doubtful);
+    }
+
+    private static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
+
+    /// <summary>Checks that the newest complete backup of a policy is not among the expired ones.</summary>
+    private static void RequireNewestRetained(BackupInfo[] complete, List<BackupInfo> expired, string policy)
+    {
+        BackupInfo? newest = complete.LastOrDefault();
+        Invariant.Require(
+            newest is null || !expired.Contains(newest),
+            $"backup {newest?.Id} would expire, although it is the newest of policy '{policy}'"
+        );
     }
 
     private static RetentionRule ParseRule(string text)

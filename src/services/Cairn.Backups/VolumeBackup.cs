@@ -104,7 +104,7 @@ internal sealed class VolumeBackup(
         if (schedule is not null)
         {
             BackupInfo[] backups = await chain.ListAsync(token);
-            expired = FindExpired(backups, policy, schedule);
+            expired = schedule.FindExpiredBackups(backups, policy);
         }
 
         foreach (BackupInfo backup in expired)
@@ -175,48 +175,6 @@ internal sealed class VolumeBackup(
         string parentName = last.Record!.Parent;
         bool hasUsableParent = parentName == "" || parentName == newest?.Name;
         return hasUsableParent ? last : null;
-    }
-
-    /// <summary>Returns the backups of a policy that its rules no longer retain.</summary>
-    /// <remarks>
-    /// A rule such as <c>daily=7</c> retains the first backup of each of the last seven days that have one, as for
-    /// snapshots. The newest complete backup is always retained, and no backup expires because of its age alone.
-    /// </remarks>
-    private static BackupInfo[] FindExpired(BackupInfo[] backups, string policy, BackupSchedule schedule)
-    {
-        // Backups that are known to be running or interrupted never expire.
-        BackupInfo[] candidates = [.. backups.Where(backup => !backup.IsUnfinished && backup.Record?.Policy == policy)];
-        BackupInfo[] complete = [.. candidates.Where(static backup => backup.IsComplete)];
-        List<BackupInfo> expired = [.. schedule.FindExpired(complete, GetTimeMs)];
-
-        // The other candidates are doubtful, for example because they have lost a file.
-        IEnumerable<BackupInfo> doubtful = candidates.Except(complete);
-        expired.AddRange(doubtful.Where(backup => WouldExpireIfComplete(backup, candidates, schedule)));
-
-        RequireNewestRetained(complete, expired, policy);
-        return [.. expired];
-    }
-
-    /// <summary>
-    /// Judges a doubtful backup against the complete ones only. It may be unusable, so it must not take the place of
-    /// any other backup.
-    /// </summary>
-    private static bool WouldExpireIfComplete(BackupInfo doubtful, BackupInfo[] candidates, BackupSchedule schedule)
-    {
-        BackupInfo[] completeAndThis = [.. candidates.Where(backup => backup.IsComplete || backup == doubtful)];
-        return schedule.FindExpired(completeAndThis, GetTimeMs).Contains(doubtful);
-    }
-
-    private static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
-
-    /// <summary>Checks that the newest complete backup of a policy is not among the expired ones.</summary>
-    private static void RequireNewestRetained(BackupInfo[] complete, List<BackupInfo> expired, string policy)
-    {
-        BackupInfo? newest = complete.LastOrDefault();
-        Invariant.Require(
-            newest is null || !expired.Contains(newest),
-            $"backup {newest?.Id} would expire, although it is the newest of policy '{policy}'"
-        );
     }
 
     private StartRecord CreateStartRecord(VolumeSnapshot snapshot, string policy, BackupInfo? parent)
