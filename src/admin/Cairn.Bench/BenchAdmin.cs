@@ -413,6 +413,9 @@ public sealed class BenchAdmin
             cancellationToken
         );
         BenchWorkload workload = new(clients.Pools, options, seed: (ulong)Random.Shared.NextInt64());
+
+        // Runs with the same name use the same object names, numbered from 0. This removes the old objects that this
+        // run will not overwrite, and returns how many remain.
         long oldObjectCount = await RemoveStaleObjectsAsync(clients, options, cancellationToken);
         try
         {

@@ -140,7 +140,8 @@ internal sealed class BenchRun(BenchOptions options, TimeProvider time)
         bool isMeasuring = false;
         while (true)
         {
-            // The time limit applies only once this worker has begun a measured operation.
+            // Here isMeasuring still describes the previous operation, so the time limit applies only once this worker
+            // has begun a measured one.
             long beganAt = time.GetTimestamp();
             if (isMeasuring && IsTimeUp(beganAt))
             {

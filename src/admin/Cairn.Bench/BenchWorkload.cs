@@ -62,7 +62,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
 
         BenchRun run = new(options, pools[0].Time);
 
-        // The run is kept in a field, because the Objects property counts its operations even if it is interrupted.
+        // The Objects property derives its count from this field, so it works even if the run is interrupted.
         _writeRun = run;
         byte[][] buffers = CreateBuffers(options.InFlight, options.OpSize, _payload);
         BenchReport report = await run.RunAsync("write", OperationLimit, WriteAsync, meter, cancellationToken);
@@ -108,6 +108,7 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
                 return ReadChunkAsync(worker, chunk, verify, cancellationToken);
             }
 
+            // The worker's buffer is refilled completely, with the data that the prefill wrote and that reads verify.
             return WriteChunkAsync(worker, chunk, buffers[worker], cancellationToken, canReuseContents: false);
         }
     }
@@ -287,7 +288,8 @@ internal sealed class BenchWorkload(IReadOnlyList<PoolContext> pools, BenchOptio
         bool isWholeObject = options.ChunksPerObject == 1;
         if (isWholeObject && canReuseContents)
         {
-            // Whole objects differ only in their block headers, so nothing else has to be rewritten.
+            // The payload gives every object the same bytes, except for a header in each block that identifies the
+            // object. A whole-object buffer already has those bytes, whereas chunks at other offsets need others.
             _payload.WriteBlockHeaders(buffer, objectNumber, offset);
         }
         else

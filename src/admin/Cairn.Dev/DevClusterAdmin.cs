@@ -284,8 +284,8 @@ public sealed class DevClusterAdmin
         }
         catch (Exception) when (DevCluster.TryLoad(cluster.RootDirectory) is { } partlyStarted)
         {
-            // The file dev.json lists the processes that have been started. Without it, the directory no longer counts
-            // as a cluster, but the daemons' logs stay there.
+            // The filter has loaded dev.json, which lists the processes that have been started. That file is then
+            // deleted, so that the directory no longer counts as a cluster but keeps the daemons' logs.
             await DevDaemonStopper.KillAsync(partlyStarted.Daemons, Time, CancellationToken.None);
             File.Delete(Path.Combine(cluster.RootDirectory, "dev.json"));
             throw;

@@ -24,11 +24,14 @@ internal static class GcSettings
     public static void ApplyForMonitor(string[] args) =>
         Apply(args, ("DOTNET_gcConcurrent", "0"), ("DOTNET_GCConserveMemory", "6"));
 
-    /// <summary>Re-executes the process with the settings. It returns only if that is unnecessary or fails.</summary>
+    /// <summary>
+    /// Sets environment variables that configure the garbage collector, and re-executes the process so that the runtime
+    /// reads them. It returns only if that is unnecessary or fails.
+    /// </summary>
     private static void Apply(string[] args, params (string Name, string Value)[] settings)
     {
-        // For short commands, and in the managed build for development, starting the runtime twice costs more than the
-        // settings gain.
+        // For short commands, and in the managed (non-AOT) build for development, starting the runtime twice costs more
+        // than the settings gain.
         bool isShortCommand = args is ["mkfs" or "disks" or "zap" or "--help" or "-h", ..] or ["store", "fsck", ..];
         bool isManagedBuild = RuntimeFeature.IsDynamicCodeSupported;
         if (isManagedBuild || isShortCommand)
@@ -36,6 +39,7 @@ internal static class GcSettings
             return;
         }
 
+        // The re-executed process inherits the variables, so this check also keeps it from re-executing again.
         bool isAlreadyApplied = settings.All(static s => Environment.GetEnvironmentVariable(s.Name) is not null);
         if (isAlreadyApplied)
         {

@@ -288,6 +288,7 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         long startedAt = Time.GetTimestamp();
 
         // A rejection does not complete the wait for the map. It only sets Monitors.Fault, so that is polled.
+        // Cancellation does complete the wait, and is thrown by the last statement.
         while (!firstMap.IsCompleted && Monitors.Fault is null && Time.GetElapsedTime(startedAt) < timeout)
         {
             Task nextPoll = Task.Delay(FaultPollInterval, Time, cancellationToken).Combinable();

@@ -39,6 +39,8 @@ internal static class OmapRangeRemover
                 // The range has too many keys for one operation, so it is shortened by removing its first keys by name.
                 OmapQuery query = new() { After = from, KeysOnly = true };
                 OmapPage page = await pool.GetOmapRangeAsync(name, query, PageKeys, cancellationToken).NoContext();
+
+                // The page excludes the key that it starts after, so SelectFirstKeys puts that key in front.
                 string[] keys = SelectFirstKeys(new OmapRange(from, to), page);
                 await pool.RemoveOmapKeysAsync(name, keys, cancellationToken).NoContext();
 

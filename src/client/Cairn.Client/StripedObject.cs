@@ -187,7 +187,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     {
         ArgumentNullException.ThrowIfNull(destination);
 
-        // One operation reads the metadata together with the first stripe unit, which is all of a small object.
+        // One operation reads the metadata together with the first stripe unit, which is the first ObjectSize bytes.
+        // That is all of a small object. ReadStep is the index of the Read in this chain.
         ObjectOperation readHead = new ObjectOperation().Stat().GetXattrs().Read(0, ObjectSize);
         OperationResult head = await pool.OperateAsync(name, readHead, cancellationToken).NoContext();
         StripedInfo info = Describe(name, head, out StripeLayout? layout);
@@ -202,6 +203,7 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
         await destination.WriteAsync(firstUnit, cancellationToken).NoContext();
         progress?.Report(firstUnit.Length);
 
+        // The copier starts at the second unit, so it does nothing for a small object.
         StripedObjectReader reader = new(pool, _stripes, name, info, layout);
         StripeUnitCopier laterUnits = new(reader);
         await laterUnits.CopyToAsync(destination, progress, cancellationToken).NoContext();
@@ -276,8 +278,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
                 return;
             }
 
-            // If the object does not exist, this throws. Otherwise it has been replaced or the commit missed its
-            // deadline, and the removal is retried.
+            // StatAsync is called only to throw if the object does not exist. Otherwise it was replaced, or the OSD got
+            // the removal after the deadline that TryCommitAsync sets, and the removal is retried.
             await StatAsync(cancellationToken).NoContext();
         }
     }
@@ -317,7 +319,10 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     private Task<OperationResult> ReadMetadataAsync(CancellationToken cancellationToken) =>
         pool.OperateAsync(name, new ObjectOperation().Stat().GetXattrs(), cancellationToken);
 
-    /// <summary>Changes the object in place, after this instance's earlier edits have completed.</summary>
+    /// <summary>
+    /// Writes, appends or truncates in place after this instance's earlier edits have completed, and returns the
+    /// object's new size.
+    /// </summary>
     /// <param name="offset">Where to write the data, or null for an append or a truncation.</param>
     /// <param name="size">The new size for a truncation. Otherwise null.</param>
     private async Task<long> EditAsync(
@@ -331,6 +336,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
         await _editLock.WaitAsync(cancellationToken).NoContext();
         try
         {
+            // The configured size limit for an unstriped (plain) object must be between one stripe unit and the most
+            // that one operation can write.
             int plainBytesMax = Math.Clamp(PlainBytesMax, ObjectSize, PlainBytesLimit);
             StripedEditor editor = new(pool, name, plainBytesMax)
             {
@@ -347,8 +354,8 @@ public sealed class StripedObject(PoolContext pool, string name) : IStripedObjec
     }
 
     /// <summary>
-    /// Applies the same name limit regardless of size. It allows for the longer names and namespace of the underlying
-    /// objects.
+    /// Throws if the name or namespace leaves no room for the longer ones under which a large object's pieces are
+    /// stored. Small objects have no such pieces, but get the same limit, so that a name is valid for any size.
     /// </summary>
     private void ValidateName()
     {

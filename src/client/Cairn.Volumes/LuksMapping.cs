@@ -64,7 +64,8 @@ internal static class LuksMapping
         CancellationToken token
     )
     {
-        // The attachment of an unlocked volume is the decrypted device, and refers to the encrypted one beneath it.
+        // Unlocking puts a decrypted device on top, whose Encrypted property refers to the device beneath it. If that
+        // property is null, the attachment is the encrypted device itself, and is still locked.
         VolumeAttachment? encrypted = attached.Encrypted;
         if (encrypted is null)
         {

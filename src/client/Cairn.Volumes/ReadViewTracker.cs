@@ -83,6 +83,7 @@ internal sealed class ReadViewTracker(ReadView initial, OpenHandle? handle, Retr
             _refreshGate.Release();
         }
 
+        // A missing pool or parent is final unless the refresh has changed them. Otherwise the caller retries the read.
         if (StillNeedsMissingPoolOrParent(failedView, error))
         {
             ExceptionDispatchInfo.Throw(error);

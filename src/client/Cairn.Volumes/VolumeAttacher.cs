@@ -194,7 +194,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         );
 
     /// <summary>
-    /// Runs an action during a streaming call to the service, which thaws the file systems when the call ends.
+    /// Runs an action while the volumes' file systems are frozen. The host's volume service keeps them frozen for the
+    /// duration of one streaming call.
     /// </summary>
     /// <returns>Whether the file systems stayed frozen until the action had completed.</returns>
     private static async Task<bool> FreezeAsync(
@@ -224,7 +225,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         catch (RpcException e)
             when (e.StatusCode is StatusCode.Unavailable or StatusCode.Internal or StatusCode.Unknown)
         {
-            // The service has exited, and may not have thawed the file systems.
+            // The service has exited, and may not have thawed the file systems. Any that are still frozen have been
+            // frozen throughout the action.
             bool wereAllStillFrozen = ThawAll(mountPoints);
             return wereAllStillFrozen;
         }

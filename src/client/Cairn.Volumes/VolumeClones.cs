@@ -83,6 +83,7 @@ public sealed class VolumeClones
         CancellationToken cancellationToken = default
     )
     {
+        // The result is null if the clone's writer has done the flattening, so nothing is left to do.
         RunningJob? job = await BeginFlattenOrWaitForWriterAsync(volume, cancellationToken).NoContext();
         if (job is null)
         {
@@ -91,6 +92,8 @@ public sealed class VolumeClones
 
         await using (job.NoContext())
         {
+            // A copy-up copies inherited data from the parent into the clone. A volume without a clone layer has no
+            // parent left to copy from.
             CloneLayer? clone = job.Volume.CloneLayer;
             if (clone is not null)
             {

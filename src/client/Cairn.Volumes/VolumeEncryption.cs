@@ -109,7 +109,10 @@ public static class VolumeEncryption
         return $"volume {volume} is locked by {ExclusiveLock.FormatOwners(state.Owners)}";
     }
 
-    /// <summary>Formats a temporary file with cryptsetup, and returns the used part of its header.</summary>
+    /// <summary>
+    /// Creates a LUKS encryption header by formatting a temporary file with cryptsetup. Returns only the part that is
+    /// in use: the metadata and the first keyslot.
+    /// </summary>
     private static async Task<byte[]> CreateLuksHeaderAsync(
         ReadOnlyMemory<byte> passphrase,
         CancellationToken cancellationToken
@@ -123,9 +126,12 @@ public static class VolumeEncryption
             bufferSize: 0,
             FileOptions.DeleteOnClose
         );
+
+        // The file stands in for a device, so it needs room for data after the header.
         file.SetLength(2 * HeaderBytes);
 
-        // By default, unlocking takes up to 1 GiB of memory, which a node's pods may not have to spare.
+        // The options set the encryption block size, limit unlocking to 64 MiB and about 500 ms, and skip the locking
+        // of this private file. The default of up to 1 GiB may be more memory than a node's pods can spare.
         string[] options = ["--sector-size=4096", "--pbkdf-memory=65536", "--iter-time=500", "--disable-locks"];
         await new LuksDevice(file.Name).FormatAsync(passphrase, options, cancellationToken).NoContext();
 

@@ -161,8 +161,11 @@ public sealed record VolumeInfo
     /// <param name="snapshotName">Its name, or an empty string.</param>
     internal static VolumeInfo From(PoolContext pool, VolumeRecord record, ulong snapshot = 0, string snapshotName = "")
     {
+        // During an unfinished shrink, PreviousSize is the old size, up to which objects may still exist.
         SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(record, snapshot);
         long synchronizedMs = record.Mirror?.SynchronizedUnixMs ?? 0;
+
+        // Former lists where the volume was before each move, oldest first.
         bool hasBeenMoved = record.Former.Count > 0;
         return new VolumeInfo
         {

@@ -90,7 +90,8 @@ public sealed class VolumeMirrors
     }
 
     /// <summary>
-    /// Makes a copy the primary one. If it is receiving changes, it is rolled back to its last complete snapshot.
+    /// Makes one of the two copies of a mirrored volume the primary, which is the only writable one. If it is still
+    /// receiving changes, it is rolled back to its last complete snapshot.
     /// </summary>
     /// <param name="force">
     /// Whether to promote a standby, although the other copy may have newer data and may still be in use.
@@ -113,7 +114,8 @@ public sealed class VolumeMirrors
             );
         }
 
-        // Only one of the two copies has the right to write. The other one may lack the latest data.
+        // The right to write passes from a demoted primary to the other copy with the last changes, which makes that
+        // copy "ready". A copy without the right, such as a standby, may lack the latest data.
         if (!copy.HasRightToWrite && !force)
         {
             throw new VolumeException(
@@ -125,7 +127,7 @@ public sealed class VolumeMirrors
 
         await copy.SetRoleAsync(VolumeMirrorRole.Primary).NoContext();
 
-        // Changes that the copy was still receiving are rolled back.
+        // Partly received changes are rolled back. With force, that happens even if the receiver has the volume open.
         await copy.UndoInterruptedAsync(force).NoContext();
         return copy.Info;
     }

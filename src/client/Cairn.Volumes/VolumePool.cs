@@ -213,7 +213,7 @@ public sealed class VolumePool
         bool isShrink = WouldShrink(current, size);
         if (isShrink && !allowShrink)
         {
-            // The monitors refuse a request for a smaller size, and so supply the error.
+            // This call is meant to throw: the monitors refuse a smaller size, and their error is the one to report.
             return await RequestSizeAsync(current, size, cancellationToken).NoContext();
         }
 
@@ -234,6 +234,7 @@ public sealed class VolumePool
             current = await FinishShrinkAsync(current, force, cancellationToken).NoContext();
         }
 
+        // No shrink is pending at this point, so the request only grows the volume or leaves its size as it is.
         return await RequestSizeAsync(current, size, cancellationToken).NoContext();
     }
 

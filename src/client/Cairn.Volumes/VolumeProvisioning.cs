@@ -63,13 +63,14 @@ public sealed class VolumeProvisioning
             return await _pool.ChangeAsync(name, command, cancellationToken).NoContext();
         }
 
-        // A clone starts with the size of its source, and the update grows it to the requested size.
+        // Create.Size applies to an empty volume. A clone starts with the size of its source, so the update grows it.
         command.Provision.Update.Size = (ulong)size;
         if (source.Snapshot is null)
         {
             return await CloneCurrentContentAsync(name, command, source, cancellationToken).NoContext();
         }
 
+        // The command's volume and snapshot identify the parent of the clone.
         command.Volumes.Add(source.Pool.GetTarget(source.Volume));
         command.Snapshot = source.Snapshot;
         return await _pool.ChangeAsync(name, command, cancellationToken).NoContext();
@@ -187,7 +188,8 @@ public sealed class VolumeProvisioning
             .NoContext();
         try
         {
-            // The command identifies a temporary snapshot by the handle that owns it.
+            // A temporary snapshot has no name, so it is identified by its volume and the handle that owns it.
+            // CreateCommand is called only to obtain the handle's reference to that volume.
             VolumeTarget parent = temporary.CreateCommand().Volumes[0];
             provision.Volumes.Add(parent);
             provision.Handle = temporary.Number;

@@ -50,6 +50,9 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
         while (true)
         {
             volume.Handle?.ThrowIfInvalid();
+
+            // A clone may cache which objects it has (_cloneMap). An object that is known to be absent is not
+            // requested.
             (ReadView view, bool isKnownAbsent) = LocateObject(number);
             try
             {
@@ -62,7 +65,7 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
                     }
                     catch (ObjectNotFoundException)
                     {
-                        // The range has never been written, or has been discarded.
+                        // The range was never written, or was discarded. It is read from the parent or as zeros below.
                     }
                 }
 
@@ -73,7 +76,7 @@ internal sealed class VolumeReader(Volume volume, ObjectLayout layout)
 
                 if (!isKnownAbsent)
                 {
-                    // The OSD was asked in vain. With the object map loaded, later reads go directly to the parent.
+                    // The read above found no object. Reporting that lets later reads use the map and skip the OSD.
                     _cloneMap?.OnObjectNotFound(number);
                 }
 

@@ -122,7 +122,8 @@ public sealed class VolumeSnapshots
     {
         IReadOnlyList<VolumeSnapshot> all = await ListAsync(volume, cancellationToken).NoContext();
 
-        // A snapshot that was created while the clock was behind must not hide the ones before it.
+        // Creation times may be out of order if the clock was set back, so all snapshots are compared. The ID breaks
+        // ties.
         VolumeSnapshot? newest = all.Where(s => s.Created <= at).MaxBy(static s => (s.Created, s.Id));
         if (newest is not null)
         {
@@ -218,17 +219,20 @@ public sealed class VolumeSnapshots
         RunningJob job = await _pool.BeginJobAsync(volume, begin, cancellationToken).NoContext();
         await using (job.NoContext())
         {
+            // The job's record (job.Job) has the ID of the target snapshot, as resolved by the monitors.
             Task restoring = job.Volume.Changes.RestoreObjectsAsync(
                 (long)job.Job.Snapshot,
                 progress,
                 cancellationToken
             );
+
+            // On cancellation, WaitAsync throws without waiting for the writes in flight.
             await restoring.WaitAsync(cancellationToken).NoContext();
 
             VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
             VolumeDescription restored = VolumePool.GetDescription(reply);
 
-            // The reply lists no snapshot other than the one of the previous content.
+            // The reply lists only the snapshot of the previous content, or nothing if none was taken.
             bool hasUndoSnapshot = restored.Snapshots.Count == 1;
             return hasUndoSnapshot ? ToSnapshot(_pool, restored, restored.Snapshots[0]) : null;
         }
@@ -391,7 +395,7 @@ public sealed class VolumeSnapshots
         (VolumeTarget[] targets, PoolContext[] namespaces) = await ResolveAsync(catalog, volumes, cancellationToken)
             .NoContext();
 
-        // The coordinator creates the snapshot. If that is inconsistent, it discards it and tries again.
+        // The coordinator calls CreateAsync. If the result is inconsistent, it calls DiscardAsync and tries again.
         TemporarySnapshot snapshot = new(catalog, targets, create);
         try
         {
@@ -404,7 +408,8 @@ public sealed class VolumeSnapshots
                 )
                 .NoContext();
 
-            // No later write may be included in the snapshot, so the primaries of each pool must know about it first.
+            // A primary is the storage daemon that orders an object's writes. It preserves the old data only for
+            // snapshots that it knows of, so all primaries must learn of this one before the caller writes again.
             IEnumerable<PoolContext> onePerPool = namespaces.DistinctBy(static c => c.PoolId);
             IEnumerable<Task> waits = onePerPool.Select(c => WaitForPrimariesAsync(catalog, c, cancellationToken));
             await Task.WhenAll(waits).NoContext();
@@ -449,9 +454,8 @@ public sealed class VolumeSnapshots
     }
 
     /// <summary>
-    /// Waits until every placement group (PG) of the pool knows about the newest snapshot, and so keeps later writes
-    /// out of it. A timeout is not an error: a PG that does not reply accepts no writes either, and learns of the
-    /// snapshot before it does.
+    /// Waits until every placement group (PG, a partition of the pool) knows about the newest snapshot, so that later
+    /// writes cannot end up in it.
     /// </summary>
     private static async Task WaitForPrimariesAsync(
         CatalogClient catalog,
@@ -459,13 +463,15 @@ public sealed class VolumeSnapshots
         CancellationToken cancellationToken
     )
     {
+        // A timeout is harmless. A PG that does not reply is not accepting writes, and learns of the snapshot first
+        // when it resumes.
         using TimeoutSource timeout = new(PropagationTimeout, catalog.Time, cancellationToken);
         while (!timeout.Token.IsCancellationRequested)
         {
             try
             {
-                // Even a query for no objects goes to every PG, which replies only once it has this client's cluster
-                // map. That map includes the snapshot.
+                // The empty query is a barrier. It reaches every PG, and each replies only once it has this client's
+                // cluster map, which includes the snapshot.
                 await objects.FindObjectsAsync([], timeout.Token).NoContext();
                 return;
             }

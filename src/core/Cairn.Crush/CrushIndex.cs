@@ -105,6 +105,7 @@ internal sealed record CrushIndex
             return null;
         }
 
+        // NewIds holds the name changes since the index was built. WithName returns null for a rename or a name clash.
         string? oldName = before.GetValueOrDefault(device.Id)?.Name;
         ImmutableDictionary<string, int?>? newIds = WithName(oldName, device.Name, device.Id);
         if (newIds is null)
@@ -112,6 +113,7 @@ internal sealed record CrushIndex
             return null;
         }
 
+        // Shadow buckets, which are generated copies of the regular ones for each device class, are left out.
         IEnumerable<int> regularParents = GetParents(device.Id).Where(IsRegularBucket);
         return this with { Devices = after, NewIds = newIds, EditedBuckets = EditedBuckets.Union(regularParents) };
     }
@@ -132,13 +134,14 @@ internal sealed record CrushIndex
             return null;
         }
 
+        // Shadow buckets, which are generated copies of the regular ones for each device class, do not count.
         bool isStillInBucket = GetParents(id).Any(IsRegularBucket);
         if (isStillInBucket)
         {
             return null;
         }
 
-        // The null id hides the name, which the original table of ids may still contain.
+        // NewIds overrides the name table that the index was built with. A null id marks the name as removed.
         return this with
         {
             Devices = after,
@@ -167,13 +170,15 @@ internal sealed record CrushIndex
     /// <returns>Null if the bucket was renamed or another item has its name. The index must then be rebuilt.</returns>
     private CrushIndex? WithBucket(CrushBucket? old, CrushBucket bucket)
     {
+        // NewIds holds the name changes since the index was built. A null id in it marks a removed name.
         ImmutableDictionary<string, int?>? newIds = WithName(old?.Name, bucket.Name, bucket.Id);
         if (newIds is null)
         {
             return null;
         }
 
-        // Only the items between the common prefix and suffix of the two lists can have different parents now.
+        // The spans start as the entire old and new lists. Trimming their common prefix and suffix leaves the items
+        // whose parents may have changed.
         ReadOnlySpan<CrushItem> removed = old is null ? [] : old.Items.AsSpan();
         ReadOnlySpan<CrushItem> added = bucket.Items.AsSpan();
         TrimCommonEnds(ref removed, ref added);

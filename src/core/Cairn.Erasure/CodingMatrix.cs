@@ -79,8 +79,8 @@ public sealed unsafe class CodingMatrix
             );
         }
 
-        // The multiplication gets one array of pointers: first the inputs, and then the outputs.
-        // Each buffer has a pin at the same index. Disposing of a pin that was never set does nothing.
+        // The multiplication gets one array of pointers: first the inputs, and then the outputs. Pins is an inline
+        // array with a MemoryHandle for each pointer. Disposing of one that was never set does nothing.
         int length = inputs[0].Length;
         int count = Inputs + Outputs;
         byte** buffers = stackalloc byte*[count];
@@ -157,8 +157,8 @@ public sealed unsafe class CodingMatrix
     }
 
     /// <summary>
-    /// Computes a range of two outputs, one register at a time. Each output is the sum of all inputs, multiplied by the
-    /// coefficients in the output's row of the matrix.
+    /// Computes a range of two outputs, one SIMD register (<typeparamref name="T"/>) at a time. Each output is the sum
+    /// of all inputs, multiplied by the coefficients in the output's row of the matrix.
     /// </summary>
     /// <remarks><paramref name="buffers"/> points to the inputs, followed by the outputs.</remarks>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]

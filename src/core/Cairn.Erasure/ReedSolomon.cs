@@ -99,6 +99,7 @@ public sealed class ReedSolomon
         byte[][] rows = new byte[ParityShards][];
         for (int parity = 0; parity < ParityShards; parity++)
         {
+            // The row computes: new parity = coefficients * old data + coefficients * new data + 1 * old parity.
             byte[] generatorRow = _generator[DataShards + parity];
             byte[] dataCoefficients = Array.ConvertAll(changed, shard => generatorRow[shard]);
             byte[] oldParityCoefficients = CreateUnitRow(ParityShards, parity);

@@ -40,13 +40,13 @@ public static class ShardSignature
     }
 
     /// <summary>
-    /// Whether shards, or their signatures, agree with each other: decoding from k of them must reproduce the others,
-    /// where k is the number of data shards. Fewer than k different shards cannot disagree.
+    /// Whether erasure-coded shards agree: decoding from k of them must reproduce the others, where k is the number of
+    /// data shards. It also works on their signatures, which are short digests that obey the same code.
     /// </summary>
     /// <param name="shards">Buffers of the same length, by the number of their shard, which may be repeated.</param>
     public static bool AreConsistent(ReedSolomon code, IReadOnlyList<(int Shard, ReadOnlyMemory<byte> Bytes)> shards)
     {
-        // The first k different shards are the sources, where k is the number of data shards.
+        // The first k different shards are the sources. Fewer than k cannot disagree.
         (int Shard, ReadOnlyMemory<byte> Bytes)[] sources =
         [
             .. shards.DistinctBy(static s => s.Shard).Take(code.DataShards),
@@ -56,7 +56,8 @@ public static class ShardSignature
             return true;
         }
 
-        // Any k shards determine all others, so each remaining shard is compared with what the sources predict.
+        // Each remaining entry is compared with what the sources predict. Except compares buffers by identity, so a
+        // second buffer for a source's shard is checked too.
         int[] sourceShards = [.. sources.Select(static s => s.Shard)];
         ReadOnlyMemory<byte>[] sourceBytes = [.. sources.Select(static s => s.Bytes)];
         foreach ((int shard, ReadOnlyMemory<byte> actual) in shards.Except(sources))

@@ -89,6 +89,7 @@ public sealed class WritePlan
         _encodedRanges = FindRangesWithData(_shards, restOfStripes);
         _zeroedParityRanges = [.. changed.SelectMany(range => range.Except(_encodedRanges))];
 
+        // Parity is either encoded from whole stripes, or updated from the old parity and the old and new data.
         ParityChoice cheapest = ChooseParityMethod(_encodedRanges, restOfStripes, isAvailable);
         _parityMethod = cheapest.Method;
         Reads = cheapest.Reads;
@@ -173,7 +174,8 @@ public sealed class WritePlan
         List<RangeWrite>[] writesByShard
     )
     {
-        // A parity update needs only the data shards that change, whereas encoding needs all of them.
+        // An update adjusts the old parity by the change in the data, so it needs only the shards that change. Encoding
+        // starts from scratch and needs all of them. newData[i] belongs to the shard dataShards[i].
         bool isUpdate = _parityMethod == ParityMethod.UpdateOldParity;
         int[] dataShards = [.. isUpdate ? GetChangedShards(range) : Enumerable.Range(0, _code.DataShards)];
         ReadOnlyMemory<byte>[] newData = BuildNewData(dataShards, range, readResults, allocate);
@@ -181,6 +183,7 @@ public sealed class WritePlan
         Memory<byte>[] newParity = AllocateParity(range.Length, allocate);
         if (isUpdate)
         {
+            // The inputs are the old data, the new data and the old parity.
             CodingMatrix updater = _code.GetParityUpdater(dataShards);
             ReadOnlyMemory<byte>[] inputs = LoadUpdaterInputs(dataShards, newData, range, readResults, allocate);
             updater.Apply(inputs, newParity);
@@ -312,7 +315,10 @@ public sealed class WritePlan
         return new ShardChanges(changed, written);
     }
 
-    /// <summary>Returns the ranges of a data shard that hold new data after all writes, in order.</summary>
+    /// <summary>
+    /// Returns, in order, the ranges of a data shard that hold newly supplied bytes after all writes. Zeroed ranges are
+    /// left out, because they have no bytes to store or to encode.
+    /// </summary>
     private List<ByteRange> FindWrittenRanges(int shard)
     {
         List<ByteRange> written = [];
@@ -419,8 +425,8 @@ public sealed class WritePlan
     {
         Memory<byte> bytes = allocate(range.Length);
 
-        // The buffer may have any content. Clearing it is skipped if writes will cover the entire range, unless this is
-        // a parity update, which also needs the old content.
+        // The buffer is uninitialized, and old content that was not read counts as zeroes. Those zeroes matter to a
+        // parity update, which uses the old content itself, and wherever the planned writes (Written) leave a gap.
         bool isUpdate = _parityMethod == ParityMethod.UpdateOldParity;
         bool needsClearing = isUpdate || range.Except(_shards[shard].Written).Any();
         if (needsClearing)

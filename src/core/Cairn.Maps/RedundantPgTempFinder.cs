@@ -35,6 +35,7 @@ public sealed class RedundantPgTempFinder
             return None;
         }
 
+        // A finder also caches each PG's placement (its CRUSH result), so that the next update can reuse it.
         ImmutableDictionary<PgId, int[]>.Builder crushResults = GetReusableCrushResults(map).ToBuilder();
         List<PgId> redundant = [];
         Pool? pool = null;
@@ -48,6 +49,7 @@ public sealed class RedundantPgTempFinder
                 buffer = new int[map.GetMaxSetSize(pool)];
             }
 
+            // This adds the PG to crushResults if it is missing, and returns a slice of the buffer.
             ReadOnlySpan<int> up = ComputeUpSet(map, pool, pg, crushResults, buffer);
             if (PgPlacement.AreSameSet(tempOsds, up))
             {

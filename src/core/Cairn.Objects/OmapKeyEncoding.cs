@@ -51,7 +51,8 @@ public static class OmapKeyEncoding
     }
 
     /// <summary>
-    /// Encodes an omap key as UTF-8, except that each unpaired surrogate becomes the raw byte that it stands for.
+    /// Encodes an omap key (a key in an object's key-value map) as UTF-8. Keys may be binary, so their strings
+    /// represent each byte that is invalid in UTF-8 as an unpaired surrogate, which this turns back into that byte.
     /// </summary>
     /// <param name="destination">It must have room for three bytes per character.</param>
     /// <returns>The number of bytes written.</returns>
@@ -73,7 +74,8 @@ public static class OmapKeyEncoding
                 return length;
             }
 
-            // The encoder stopped at an unpaired surrogate, whose low byte is the original byte.
+            // The destination has room, so only an unpaired surrogate can stop the encoder. Its low byte is the raw
+            // byte.
             destination[length] = (byte)key[read];
             length++;
             key = key[(read + 1)..];

@@ -25,7 +25,8 @@ public sealed class Utf8Order : IComparer<string>
 
         if (DiffersAtRawByte(left, right, prefixLength))
         {
-            // The first difference is a raw byte of a binary key, so the rest must be compared as bytes.
+            // A binary key represents each byte that is invalid in UTF-8 as an unpaired surrogate. The strings first
+            // differ at one of those, so the rest must be compared as bytes.
             byte[] leftBytes = OmapKeyEncoding.GetBytes(left[prefixLength..]);
             byte[] rightBytes = OmapKeyEncoding.GetBytes(right[prefixLength..]);
             return leftBytes.AsSpan().SequenceCompareTo(rightBytes);

@@ -230,7 +230,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
     public void MergePrimaryHistory(PgHistory history)
     {
         // Once the PG is clean, the temporary copies of unfinished transfers are discarded. The primary also sends its
-        // history during a repair, whose transfer must continue, so only a later clean epoch counts.
+        // history during a repair, whose transfer must continue, so only a clean epoch after the local one counts.
         bool hasBecomeClean = history.LastEpochClean > History.LastEpochClean;
         if (hasBecomeClean)
         {
@@ -252,7 +252,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
             PastIntervals = PastIntervals.None;
         }
 
-        // Save adds the PG's metadata, including the history, to the transaction.
+        // Save adds the PG's metadata, including the history, to the empty transaction and submits it to the store.
         Save(new StoreTransaction());
     }
 

@@ -106,7 +106,7 @@ public sealed class PlacementGroup
     /// with only <see cref="PgHistory.EpochCreated"/> and no past intervals; later, pass the result of
     /// <see cref="PastIntervals.Build"/>.
     /// </summary>
-    /// <remarks>Execute the effects, deliver any later epochs, then <see cref="ActMap"/>.</remarks>
+    /// <remarks>The caller executes the effects (requested I/O), delivers later maps, and then <c>ActMap</c>.</remarks>
     public static PlacementGroup Create(
         PgId pg,
         OsdMap map,
@@ -119,7 +119,8 @@ public sealed class PlacementGroup
     {
         var tracker = new IntervalTracker(pg, map, environment.Mapper);
 
-        // The tracker assumes that the interval begins with this map, unless the history knows its real start.
+        // An interval is a run of map epochs in which the PG's OSDs stay the same. Restore copies its start from the
+        // history to the tracker, which otherwise assumes this map. UpdateHistory then copies the result back.
         bool knowsIntervalStart = history.SameIntervalSince > Epoch.None && history.SameIntervalSince <= map.Epoch;
         if (knowsIntervalStart)
         {
@@ -129,6 +130,8 @@ public sealed class PlacementGroup
         var info = new PgInfo { Pg = pg, History = tracker.UpdateHistory(history) };
         var empty = new StoredPg(info, map.Epoch, tracker.Pool.PgNum, past, new PgLog(), new MissingSet());
         var core = new PgCore(pg, environment, tracker, empty);
+
+        // BeginInput gives the core the current time, and the list to which Save adds its store request.
         core.BeginInput(now, effects);
         core.Save(new StoreTransaction().Add(new CreateCollection()));
         return new PlacementGroup(core);
@@ -366,8 +369,8 @@ public sealed class PlacementGroup
     }
 
     /// <summary>
-    /// Moves to the next epoch, and ends the current interval if that epoch changes it. The next interval does not
-    /// start until <see cref="ActMap"/>.
+    /// Moves to the next map epoch, and ends the current interval (a period with unchanged OSDs) if that epoch changes
+    /// it. The next interval starts only with <c>ActMap</c>, the input that follows the newest map.
     /// </summary>
     private void OnMapAdvanced(OsdMap map)
     {
@@ -375,7 +378,7 @@ public sealed class PlacementGroup
         if (!map.Pools.ContainsKey(Id.Pool))
         {
             // The PG cannot adopt a map that lacks its pool, so the map is set aside. The next ActMap decides whether
-            // the PG is removed or orphaned.
+            // the PG is removed, or is orphaned (keeps its data but stays inactive).
             _mapWithoutPool = map;
             return;
         }
@@ -383,6 +386,7 @@ public sealed class PlacementGroup
         _mapWithoutPool = null;
         IsOrphan = false;
 
+        // Advance replaces _core.Pool, so the old PG count is saved first to detect a split.
         uint oldPgNum = _core.Pool.PgNum;
         PastInterval? endedInterval = _core.Tracker.Advance(map, _core.History.LastEpochClean);
         if (endedInterval is null)
@@ -412,9 +416,13 @@ public sealed class PlacementGroup
         _core.Effects.Add(new PgsSplit(children));
     }
 
-    /// <summary>Acts on the newest map: continues the current interval, or starts a new one.</summary>
+    /// <summary>
+    /// Acts on the newest map: continues the current interval (a period with unchanged OSDs), or starts a new one with
+    /// peering, in which those OSDs agree on the PG's state.
+    /// </summary>
     private void OnActMap()
     {
+        // OnMapAdvanced sets this field while the newest map lacks the PG's pool.
         if (_mapWithoutPool is not null)
         {
             OnPoolMissing(_mapWithoutPool);
@@ -430,7 +438,8 @@ public sealed class PlacementGroup
         }
         else if (!_isIntervalStartRequested)
         {
-            // Peering may have to wait for the store, and further maps must not start the interval again meanwhile.
+            // The start may have to wait for the store, and further maps do nothing here until OnIntervalStarted sets
+            // _hasPeeringBegun. OnMapAdvanced clears both flags when the interval ends.
             _isIntervalStartRequested = true;
             _core.StartInterval(OnIntervalStarted);
         }

@@ -35,8 +35,10 @@ internal sealed class StatsRecount(PgContext pg)
     {
         IReadOnlyList<(ObjectId Id, ObjectStat Stat)> batch = pg.Catalog.ListObjects(pg.Id, _lastCounted, BatchSize);
 
+        // The listing lacks the effect of these writes, so those within this batch's range of IDs are added.
         AddUnappliedWrites(unapplied, batch);
 
+        // A whiteout only marks a deleted object, so it is not counted as one.
         _objects += batch.Count(static o => !o.Stat.IsWhiteout);
         _bytes += batch.Sum(static o => (long)o.Stat.Size);
 

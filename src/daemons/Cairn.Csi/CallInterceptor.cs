@@ -34,6 +34,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         UnaryServerMethod<TRequest, TResponse> continuation
     )
     {
+        // A gRPC method has the form "/package.Service/Method", so its name is extracted like a file name.
         string method = Path.GetFileName(context.Method);
         string subject = GetSubject(request);
         bool changesSomething = subject.Length > 0;
@@ -56,6 +57,7 @@ internal sealed class CallInterceptor(TimeSpan limit, TimeProvider time, ILogger
         }
         finally
         {
+            // This has no effect for an empty subject, which is never locked.
             UnlockSubject(subject);
         }
     }

@@ -32,7 +32,8 @@ internal sealed class AnonymousCallLimiter(TimeProvider time)
     private long _nextCallAtMs;
 
     /// <summary>
-    /// Serves a call when its turn has come, or rejects it if its connection already has a call in progress.
+    /// Limits the rate of unauthenticated calls by delaying each one until its turn, for at most
+    /// <see cref="MaxWaitMs"/>. A call is rejected if its connection already has one in progress.
     /// </summary>
     public async Task ServeAsync(HttpContext call, RequestDelegate serve)
     {
@@ -51,6 +52,9 @@ internal sealed class AnonymousCallLimiter(TimeProvider time)
         try
         {
             RequestSizeLimiter.SetRequestSizeLimit(call, MaxRequestBytes);
+
+            // The delay cannot be canceled, so a client that aborts its call cannot free its connection for another
+            // sooner.
             await Task.Delay(TimeSpan.FromMilliseconds(waitMs), time, CancellationToken.None);
             if (!call.RequestAborted.IsCancellationRequested)
             {

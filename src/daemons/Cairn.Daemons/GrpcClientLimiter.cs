@@ -159,7 +159,8 @@ public sealed class GrpcClientLimiter
         }
         finally
         {
-            // The call holds a slot in at most one of the pools. Releasing it from the other has no effect.
+            // A streaming call trades its slot in _calls for one in _streams when its response starts. Releasing a slot
+            // that the call does not hold has no effect.
             _calls.Release(client, call);
             _streams.Release(client, call);
         }

@@ -147,8 +147,9 @@ internal sealed class BootManager(
         }
         finally
         {
-            // OnMap cannot start a new loop while this flag is set, so the newest map is checked again below. The
-            // exchange is a full memory barrier, so that either OnMap sees the cleared flag or that check sees its map.
+            // A map that marks the OSD down starts a new boot loop only if this flag is clear, so RecheckNewestMap
+            // handles one that arrived during this loop. The full memory barrier ensures that a concurrent map is not
+            // missed.
             Interlocked.Exchange(ref _isBooting, 0);
         }
 

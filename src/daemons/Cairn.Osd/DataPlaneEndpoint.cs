@@ -152,6 +152,8 @@ internal sealed class DataPlaneEndpoint(
             ReadOnlyMemory<byte> bulkData = frame.Data.Count > 0 ? frame.Data[0] : default;
             PgMessage message = PgMessageCodec.Decode(frame.Body.Span, bulkData);
 
+            // Only bulk data still points into the payload. If there is some, the shard disposes of the payload later.
+            // Otherwise this call disposes of it now, and returns an empty buffer.
             PooledBuffer bulkDataOwner = KeepPayloadOnlyForBulkData(payload, bulkData);
 
             Shard shard = shards.GetShard(frame.Pg);

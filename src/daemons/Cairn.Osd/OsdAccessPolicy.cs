@@ -23,8 +23,8 @@ internal sealed class OsdAccessPolicy(
 )
 {
     /// <summary>
-    /// Returns the reason why a peer's certificate is rejected, or null if it is accepted. Clients are restricted by
-    /// their capabilities instead. Monitors connect like clients, to back up the volume catalog.
+    /// Returns the reason why a peer's certificate is rejected, or null if it is accepted. Ordinary clients are always
+    /// accepted here, because their capabilities restrict them. Gateways and daemons are checked against the map.
     /// </summary>
     public string? GetRefusalReason(Credential peer)
     {
@@ -45,6 +45,7 @@ internal sealed class OsdAccessPolicy(
             return GetActAsRefusalReason(peer.Name, peer.User.Value);
         }
 
+        // A monitor connects in order to back up the volume catalog, and must still be a member of the cluster.
         if (peer.Name.Type == EntityType.Monitor && maps.Newest.Monitors.FindMember(peer.Name.Id) is null)
         {
             return $"{peer.Name} is not a monitor in this cluster";

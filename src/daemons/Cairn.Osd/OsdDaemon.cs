@@ -108,6 +108,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _traces = new TraceExporter(options.Id, options.Fsid, _logger);
         _traces.SetEndpoint(options.Traces.Endpoint);
 
+        // The Create helpers below read the fields that were assigned before them, so the order matters.
         _storedMap = PersistentMapStore.ReadNewest(store);
         _mapStore = new PersistentMapStore(store);
         _fetcher = new MapFetcher(monitors);

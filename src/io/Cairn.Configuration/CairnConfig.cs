@@ -103,7 +103,8 @@ public sealed class CairnConfig
         sources.Add(environment, "environment");
         sources.Add(overrides, origin);
 
-        // The client library's catalog lacks the monitors' options, so their sections have not been validated.
+        // The catalog lists the known options, and the client library's lacks those of monitors, such as mon_addr.
+        // Without them the monitors' sections have not been validated, so the members are not parsed from them.
         bool hasMonitorOptions = catalog.Find("mon_addr") is not null;
         IReadOnlyList<MonitorMember> members = hasMonitorOptions ? sources.ParseMonitorMembers(lines) : [];
         return new CairnConfig(catalog, path, entity, members, sources.Values, sources.Origins)

@@ -78,6 +78,7 @@ public static class FileOwnership
     /// <param name="work">The file accesses. They must stay on this thread.</param>
     public static T RunAsOwner<T>(string directory, Func<T> work)
     {
+        // If the directory's owner cannot be read, or the process is not root, the work runs with unchanged rights.
         const uint Root = 0;
         bool hasOwner = Libc.statx(AtCurrentDirectory, directory, flags: 0, UserAndGroup, out FileStatus stat) == 0;
         if (!hasOwner || Libc.geteuid() != Root)
@@ -85,7 +86,8 @@ public static class FileOwnership
             return work();
         }
 
-        // The thread drops root's supplementary groups, and uses the owner's IDs for file access only.
+        // This thread alone drops root's supplementary groups, and uses the owner's IDs for file access only. Each call
+        // returns the previous value.
         uint[] previousGroups = ReplaceThreadGroups([]);
         uint previousGroup = Libc.setfsgid(stat.Group);
         uint previousUser = Libc.setfsuid(stat.User);
@@ -143,12 +145,14 @@ public static class FileOwnership
         return previous;
     }
 
+    /// <summary>Returns the supplementary groups of the calling thread.</summary>
     private static unsafe uint[] GetThreadGroups()
     {
         // These are the system call numbers of getgroups on x86-64 and on ARM64.
         nint getGroupsCall = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 115 : 158;
 
-        // Without a buffer, getgroups returns only the number of groups.
+        // Without a buffer, getgroups returns only the number of groups, and cannot fail. It takes just a size and a
+        // buffer, so the other four arguments are padding.
         nint count = Libc.syscall(getGroupsCall, 0, 0, 0, 0, 0, 0);
         uint[] groups = new uint[count];
         if (groups.Length == 0)

@@ -38,8 +38,8 @@ public static class Tool
         token.ThrowIfCancellationRequested();
         using Process process = Start(command);
 
-        // A process that waits for a stalled device dies only when the device responds, so nothing waits for its exit
-        // after the kill.
+        // A process that is blocked on a stalled device dies only when the device responds. The token therefore also
+        // cancels the waits below, so that this method does not wait for a killed process to exit.
         using CancellationTokenRegistration kill = token.Register(process.Kill);
 
         (string output, string errors) = await CommunicateAsync(process, input, token).ConfigureAwait(false);

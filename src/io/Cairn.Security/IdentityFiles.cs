@@ -26,12 +26,13 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
         X509Certificate2 issued = ReadWithKey(CertificatePath);
         TrustedCas trustedCas = TrustedCas.Read(tlsDirectory);
 
-        // A client has no such path, and a daemon has the file only after it has saved a change.
+        // For a client the path is null, so File.Exists is false. A daemon has the file only after saving a change.
         if (!File.Exists(RenewedPath))
         {
             return (issued, trustedCas);
         }
 
+        // The file holds the renewed certificate and the CAs that were trusted when it was saved.
         TrustedCas? savedCas = ReadSavedCasIfKeyMatches(RenewedPath, issued);
         if (savedCas is null)
         {

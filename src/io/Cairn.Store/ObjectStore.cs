@@ -345,14 +345,17 @@ public sealed class ObjectStore : IObjectStore
         EngineContext engine;
         try
         {
-            // A store of an unsupported format must stay unchanged, so the version is checked before the first write.
+            // ReadSuperblock rejects an unsupported format. It comes before any write, so such a store stays unchanged.
             Superblock superblock = StoreLoader.ReadSuperblock(storage);
             if (storage is SplitStorage pair)
             {
+                // Both devices get a new shared token, so that an older copy of either is rejected from now on.
                 pair.RotatePairingToken();
             }
 
             StoreConverter.ConvertIfNeeded(storage, superblock);
+
+            // Destaging lets the replay move small writes from the WAL to data files.
             engine = StoreLoader.Load(storage, options, destage: true);
         }
         catch

@@ -300,10 +300,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
         await using IObjectLock volumeLock = await pool.LockAsync(LocksObject, GetLock(target, volume), token);
 
-        // The run reports its results through the callback, at least one if it succeeds.
+        // A manual backup has no policy and no retention rules. OnCompleted receives at least one result on success.
         IReadOnlyList<BackupResult> results = [];
         await RunAsync(target, volume, policy: "", retention: [], isFull, progress, OnCompleted, token);
 
+        // This applies only if the target is another cluster, which keeps a copy of the volume (the standby).
         await RecordStandbyStatusAsync(target, volume, results[^1], token);
         return results;
 
@@ -342,7 +343,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
         if (IsCluster(record))
         {
-            // A cluster keeps its backups as the snapshots of a standby, and expires them while it synchronizes.
+            // The target is another cluster, which holds a copy of the volume (the standby). The backups are snapshots
+            // of that copy, and expire during the synchronization.
             BackupResult result = await ClusterBackup.RunAsync(
                 volumes,
                 volume,
@@ -688,9 +690,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     }
 
     /// <summary>
-    /// If a manual backup has updated a standby, which is the volume's copy in another cluster, records it as a success
-    /// of every policy for that target. The service later removes the records of the policies that do not select the
-    /// volume.
+    /// Records a manual update of a standby (the volume's copy in another cluster) as a success of the target's
+    /// policies.
     /// </summary>
     private async Task RecordStandbyStatusAsync(
         string target,
@@ -700,12 +701,15 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     )
     {
         BackupConfig config = await ReadAsync(token);
+
+        // The standby's name is empty if the target is not a cluster.
         bool hasUpdatedStandby = result.Standby != "";
         if (!hasUpdatedStandby)
         {
             return;
         }
 
+        // Even a policy that does not select the volume gets a record. The scheduler removes those later.
         StatusRecord status = new() { Backup = result.Backup.Id, SuccessUnixMs = result.Backup.Record!.CreatedUnixMs };
         List<KeyValuePair<string, ReadOnlyMemory<byte>>> records = [];
         foreach (PolicyRecord policy in config.Policies.Values.Where(policy => policy.Target == target))

@@ -174,11 +174,13 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             );
         }
 
-        // The empty marker file shows that the backup was finished, even if an older inventory replaces the new one.
+        // The inventory may later be replaced by an older one, which omits this backup or lists it as unfinished. The
+        // empty marker file then shows that it was finished.
         await store.WriteAsync(GetMarkerPath(name), ArraySegment<byte>.Empty, token);
 
         await DeleteTemporaryFilesAsync(state, token);
 
+        // The next inventory lists the backups that exist now, with this one still marked as unfinished.
         Inventory inventory = state.GetNextInventory();
         inventory.Unfinished.Remove(name);
         return await WriteAsync(InventoryPath, inventory.ToByteArray(), token);

@@ -327,7 +327,8 @@ public sealed class BackupRepository : IDisposable
         CancellationToken token
     )
     {
-        // An index counts as intact only once all of its packs have been checked.
+        // An index is added to the set only after all of its packs, so finding it there settles the whole segment. Its
+        // owner is the backup that wrote it.
         ChainObject indexObject = new(segment.Owner, segment.Number, ChainObject.Index);
         if (intact.Contains(indexObject))
         {
@@ -338,6 +339,7 @@ public sealed class BackupRepository : IDisposable
         var unverified = index.Packs.Where(pack => !intact.Contains(Identify(pack)));
         await Parallel.ForEachAsync(unverified, BackupChain.InParallel(token), async (pack, innerToken) =>
         {
+            // The read throws if the pack is damaged, so the data itself is not needed.
             byte[] data = await chain.ReadPackAsync(segment.Number, pack, innerToken);
             progress?.Report(data.Length);
         });
@@ -691,6 +693,7 @@ public sealed class BackupRepository : IDisposable
             return e.Message;
         }
 
+        // All data has been written, but the inventory (the list of the volume's backups) does not record that yet.
         if (!backup.IsComplete)
         {
             return "it is incomplete: its data is intact, "

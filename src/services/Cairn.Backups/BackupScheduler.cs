@@ -68,8 +68,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             {
                 try
                 {
-                    // Each pass evaluates the policies, and hands the due jobs to workers, which run in the background.
-                    // A status record is obsolete if it belongs to no job.
+                    // Each pass evaluates the policies, and puts the due jobs in _due, from which background workers
+                    // take them. A status record is obsolete if it belongs to no job.
                     (List<Job> jobs, string[] obsoleteKeys) = await ListJobsAsync(token);
                     intervalMs = GetIntervalMs(jobs);
                     _due = QueueDueJobs(jobs);
@@ -78,12 +78,14 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
                     await report([.. jobs.Select(Describe)]);
                     await RemoveStatusRecordsAsync(obsoleteKeys, token);
 
-                    // A target of release 0.1 is converted even if no policy uses it.
+                    // Release 0.1 stored the secrets of targets in plain text. This encrypts them, even if no policy
+                    // uses them.
                     await _catalog.ConvertAsync(token);
                 }
                 catch (IOException e) when (!token.IsCancellationRequested && pool.PoolExists)
                 {
-                    // The failure may be temporary, so the evaluation is repeated with a growing delay.
+                    // The failure may be temporary, so the evaluation is repeated with a growing delay. If the pool has
+                    // been removed, the filter lets the exception end the loop instead.
                     OnFailed("evaluate the policies", e);
                     intervalMs = Math.Min(2 * intervalMs, MaxIntervalMs);
                 }
@@ -380,8 +382,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     }
 
     /// <summary>
-    /// Backs up a volume, and returns its next status. That has both a success and a failure if only the removal of old
-    /// backups has failed.
+    /// Backs up a volume, and returns its new status. If the backup succeeds but the removal of old backups then fails,
+    /// the status records both the success and the failure.
     /// </summary>
     private async Task<StatusRecord> RunJobAsync(
         Job job,
@@ -406,7 +408,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
-            // No failure of one volume may stop the backups of the others.
+            // No failure of one volume may stop the backups of the others. The failure is added to the old status, or
+            // to the new one if RecordSuccess has already replaced it.
             RecordFailure(status, e);
             OnFailed($"back up {job.Path} to {job.Policy.Target}", e);
         }

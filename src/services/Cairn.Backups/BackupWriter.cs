@@ -57,6 +57,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         CopyTotals read = await WriteChangedSegmentsAsync(name, adopted, token);
         await FinishAsync(name, token);
 
+        // The two records are the start record and the manifest, which both exist now.
         BackupInfo finished = backup with { IsComplete = true, HasBothRecords = true };
         bool isFull = parent is null;
         bool isResumed = interrupted is not null;
@@ -125,7 +126,8 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         CancellationToken token
     )
     {
-        // The start record protects the data of both from now on, but either may have been removed just before.
+        // The new start record keeps the data of the parent and of the interrupted attempt from being deleted. If
+        // either was removed before that record was written, the calls below remove the new backup and throw.
         if (interrupted is not null)
         {
             await AbandonIfRemovedAsync(name, required: interrupted.Name, token);
@@ -379,7 +381,10 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         });
     }
 
-    /// <summary>Returns a segment if a file is its intact index, and the packs of the same attempt exist.</summary>
+    /// <summary>
+    /// Returns the segment (a fixed range of the volume) that an interrupted backup attempt has finished, or null
+    /// unless the file is an intact segment index and all data files that the attempt wrote for it exist.
+    /// </summary>
     /// <param name="attempt">The name of the attempt.</param>
     /// <param name="files">All files of the attempt.</param>
     private async Task<SegmentObjects?> TryReadFinishedSegmentAsync(
@@ -389,7 +394,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         CancellationToken token
     )
     {
-        // An index is named SEGMENT.index.
+        // An index is named after the number of its segment, such as "12.index". Any other file is ignored.
         if (file.Split('.') is not [string digits, "index"] || !long.TryParse(digits, out long number))
         {
             return null;
@@ -415,7 +420,8 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     /// <summary>Lists the changes since the parent's snapshot, grouped by segment, in ascending order.</summary>
     private async IAsyncEnumerable<ChangedSegment> ListChangesAsync([EnumeratorCancellation] CancellationToken token)
     {
-        // The extents are enumerated by hand, so that the query behind each step is rate-limited like a read.
+        // The extents are enumerated by hand, so that the query behind each step is rate-limited like a read. If the
+        // volume has shrunk, the range that its last segment has lost is appended as a hole.
         await using IAsyncEnumerator<VolumeExtent> extents = source
             .MapChangesAsync(since: ParentSnapshot?.Info.SnapshotId, offset: 0, source.Size, token)
             .Append(GetTruncatedRange())

@@ -13,7 +13,10 @@ internal static class ClusterBackup
         await remotePool.ListAsync(token).AnyAsync(token);
     }
 
-    /// <summary>Synchronizes a volume and its copy in the other cluster.</summary>
+    /// <summary>
+    /// Backs up a volume to another cluster (the target), by updating the volume's copy there (the standby). If that
+    /// copy is the primary one after a failover, its changes are fetched instead.
+    /// </summary>
     /// <param name="name">The name of the target, which is also that of the mirror.</param>
     /// <param name="schedules">
     /// The standby keeps the snapshots that any of them retains, or all if there are none.
@@ -29,6 +32,8 @@ internal static class ClusterBackup
     )
     {
         await using CairnClient remote = await ConnectAsync(target, token);
+
+        // The duty cycle is the percentage of time spent on reading a copy that is open for writing. It cannot be 0.
         MirrorOptions options = new()
         {
             Progress = progress,

@@ -100,7 +100,8 @@ internal sealed class SegmentWriter(
         List<Range> dataRanges = ZeroBlocks.FindData(batch.Data.Span, minGapBytes: SegmentMap.BlockBytes);
         if (dataRanges.Count > 0)
         {
-            // The pacer limits the share of time spent on reading and compressing. The upload runs outside of it.
+            // The pacer limits the share of time spent on reading and compressing. EncodePack compresses synchronously
+            // and returns the upload as a function, so that the upload can run outside the pacer.
             Func<CancellationToken, Task<int>> uploadAsync = await engine.Pacer.RunAsync(
                 () => Task.FromResult(EncodePack(draft.Number, packNumber, batch.Data.Span, dataRanges)),
                 token

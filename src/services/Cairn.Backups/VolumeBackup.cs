@@ -82,7 +82,8 @@ internal sealed class VolumeBackup(
             newestUsableParent = resumed.Backup;
         }
 
-        // Removing the old snapshots now also keeps attempts that fail early from leaving a snapshot each.
+        // Each attempt creates a snapshot. Removing the old ones first keeps them from piling up if attempts keep
+        // failing early.
         await RemoveOtherSnapshotsAsync(kept: newestUsableParent, token);
 
         BackupInfo? parent = isFull ? null : newestUsableParent;
@@ -118,7 +119,7 @@ internal sealed class VolumeBackup(
             return;
         }
 
-        // The collector also notices if an object that a remaining backup needs does not exist.
+        // CollectAsync deletes unused data. If an object that a backup needs is missing, it returns that path.
         string? missingPath = await chain.CollectAsync(token);
         if (missingPath is not null)
         {

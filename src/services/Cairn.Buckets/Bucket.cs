@@ -127,6 +127,9 @@ public sealed class Bucket
     {
         // A small object is stored in its index entry instead of the data pool.
         bool isInline = payload.MaxLength <= Store.Options.InlineBytes;
+
+        // StoreAsync writes the data as a blob, reads these index entries of the key, and then calls AddVersion on
+        // them.
         string[] entryNames = VersionRules.GetNames(key);
         return StoreAsync(key, payload, isInline, entryNames, AddVersion, token);
 
@@ -137,6 +140,8 @@ public sealed class Bucket
             ObjectRecord added = describe().Clone();
             added.Size = blob.Size;
             added.Content = new Content { Blobs = { blob } };
+
+            // The blob's ID is random, so it also supplies the random digits of the version ID.
             return entries.Add(added, IsVersioned, Store.NowMs, random: blob.Id);
         }
     }
@@ -292,10 +297,12 @@ public sealed class Bucket
         CancellationToken token
     )
     {
+        // This throws if the credentials or the bucket's configuration have changed since the request was authorized.
+        // A small request skips the check if the bucket was opened recently.
         await RevalidateAsync(bytes, token);
 
         // Commits in progress may not be in the published usage yet, so each reserves its share in the ledger of this
-        // process.
+        // process. Reserve returns what the other commits have reserved.
         BucketUsage thisCommit = new(Objects: 1, bytes);
         string? account = Quotas.GetCommitAccount();
         BucketUsage otherCommits = Store.Ledger.Reserve(account, thisCommit);
@@ -352,7 +359,7 @@ public sealed class Bucket
         }
 
         // Pieces use space before their commit is checked against the quota, so the uploads in progress are limited
-        // separately.
+        // separately. Reserve returns the total of the other uploads. This one's own size is checked at its commit.
         (string? account, long maxBytes) = Quotas.GetSizeLimit();
         BucketUsage thisUpload = new(Objects: 0, payload.MaxLength);
         try
@@ -423,6 +430,8 @@ public sealed class Bucket
     {
         ObjectRecord? stored = entries.Find(versionId);
         ObjectRecord? version = stored?.Clone();
+
+        // The callback must throw if the version is null (it does not exist) or is a delete marker.
         change(version);
         Invariant.Require(
             stored is not null && version is { IsDeleteMarker: false },
@@ -518,6 +527,7 @@ public sealed class Bucket
         Action<ObjectRecord>? check
     )
     {
+        // Without an ID, this finds the latest version. The caller's check can throw to refuse the deletion.
         ObjectRecord? version = entries.Find(versionId);
         if (version is not null)
         {
@@ -560,6 +570,7 @@ public sealed class Bucket
         CancellationToken token
     )
     {
+        // The garbage entry covers blob.Size bytes, which is still payload.MaxLength at this point.
         string[] garbageNames = [IndexNames.Format(Space.Garbage, key, blob.Id)];
         await Index.RunAsync(key, garbageNames, entries => SetGarbage(entries, blob, isPending: true), token);
 
@@ -586,7 +597,8 @@ public sealed class Bucket
         }
         catch (Exception e) when (!hasStartedCommit || IsDefiniteRefusal(e))
         {
-            // The commit was not applied, so no object refers to the blob.
+            // The commit was certainly not applied, so no object refers to the blob. After any other failure, the
+            // commit may still take effect, so the data must stay.
             await Index.DeferOnFailureAsync("remove the data of a failed upload", cleanupToken =>
                 DiscardFailedUploadAsync(key, blob, e, cleanupToken)
             );
@@ -650,6 +662,7 @@ public sealed class Bucket
         bool hasUsageChanged = delta.Objects != 0 || delta.Bytes != 0;
         if (hasUsageChanged)
         {
+            // This rereads the shard's usage and updates the bucket's total. The commit is done, so it is not canceled.
             await Index.Map.PublishAsync(shardId, CancellationToken.None);
             if (Quotas.HasOwnerQuota)
             {
@@ -657,8 +670,8 @@ public sealed class Bucket
             }
         }
 
-        // Replaced or deleted data normally remains for a while, so that downloads in progress can finish. Under a
-        // quota on the size, only a limited amount may remain.
+        // Replaced or deleted data (garbage) normally remains for a while, so that downloads in progress can finish.
+        // Under a quota on the size, TryKeepAsGarbage charges it to a limited allowance, and fails if that is used up.
         foreach (KeyTransaction.DiscardedData data in committed.Discarded)
         {
             if (!TryKeepAsGarbage(data))

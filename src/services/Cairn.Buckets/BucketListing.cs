@@ -56,6 +56,8 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
     internal static async Task<BucketListing> ReadAsync(BucketIndex index, ListingQuery query, CancellationToken token)
     {
         string after = await GetStartPositionAsync(index, query, token);
+
+        // The cursor reads the kinds of entry (spaces) that this listing shows, and a few extra to detect truncation.
         IndexCursor cursor = new(index.Map, GetSpaces(query.Kind), query.Prefix, after, query.Max + SpareEntries);
 
         List<ListedItem> items = [];
@@ -91,7 +93,8 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
 
             if (commonPrefix is not null)
             {
-                // All other keys with this prefix are represented by the same item.
+                // One item represents all keys with this prefix. Last is the greatest character, so the seek skips
+                // them.
                 lastCommonPrefix = commonPrefix;
                 cursor.Seek(commonPrefix + IndexNames.Last);
             }
@@ -117,7 +120,7 @@ public sealed record BucketListing(IReadOnlyList<ListedItem> Items, bool IsTrunc
         if (id == VersionRules.NullId && query.Kind == ListingKind.Versions)
         {
             // Clients call a version that was written without versioning "null". It is stored under an ordinary ID,
-            // which the latest version records.
+            // which is read here from the latest version. Without one, the empty ID restarts the listing at this key.
             string[] names = VersionRules.GetNames(key);
             id = await index.RunAsync(key, names, static entries => entries.GetLatest()?.NullId ?? "", token);
         }

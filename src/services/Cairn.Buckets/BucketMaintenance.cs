@@ -109,7 +109,7 @@ public sealed class BucketMaintenance(BucketStore store)
     }
 
     /// <summary>
-    /// Removes the data of a garbage entry, and then the entry. So an interrupted attempt is repeated.
+    /// Removes the data of a garbage entry. The entry is removed last, so that a later pass retries after a crash.
     /// </summary>
     /// <remarks>
     /// A pending entry covers an upload that has not been committed, so it must be claimed from its writer first.
@@ -129,7 +129,9 @@ public sealed class BucketMaintenance(BucketStore store)
 
         if (garbage.IsPending)
         {
-            // The writer may be slow rather than dead. Clearing the pending flag makes its commit fail.
+            // An upload records its data as pending garbage until it commits, and its writer may be slow rather than
+            // dead. Clearing the flag makes that commit fail. If the entry has changed since it was read, the data is
+            // left alone.
             IndexEntry claimedEntry = new() { Garbage = claimed };
             bool isClaimed = await TrySwapGarbageAsync(bucket, key, id, expected: garbage, claimedEntry, token);
             if (!isClaimed)
@@ -170,7 +172,7 @@ public sealed class BucketMaintenance(BucketStore store)
             catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
             {
                 // Either an earlier attempt has removed all parts and begun to remove the manifest, or the pool has
-                // been removed.
+                // been removed. Content with a manifest lists no blobs itself, so the loop below does nothing.
             }
         }
 
@@ -342,7 +344,8 @@ public sealed class BucketMaintenance(BucketStore store)
 
         if (ShardMap.GetObjectSize(shard) != weight)
         {
-            // A pool's quota and statistics ignore omaps, so the shard's object is made a sparse file of the same size.
+            // The entries are in an omap, which a pool's quota and statistics ignore. Setting the length of the shard's
+            // object to their size makes them count, without writing any data.
             ObjectOperation resize = new ObjectOperation().AssertExists().Truncate(weight);
             await map.TryAsync(shard.Id, resize, token).SkipIfFullAsync();
         }
@@ -354,6 +357,7 @@ public sealed class BucketMaintenance(BucketStore store)
         }
         else if (weight > store.Options.ShardWeight)
         {
+            // SplitAsync finds the shard by any of its keys, and Low is the first one.
             await map.Editor.SplitAsync(shard.Header.Low, token).SkipIfFullAsync();
         }
         else if (weight == 0 && shard.Id != ShardMap.RootId)
@@ -369,7 +373,8 @@ public sealed class BucketMaintenance(BucketStore store)
     /// </summary>
     private async Task PurgeAsync(Bucket bucket, long nowMs, CancellationToken token)
     {
-        // The bucket's creator may be slow rather than dead. Clearing the pending flag makes the creation fail.
+        // The bucket's creator may be slow rather than dead. Clearing the pending flag makes the creation fail. The
+        // claim itself fails if the orphan record no longer exists.
         OrphanRecord claimed = new() { Bucket = bucket.Record, IsPending = false };
         bool isClaimed = await TryReplaceOrphanAsync(bucket.Record.Id, claimed, token);
         if (!isClaimed)
@@ -379,6 +384,7 @@ public sealed class BucketMaintenance(BucketStore store)
 
         try
         {
+            // This aborts the open uploads, cleans up the remaining entries, and merges the shards that are empty.
             await TidyAsync(bucket, nowMs, isRemoved: true, token);
             bool isIndexRemoved = await bucket.Index.Map.Editor.TryRemoveRootAsync(token);
             if (!isIndexRemoved)
@@ -391,7 +397,7 @@ public sealed class BucketMaintenance(BucketStore store)
             // The index was never created, or an earlier attempt removed it.
         }
 
-        // The index no longer exists, so its orphan record is removed.
+        // The index no longer exists. Passing null removes its orphan record.
         await TryReplaceOrphanAsync(bucket.Record.Id, next: null, token);
     }
 

@@ -68,6 +68,7 @@ public readonly struct MultipartUploads(Bucket bucket)
         string suffix = GetSuffix(id, number);
         Invariant.Require(number is >= 1 and <= MaxParts, $"an upload of key '{key}' cannot have a part {number}");
 
+        // StoreAsync writes the data, reads these index entries, and then runs AddPart on them in one transaction.
         string partName = IndexNames.Format(Space.Part, key, suffix);
         string[] entryNames = [.. GetUploadNames(key, id), .. VersionRules.GetNames(key), partName];
         return bucket.StoreAsync(
@@ -329,6 +330,8 @@ public readonly struct MultipartUploads(Bucket bucket)
     private Task RemovePartsAsync(string key, string id, int[] numbers, bool removeUpload, CancellationToken token)
     {
         BucketStore store = bucket.Store;
+
+        // UpdateAsync reads the named entries, runs RemoveParts on them, and commits its changes atomically.
         var partNames = numbers.Select(number => IndexNames.Format(Space.Part, key, GetSuffix(id, number)));
         string[] entryNames = [.. GetUploadNames(key, id), .. partNames];
         return bucket.Index.ForCleanup.UpdateAsync(key, entryNames, RemoveParts, token);
@@ -345,7 +348,8 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             foreach (int number in numbers)
             {
-                // The data of a kept part now belongs to the object. That of any other part is garbage.
+                // The data of a kept part now belongs to the object, and that of any other goes to the garbage
+                // collector. In both cases the part's entry is then removed, by setting it to null.
                 string suffix = GetSuffix(id, number);
                 if (!ContainsPart(upload.KeptParts, number))
                 {
@@ -414,6 +418,8 @@ public readonly struct MultipartUploads(Bucket bucket)
             token
         );
 
+        // Both paths run this in their transaction. contentInEntry is either the list of parts or refers to the
+        // manifest.
         ObjectRecord AddObject(KeyTransaction entries, Content contentInEntry)
         {
             UploadRecord current = GetOpen(entries, uploadId);

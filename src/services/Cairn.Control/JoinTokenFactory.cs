@@ -31,7 +31,8 @@ internal static class JoinTokenFactory
         CairnConfig config = monitors.Config;
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
 
-        // The monitors store only the hash of the claim. The claim itself, with its secret, goes into the token.
+        // The claim, with its secret, goes into the token. The monitors store only a record with its hash. KeepOld
+        // keeps the entity's existing certificates valid, and Confirm allows revoking them even if they are in use.
         ByteString claim = CreateClaim(request);
         AuthCreateToken create = new()
         {

@@ -39,6 +39,8 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
     public async Task<T> AwaitWithQuorumWarningAsync<T>(Task<T> response)
     {
         using CancellationTokenSource responded = new();
+
+        // If this task prints a notice, it stores the reason in _reportedReason, which the catch filters read.
         Task notice = WarnIfNoQuorumAsync(responded.Token);
         try
         {
@@ -107,7 +109,8 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
                 await Task.Delay(NoticeDelay * (1 + unansweredProbes), monitors.Time, responded);
                 QuorumProbeResult probeResult = await ProbeWithRetryAsync(responded);
 
-                // The names are known once any monitor has responded.
+                // Any monitor's response includes the names of all, so this flag also shows that the probe was
+                // answered.
                 bool areNamesKnown = probeResult.Monitors.All(static m => m.Name.Length > 0);
                 unansweredProbes = areNamesKnown ? 0 : unansweredProbes + 1;
 
@@ -118,6 +121,7 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
                     continue;
                 }
 
+                // A notice without the names is not final, so the probing then continues.
                 NotifyUnlessRedundant(reason, areNamesKnown);
 
                 if (areNamesKnown)

@@ -76,7 +76,7 @@ public sealed class ServiceClient(CairnClientOptions options) : IAsyncDisposable
         CallOptions call = new(deadline: time.GetDeadline(ProbeTimeout), cancellationToken: cancellationToken);
         Task<ClockReading>[] probes = [.. _monitors.Clients.Select(ReadClockAsync)];
 
-        // SuppressThrowing is allowed only for a Task without a result.
+        // This waits for all probes and ignores failures. SuppressThrowing requires the type Task, without a result.
         Task allProbes = Task.WhenAll(probes);
         await allProbes.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
@@ -89,6 +89,7 @@ public sealed class ServiceClient(CairnClientOptions options) : IAsyncDisposable
             return [];
         }
 
+        // Each reading is advanced by the time that has passed since it was received.
         return [.. readings.Select(reading => reading.GetPresentTime(time))];
 
         async Task<ClockReading> ReadClockAsync(MonitorService.MonitorServiceClient monitor)

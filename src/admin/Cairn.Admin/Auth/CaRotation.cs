@@ -37,8 +37,9 @@ internal static class CaRotation
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
 
     /// <summary>
-    /// Performs the next step of replacing the cluster's certificate authority (CA). Each step stores a new list of
-    /// trusted CAs in the monitors, and notifies the user of what to do before the following step.
+    /// Performs the next of three steps that replace the cluster's certificate authority (CA): trust a new CA, issue
+    /// certificates from it, and stop trusting the old one. Each step stores a new list of trusted CAs in the monitors,
+    /// and notifies the user of what to do before the following step.
     /// </summary>
     /// <param name="abort">Whether to undo the latest step instead.</param>
     /// <param name="confirm">
@@ -52,6 +53,8 @@ internal static class CaRotation
     )
     {
         monitors.ThrowIfActingForUser("use the CA key");
+
+        // The cluster map keeps the trusted CAs together with the certificate revocations.
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
         TrustedCaList existing = map.Revocations.TrustedCas ?? new TrustedCaList();
         Step step = abort
@@ -85,7 +88,8 @@ internal static class CaRotation
             Confirm = confirm,
         };
 
-        // The first step introduces a CA that is not trusted yet, so the current CA must sign the new list.
+        // Only a rotation in progress has a next or previous CA. Its first step introduces a CA that is not trusted
+        // yet, so the current CA must sign the new list. Later steps use only CAs that are already trusted.
         bool startsRotation = existing.Next.IsEmpty && existing.Previous.IsEmpty;
         if (startsRotation)
         {
@@ -141,7 +145,8 @@ internal static class CaRotation
     }
 
     /// <summary>
-    /// Determines from the trusted CAs which step of the rotation was the latest, and prepares to undo it.
+    /// Prepares to undo the latest step of a CA rotation. Step 1 adds the new CA as <c>Next</c>, and step 2 makes it
+    /// <c>Current</c> and keeps the old CA as <c>Previous</c>.
     /// </summary>
     /// <param name="skipDaemonCheck">
     /// Whether to proceed without waiting until every daemon is ready for the step.
@@ -154,10 +159,10 @@ internal static class CaRotation
         CancellationToken cancellationToken
     )
     {
-        // Step 1 has added a next CA, and is undone by removing that CA.
+        // Step 1 is undone by removing the next CA. The current CA is still the one from before the rotation.
         if (!existing.Next.IsEmpty)
         {
-            // If step 2 was undone, some daemons may still have a certificate from the CA that is being removed.
+            // If an earlier abort has undone step 2, daemons may still have a certificate from the CA being removed.
             TrustedCaList wanted = existing.NextHasIssued
                 ? await KeepOnlyCurrentCaAsync(monitors, map, existing, skipDaemonCheck, cancellationToken)
                 : new TrustedCaList { Current = existing.Current };
@@ -195,7 +200,10 @@ internal static class CaRotation
         );
     }
 
-    /// <summary>Prepares step 1 by creating the new CA.</summary>
+    /// <summary>
+    /// Prepares step 1 of replacing the certificate authority (CA). It creates the new CA, appends its key to ca.key,
+    /// and lists it as trusted while the current CA continues to issue certificates.
+    /// </summary>
     private static Step AddNextCa(MonitorConnection monitors, TrustedCaList existing)
     {
         X509Certificate2 current = monitors.Identity.TrustedCas.Current;
@@ -257,12 +265,10 @@ internal static class CaRotation
     }
 
     /// <summary>
-    /// Waits until this client and every daemon have a certificate from the current CA, and returns a list that trusts
-    /// no other CA.
+    /// Prepares to end the rotation of the certificate authority (CA). It waits until this client and every daemon have
+    /// a certificate from the current CA, and returns a list that trusts no other CA.
     /// </summary>
-    /// <param name="skipDaemonCheck">
-    /// Whether to proceed without waiting until every daemon is ready for the step.
-    /// </param>
+    /// <param name="skipDaemonCheck">Whether to proceed without waiting for the daemons' certificates.</param>
     private static async Task<TrustedCaList> KeepOnlyCurrentCaAsync(
         MonitorConnection monitors,
         OsdMap map,
@@ -279,6 +285,7 @@ internal static class CaRotation
         TrustedCaList wanted = new() { Current = existing.Current };
         if (!skipDaemonCheck)
         {
+            // Each daemon must accept a certificate from the issuer, and present one that the new list trusts.
             await WaitForDaemonsReadyAsync(
                 monitors,
                 map,
@@ -311,7 +318,8 @@ internal static class CaRotation
         OsdId[] osds = [.. map.GetOsdIds().Where(o => map.GetOsd(o) is { Destroyed: false })];
         ThrowIfAnyIsDown(map, osds);
 
-        // Readiness is tested by connecting to each daemon with a temporary certificate from the issuer.
+        // One connection tests both directions: the test identity presents a temporary certificate from the issuer, and
+        // accepts the daemon's certificate only if it is from one of the trusted CAs.
         using X509Certificate2 authority = X509CertificateLoader.LoadCertificate(issuer.Span);
         using ClusterCa ca = ClusterCa.Open(monitors.Config.TlsDirectory, authority);
         using EntityIdentity testIdentity = ca.CreateEphemeralIdentity(
@@ -398,7 +406,8 @@ internal static class CaRotation
     /// daemon that does not report their version is judged by the connection alone.
     /// </summary>
     /// <param name="version">
-    /// The version of the trusted CAs. A daemon that lacks it may be about to switch to the wrong CA.
+    /// The version of the list of trusted certificate authorities (CAs) that the daemon must have. With an older list,
+    /// it may still replace its certificate with one from a CA that is being retired.
     /// </param>
     private static async Task<bool> IsReadyAsync(
         Daemon daemon,

@@ -40,6 +40,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             return new IssuedCertificate($"{request.Entity}", outputDirectory, RevokedPrevious: false, IsNew: false);
         }
 
+        // Offline issuance never falls back to the monitors: TryIssueLocallyAsync throws if the CA key is missing.
         if (options.Offline)
         {
             monitors.ThrowIfActingForUser("use the CA key");
@@ -185,12 +186,14 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             Directory.CreateDirectory(directory);
             string path = Path.Combine(directory, $"{request.Entity}.lock");
 
-            // OpenOrCreate would create the target of a symbolic link that the directory's owner has put there.
+            // The directory's owner may have put a symbolic link at this path. OpenOrCreate would create the link's
+            // target, whereas Open creates nothing, and CreateNew fails on a link.
             if (File.Exists(path))
             {
                 return OpenLockFile(path, FileMode.Open, FileAccess.Read);
             }
 
+            // The file is opened without sharing in both cases, which is what locks it.
             return OpenLockFile(path, FileMode.CreateNew, FileAccess.Write);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -225,8 +228,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         using ECDsa key = ClusterCa.GenerateKey();
         LocalSigner signer = new(ca, key, request, monitors.Time);
 
-        // A certificate has a generation number, by which the monitors recognize it as revoked. They assign the new
-        // certificate's generation. Offline, that of the old certificate is reused.
+        // A certificate has a generation number, by which the monitors recognize it as revoked. They normally assign
+        // it, and the old certificate's is the fallback for when they are not asked or are unavailable. Either
+        // directory may hold an old certificate, and the higher generation is less likely to be revoked.
         uint oldGeneration = Math.Max(
             ReadGeneration(options.TlsDirectory, request.Entity),
             ReadGeneration(outputDirectory, request.Entity)
@@ -241,8 +245,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     }
 
     /// <summary>
-    /// Stores a certificate with the generation that the monitors assign. If they are unavailable and nothing has to be
-    /// revoked, the generation is estimated instead.
+    /// Stores a certificate with a generation (the number by which revoked certificates are recognized) that the
+    /// monitors assign. If they are unavailable and the old certificates are kept rather than revoked, the generation
+    /// is estimated instead.
     /// </summary>
     /// <returns>Null if the cluster now uses another CA.</returns>
     private async Task<IssuedCertificate?> TryIssueOnlineAsync(
@@ -293,6 +298,8 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             return CreateResult(outputDirectory, revokedPrevious: false);
         }
 
+        // Revoking assigns a new generation, the number by which revoked certificates are recognized. The callback
+        // revokes and signs the key again with that number, and RevokePreviousAsync stores the result.
         await RevokePreviousAsync(outputDirectory, signer.Key, () =>
             RevokeAndSignAsync(adminConnection, signer, cancellationToken)
         );

@@ -92,8 +92,9 @@ internal static class JoinTokens
     }
 
     /// <summary>
-    /// Exchanges each claim of a token for a certificate, and writes the keys, certificates and ca.crt to the
-    /// directory. A token has a claim for its own entity and, if that is a host, one for each daemon that needs a key.
+    /// Exchanges each claim (a secret that is good for one certificate) of a join token, and writes the keys,
+    /// certificates and ca.crt to the directory. A token has a claim for its own entity and, if that is a host, one for
+    /// each daemon that needs a key.
     /// </summary>
     /// <returns>The entities that have new keys. The token's own is the last.</returns>
     private static async Task<List<EntityName>> RedeemAsync(
@@ -116,20 +117,23 @@ internal static class JoinTokens
             }
             catch (MonitorException e) when (e.Code == ErrorCode.InUse)
             {
-                // The daemon is running again, so it was only restarting and has not lost its key.
+                // The monitors refuse to replace the key of a running daemon, which evidently still has its key.
             }
         }
 
         EntityName owner = await RedeemClaimAsync(token, token.Claim, directory, time, cancellationToken);
         redeemed.Add(owner);
 
-        // The new keys were saved as pending files, so that the whole command can be repeated after an interruption.
+        // RedeemClaimAsync has saved each key in a pending file for a retry, which is no longer needed.
         DeletePendingKeys(token, directory);
 
         return redeemed;
     }
 
-    /// <summary>Obtains a certificate for one claim, writes it with its key, and returns the claim's entity.</summary>
+    /// <summary>
+    /// Exchanges one claim (a secret in the join token that is good for one certificate), writes the certificate with
+    /// its key, and returns the claim's entity.
+    /// </summary>
     private static async Task<EntityName> RedeemClaimAsync(
         Token token,
         ByteString claim,
@@ -140,6 +144,9 @@ internal static class JoinTokens
     {
         using ECDsa key = ClusterCa.GenerateKey();
         EntityName entity = GetEntity(claim);
+
+        // The monitors accept a claim again only for the same key. So this saves the new key for a retry, or overwrites
+        // it in place with the key that an interrupted attempt has saved.
         await RestoreOrSavePendingKeyAsync(key, GetPendingKeyPath(directory, entity), cancellationToken);
 
         (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(

@@ -190,6 +190,8 @@ public sealed class HostAdmin
     )
     {
         SelectedOsds osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
+
+        // Maintenance selects maintenance mode rather than the noout flag, and Release selects whether it is cleared.
         OsdMaintenance maintenance = new()
         {
             Osds = { osds.Ids },
@@ -204,6 +206,7 @@ public sealed class HostAdmin
         {
             try
             {
+                // Bind makes the command conditional on the IDs still referring to the OSDs that were selected.
                 return await _monitors.ApplyAsync(osds.Bind(new() { OsdMaintenance = maintenance }), cancellationToken);
             }
             catch (AdminException e)

@@ -51,7 +51,8 @@ internal static class HostEnrollment
                     cancellationToken
                 );
 
-                // The enrollment is listed at once, so that its token is withdrawn if adding the claims fails.
+                // The claims let the token also obtain certificates for the host's daemons. The enrollment is listed
+                // first, so that its token is withdrawn if adding them fails.
                 enrollments.Add(enrollment);
                 await AddDaemonClaimsAsync(monitors, enrollment, options.Lifetime, cancellationToken);
             }
@@ -60,6 +61,7 @@ internal static class HostEnrollment
         }
         catch (AdminException e) when (IsDefiniteFailure(e))
         {
+            // After other failures, such as a timeout, access may have been granted, so the tokens are kept then.
             await WithdrawTokensAsync(monitors, enrollments, cancellationToken);
             throw;
         }
@@ -168,7 +170,7 @@ internal static class HostEnrollment
         Token hostToken = enrollment.Token;
         foreach (EntityName daemon in enrollment.Daemons)
         {
-            // The claim comes from a token for the daemon, which is valid only as long as its parent exists.
+            // The daemon's token is created only for its claim, which is valid only while the host's token exists.
             Token daemonToken = await JoinTokenFactory.CreateAsync(
                 monitors,
                 CreateDaemonRequest(daemon),
@@ -252,6 +254,7 @@ internal static class HostEnrollment
     /// </summary>
     private static void ThrowIfMonitorHasOtherName(OsdMap map, string host)
     {
+        // This check only looks for a monitor with another name, so one named after the host is acceptable.
         bool hasMonitorNamedAfterHost = map.Monitors.FindMember(host) is not null;
         if (hasMonitorNamedAfterHost)
         {
@@ -267,7 +270,7 @@ internal static class HostEnrollment
 
         string monitorName = monitorsOnHost[0];
 
-        // A monitor that has the name of a host with OSDs belongs to that host.
+        // Monitors are normally named after their hosts. If a host with OSDs has this name, the monitor is that host's.
         bool isNamedAfterOtherHost = GetOsdsOnHost(map, monitorName).Any();
         if (isNamedAfterOtherHost)
         {

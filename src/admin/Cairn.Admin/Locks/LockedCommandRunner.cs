@@ -35,6 +35,7 @@ public static class LockedCommandRunner
         );
         if (command.Count == 0)
         {
+            // This returns normally only if the caller cancels, and throws LockLostException if the lock is lost.
             await WaitUntilCanceledAsync(lostOrCanceled.Token, cancellationToken).ConfigureAwait(false);
             return 0;
         }
@@ -48,7 +49,7 @@ public static class LockedCommandRunner
             return process.ExitCode;
         }
 
-        // The lock was lost or the caller canceled, so the program must not continue.
+        // The program must not continue. It gets time to exit by itself only as long as the lock is still held.
         await StopAsync(process, held.Lost).ConfigureAwait(false);
         if (cancellationToken.IsCancellationRequested)
         {
@@ -132,6 +133,8 @@ public static class LockedCommandRunner
             start.Environment["CAIRN_FENCING_TOKEN"] = fencingToken.ToString();
             Process process = Process.Start(start)!;
             started.SetResult(process);
+
+            // Ending this thread would kill the program, so it waits for the task that StartAsync completes on exit.
             exited.WaitForResult();
         }
         catch (Win32Exception e)

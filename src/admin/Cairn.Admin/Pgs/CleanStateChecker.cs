@@ -71,7 +71,8 @@ internal static class CleanStateChecker
             return "last reported an acting set that differs from its current up set";
         }
 
-        // A PG that was split from another stays on that parent's OSDs until the pool's pgp_num exceeds its number.
+        // A PG that was split from another stays on that parent's OSDs until pgp_num (the number of PGs that the pool
+        // places separately) exceeds its number. NoPgChange freezes pgp_num, so the PG is then not about to move.
         bool isPlacedWithParent = pg.Seed >= pool.PgpNum;
         bool mayRaisePgpNum = !pool.Flags.HasFlag(PoolFlags.NoPgChange);
         if (isPlacedWithParent && mayRaisePgpNum)

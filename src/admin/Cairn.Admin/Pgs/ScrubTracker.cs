@@ -122,7 +122,7 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         CancellationToken cancellationToken
     )
     {
-        // A repeated request carries the time of the first, by which the primary recognizes it as a duplicate.
+        // The first request carries 0. A repeat carries the time of the first, so that the primary recognizes it.
         long firstRequestedUnixMs = GetFirstRequestedUnixMs(pg);
         bool isRepeat = firstRequestedUnixMs > 0;
         ScrubPgRequest request = new()
@@ -142,7 +142,7 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
                 cancellationToken: cancellationToken
             );
 
-            // The time of the first request is kept, because a scrub that it started may finish at any moment.
+            // A repeat keeps the first request's time, so that a scrub started by that request still counts.
             long requestedUnixMs = isRepeat ? firstRequestedUnixMs : reply.RequestedUnixMs;
             RecordAcceptedRequest(pg, requestedUnixMs);
         }
@@ -152,6 +152,7 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         }
         catch (RpcException e)
         {
+            // Any other RPC error reaches the caller. The next clause does not catch what is thrown here.
             cancellationToken.ThrowIfCancellationRequested();
             throw AdminException.From(e);
         }

@@ -44,7 +44,8 @@ public sealed class S3Admin
     internal S3Admin(MonitorConnection monitors) => _monitors = monitors;
 
     /// <summary>
-    /// Creates the pools, the catalog, the gateways' client and its certificate for this host, unless they exist.
+    /// Creates whatever the S3 gateways need and do not have yet: the pools, the bucket catalog, the identity that they
+    /// all authenticate as (the gateway client), and its certificate for this host.
     /// </summary>
     /// <param name="dataPool">
     /// An existing pool, which can be erasure-coded, for the data of buckets that are created from now on.

@@ -41,7 +41,8 @@ internal sealed class EventDeduplicator
             return false;
         }
 
-        // Only the events since the newest epoch are remembered individually. Older ones are recognized by their epoch.
+        // WasShown recognizes older events by their epoch or time alone. The set decides only when those are equal, so
+        // it holds every event since the newest epoch began, including those without an epoch.
         if (clusterEvent.Epoch > _shownEpoch)
         {
             _shownInNewestEpoch.Clear();

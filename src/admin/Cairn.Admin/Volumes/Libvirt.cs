@@ -235,10 +235,11 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
     }
 
     /// <summary>
-    /// Attaches the volumes of a virtual machine that is about to start on this host, or to migrate to it.
+    /// Attaches the volumes of a virtual machine that is about to start on this host, or to migrate to it. This runs in
+    /// a libvirt hook, which supplies the machine's XML description as <paramref name="domain"/>.
     /// </summary>
     /// <param name="announcement">
-    /// The file that exists if a migration of the machine has been announced. It is deleted.
+    /// The path of a file that exists if a migration of the machine has been announced. The file is deleted.
     /// </param>
     private async Task AttachDisksAsync(
         string name,
@@ -255,7 +256,8 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
 
         bool isIncoming = ConsumeAnnouncement(announcement);
 
-        // The machine is not running, so any volumes that are attached for it are left from a release that failed.
+        // The machine is not running, so any volumes that are attached for it are left from a release that failed. With
+        // hasVolumes, the release starts the attachment service if necessary, and does not ignore errors.
         await ReleaseAsync(name, hasVolumes: true, cancellationToken);
 
         // If this hook call fails, libvirt releases the volumes that have been attached so far.

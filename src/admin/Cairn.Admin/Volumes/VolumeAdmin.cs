@@ -454,6 +454,7 @@ public sealed class VolumeAdmin
         long neededBytes = await GetBytesToMoveAsync(origin, source, cancellationToken);
         ThrowIfTooLarge(from, to, neededBytes, availableBytes);
 
+        // A quota is enforced from the OSDs' periodic usage reports, so QuotaDelay allows time for the next report.
         VolumeMoveOptions options = new()
         {
             NewName = to.Name,
@@ -519,6 +520,7 @@ public sealed class VolumeAdmin
         Pool? pool = map.FindPool(name);
         if (pool is not null)
         {
+            // The barrier PGs are simply all placement groups (PGs) of the pool.
             IEnumerable<PgId> poolPgs = TakeoverProtocol.GetBarrierPgs(map, pool.Id);
             int unavailablePgs = poolPgs.Count(pg => IsUnavailable(map.MapPg(pg), pool));
             if (unavailablePgs > 0)

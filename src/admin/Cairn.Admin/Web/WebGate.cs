@@ -185,8 +185,8 @@ public sealed class WebGate
         TimeProvider time = _identity.Time;
         lock (_redeemed)
         {
-            // A link is remembered for twice its lifetime, because another request with the same link may have been
-            // waiting for a map.
+            // A link is remembered for twice its lifetime. RedeemAsync may wait for a cluster map after checking the
+            // expiry, so a second request with the same link can arrive here after the link has expired.
             _redeemed.RemoveAll(used => time.GetElapsedTime(used.Timestamp) > 2 * LinkLifetime);
 
             if (_redeemed.Exists(used => used.Token.Nonce == link.Nonce))

@@ -243,6 +243,8 @@ internal static class BenchCommands
         // The help text lists the options in this order. Those that this benchmark does not offer are null.
         Parameter?[] all = [size, opSize, inFlight, threads, duration, warmUp, objects, pattern, namespaces, name];
         Parameter[] offered = [.. all.OfType<Parameter>()];
+
+        // Combine makes one parameter of the offered options. The callback builds its value from the command line.
         return Combine(offered, cli => new BenchOptions
         {
             Name = name.Get(cli) ?? "",

@@ -212,7 +212,8 @@ internal static class AttachCommands
         );
 
     /// <summary>
-    /// Creates the flags that are passed on to `cairn-nbd`. Their value is the names of those that are set.
+    /// Declares the flags that are passed on to <c>cairn-nbd</c>, as one parameter. That parameter yields the names of
+    /// the flags that the user has set, such as "--tls".
     /// </summary>
     private static Parameter<IEnumerable<string>> ServerFlags()
     {

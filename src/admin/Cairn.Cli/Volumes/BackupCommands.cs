@@ -552,8 +552,8 @@ internal static class BackupCommands
     }
 
     /// <summary>
-    /// Formats the plan for adopting existing backups: those that are kept, the data that is deleted, and how to
-    /// confirm the plan.
+    /// Formats the plan for an adoption, which declares a list of backups complete and deletes the data of their
+    /// volumes that none of them needs. The plan shows those backups, what is deleted, and how to confirm it.
     /// </summary>
     private static IEnumerable<string> FormatAdoption(BackupAdoption adoption)
     {
@@ -566,6 +566,7 @@ internal static class BackupCommands
             $"the records of backup {id} are missing, so it will be removed with its data"
         );
 
+        // A chain is the ID prefix of one volume's backups. Its data is kept only if a listed backup uses it.
         IEnumerable<string> emptyChainWarnings = FindChainsWithoutBackups(adoption)
             .Select(static chain => $"no backup's ID starts with {chain}, so all of data/{chain} will be deleted");
 

@@ -229,13 +229,14 @@ internal static class SnapshotCommands
         VolumeSnapshot? undo
     )
     {
-        // The volume may have been renamed during the restore, so its name is not taken from the command line.
+        // The volume may have been renamed during the restore. The target was looked up before that, so the name is
+        // taken from the undo snapshot that the restore has returned, or else is read again.
         VolumeInfo restored = undo?.Volume ?? await pool.GetAsync(target.Volume, cli.Token);
         RestoreResultView result = RestoreResultView.From(restored, target, undo);
 
         string created = FormatTimestamp(result.CreatedUnixMs);
         string message = $"restored volume {result.Volume} to snapshot {result.Snapshot} ({created})";
-        // Restoring the same snapshot again would undo nothing.
+        // If the undo snapshot is the target itself, restoring it again would undo nothing.
         bool canUndo = undo is not null && undo.Id != target.Id;
         if (canUndo)
         {

@@ -125,7 +125,8 @@ internal sealed class ObjectLock : IObjectLock
                 Lease lease = await LeaseClient.AcquireAsync(pool, name, request, cancellationToken).NoContext();
                 held = new ObjectLock(pool, name, lease, expiresLocally);
 
-                // A slow request has used up much of the lease, so the lock is renewed before the caller gets it.
+                // A slow request has used up much of the lease, so the lock is renewed before the caller gets it. Each
+                // renewal restarts the lease from its own request, and is repeated if it was slow too.
                 while (held.IsRenewalOverdue(submittedAt))
                 {
                     submittedAt = pool.Time.GetTimestamp();

@@ -168,6 +168,7 @@ internal sealed class ObjectWatch : IObjectWatch
                 return false;
             }
 
+            // The flag records that the last queued event is WatchEvent.Missed, so an empty queue clears it.
             bool hasEvent = _events.TryDequeue(out next);
             if (_events.Count == 0)
             {
@@ -467,6 +468,7 @@ internal sealed class ObjectWatch : IObjectWatch
                 long submittedAt = _pool.Time.GetTimestamp();
                 Lease lease = await LeaseClient.AcquireAsync(_pool, _name, lost.Lease, _stop.Token).NoContext();
 
+                // SwitchToLease also queues the Missed event.
                 bool hasEndedMeanwhile = SwitchToLease(lease, submittedAt);
                 SendPollIfNeeded();
                 WakeEnumerator();
@@ -486,6 +488,7 @@ internal sealed class ObjectWatch : IObjectWatch
             }
             catch (Exception e)
             {
+                // This sets _isEnded, which ends the loop.
                 End(e);
             }
         }

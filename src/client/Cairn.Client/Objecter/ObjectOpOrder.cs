@@ -84,6 +84,8 @@ internal sealed class ObjectOpOrder
                 return earlier.Sequence;
             }
 
+            // A read that has a predecessor shares it with later operations, so that the PG drops them along with the
+            // read. A notification does not, because it may wait longer than the PG remembers the predecessor.
             if (PassesOnPredecessor(earlier))
             {
                 return earlier.Predecessor;

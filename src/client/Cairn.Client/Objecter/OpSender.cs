@@ -104,12 +104,15 @@ internal sealed class OpSender(ulong clientId, InFlightOpTable ops, SessionTable
         // A deferred operation is only queued on the connection, which the batcher flushes later.
         bool isDeferred = batcher.TryDefer(op);
 
+        // The predecessor is the earlier write to the same object that this operation must not overtake.
         op.Predecessor = ops.FindPredecessor(op);
         if (op.IsWrite)
         {
+            // A copy is one transmission of the write. This records that an OSD may execute it from now on.
             op.BeginCopy(op.Target!.Position);
         }
 
+        // The frame refers to the caller's buffers, which stay borrowed until the connection disposes borrowedBuffers.
         OsdOpFrame frame = CreateFrame(op);
         IDisposable borrowedBuffers = op.BorrowBuffers();
         if (isDeferred)

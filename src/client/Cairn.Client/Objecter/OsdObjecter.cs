@@ -286,8 +286,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
                 return;
             }
 
-            // An OSD with a newer map may have executed a write, and then dropped it because that map ended the PG's
-            // interval. Any other OSD rejects only what it has not executed.
+            // Epoch is the OSD's map, and OpEpoch the one that this attempt (copy) was sent with. An OSD with a newer
+            // map may have executed a write, and then dropped it because that map ended the PG's interval (for example,
+            // by changing its OSDs). Any other OSD rejects only what it has not executed.
             bool osdHasNewerMap = rejected.Epoch > rejected.OpEpoch;
             if (!osdHasNewerMap)
             {
@@ -513,7 +514,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     }
 
     /// <summary>Takes the lock, and sends a new operation, or queues it if too many are in flight.</summary>
-    /// <returns>False if its pool was found not to exist, in which case the caller fails the operation.</returns>
+    /// <returns>
+    /// True if it was sent or queued. False if its pool was found not to exist, in which case the caller fails it.
+    /// </returns>
     private bool SendOrQueue(PendingOp op)
     {
         // Between Begin and End, writes to sockets are postponed, so that they do not happen under the lock. On an

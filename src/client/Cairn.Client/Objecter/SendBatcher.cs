@@ -27,12 +27,13 @@ internal sealed class SendBatcher(Lock gate, IClientEnvironment environment, InF
     /// <param name="isDue">Whether the batch has waited for a millisecond, and must be sent now.</param>
     public bool TrySend(bool isDue)
     {
-        // Within this scope, the writes to the sockets are postponed until the lock has been released.
+        // Between Begin and End, this thread's socket writes are postponed, so that they do not happen under the lock.
         LoopIteration.Begin();
         try
         {
             lock (gate)
             {
+                // A batch of small writes may wait while it has room and other small writes are in flight.
                 if (!isDue && ShouldWaitForMoreWrites())
                 {
                     return false;

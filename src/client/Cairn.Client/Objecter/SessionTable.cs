@@ -96,8 +96,8 @@ internal sealed class SessionTable(OsdObjecter objecter, IClientEnvironment envi
             }
             catch (HandshakeException e) when (e.Reason is HandshakeFailure.WrongMode or HandshakeFailure.WrongVersion)
             {
-                // The mismatch persists until one side is restarted with different settings. Operations on volumes
-                // wait for that, and all others fail.
+                // The mismatch persists until one side is restarted with different settings. OnUnreachable fails all
+                // operations except those on volumes, and connecting is retried only if any of those remain.
                 bool hasRemainingOps = objecter.OnUnreachable(session, OpStatus.NotSupported, e, keepVolumeOps: true);
                 if (!hasRemainingOps)
                 {

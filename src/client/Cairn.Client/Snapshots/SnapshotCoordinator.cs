@@ -52,7 +52,8 @@ internal sealed class SnapshotCoordinator(
             ulong id;
             bool isConsistent;
 
-            // The PGs need not be paused if only one process can write the namespaces. A retry does not rely on that.
+            // Clients learn of a snapshot at different times, so the placement groups (PGs) are paused while it is
+            // taken. That is unnecessary if only one process can write the namespaces, but a retry always pauses.
             bool needsPause = attempt > 0 || SnapshotBarrier.NeedsPause(startMap, _ids);
             if (needsPause)
             {
@@ -71,6 +72,7 @@ internal sealed class SnapshotCoordinator(
                 return GetSnapshot(id);
             }
 
+            // If the PGs did not pause in time, the ID has the value NoSnapshot.
             await RemoveSnapshotIfCreatedAsync(id, cancellationToken).NoContext();
         }
 
@@ -111,12 +113,14 @@ internal sealed class SnapshotCoordinator(
         try
         {
             bool[] stayedPaused = await pauses.WhenAllResumed().WaitAsync(cancellationToken).NoContext();
+
+            // A PG that a split has created since startMap was never paused, so the PG counts are compared too.
             bool isConsistent = id != NoSnapshot && WereAllPgsPaused(stayedPaused, startMap);
             return (id, isConsistent);
         }
         catch (CairnException)
         {
-            // A PG has failed to pause or to resume, so the snapshot may be inconsistent.
+            // A PG has failed to pause or to resume. The caller gets no ID, so the doubtful snapshot is removed here.
             await RemoveSnapshotIfCreatedAsync(id, cancellationToken).NoContext();
             throw;
         }
@@ -171,14 +175,14 @@ internal sealed class SnapshotCoordinator(
         await mayResume.NoContext();
         try
         {
-            // The request carries the snapshot's epoch, so that the PG has that map before any client continues. It is
-            // sent even if the caller has canceled, because other clients are waiting.
+            // Every request carries this client's map epoch, which by now includes the snapshot, so the PG has that map
+            // before any client continues. It is sent even if the caller has canceled, because others are waiting.
             await SubmitToPgAsync(pool, pg, new ResumeOp(names, pauseVersion), CancellationToken.None).NoContext();
             return true;
         }
         catch (ObjectNotFoundException)
         {
-            // The PG no longer has this pause.
+            // The PG replies "not found" if it no longer has this pause, for example because the pause has expired.
             return false;
         }
     }

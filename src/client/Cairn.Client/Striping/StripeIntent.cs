@@ -122,10 +122,11 @@ internal sealed class StripeIntent
         }
         catch (NoSpaceException)
         {
+            // An intent without a record has no lock, by which the full pool is recognized below.
             intent = new StripeIntent(pool, name, layout.Generation, recordLock: null);
         }
 
-        // The intent covers all stripe units after the first.
+        // This makes EndAsync remove the stripe units after the first, unless the layout still refers to them by then.
         int lastUnit = layout.ExtraUnitCount;
         intent.ScheduleUnitCleanup(lastUnit);
 
@@ -135,6 +136,8 @@ internal sealed class StripeIntent
             await intent
                 .RemoveUnitsAsync(lastKept: 0, lastUnit, stopAtGap: false, onProgress: null, cancellationToken)
                 .NoContext();
+
+            // The units have been removed, so nothing is left for EndAsync.
             intent.CancelUnitCleanup();
         }
 
@@ -150,14 +153,15 @@ internal sealed class StripeIntent
         CancellationToken cancellationToken
     )
     {
-        // The namespace and name of the record lead back to those of the striped object.
+        // Records are kept in a namespace derived from the striped object's, and their names include the object's.
         PoolContext objectPool = pool.WithNamespace(StripeNamespace.FindIntentParent(record.Namespace)!);
         if (!TryParseRecordName(record.Name, out string? name, out ulong generation))
         {
             return false;
         }
 
-        // A living writer keeps renewing its lock on the record.
+        // A living writer keeps renewing its lock on the record, so getting the lock shows that the writer has stopped.
+        // Only the OSD, and not the local clock, decides when this lock is lost.
         PoolContext records = GetIntents(objectPool);
         ObjectLock? held = await ObjectLock
             .TryAcquireAsync(records, record.Name, RecordLockOptions, expiresLocally: false, cancellationToken)
@@ -198,7 +202,8 @@ internal sealed class StripeIntent
         List<StripeIntent> lockedIntents = intents.FindAll(static intent => intent.HasLock);
         if (lockedIntents.Count > 0)
         {
-            // The deadline is half a lease from now. The locks are then renewed for a whole lease, so they outlast it.
+            // The deadline is a time on the OSD's clock, encoded as a version. It is half a lease from now, and the
+            // locks are then renewed for a whole lease, so they cannot expire before it.
             Eversion deadline = await GetCommitDeadlineAsync(pool, name, cancellationToken).NoContext();
             steps.Add(new AssertBeforeOp(deadline));
             foreach (StripeIntent intent in lockedIntents)
@@ -295,7 +300,8 @@ internal sealed class StripeIntent
 
             if (!IsUnitCleanupScheduled)
             {
-                // Removing the record is enough, unless it stems from an earlier writer, which may have left units.
+                // This writer has left no units to remove. So removing the record is enough, unless it took the record
+                // over from an earlier writer, whose units the full cleanup below must find.
                 bool wasOwnRecord = await TryRemoveOwnRecordAsync(limit.Token).NoContext();
                 if (wasOwnRecord)
                 {
@@ -303,6 +309,7 @@ internal sealed class StripeIntent
                 }
             }
 
+            // Each round of removals restarts the timeout, until the caller cancels. The timeout then ends the cleanup.
             Action extendLimit = () => ExtendUnlessCanceled(limit, cancellationToken);
             await RemoveUnreferencedDataAndRecordAsync(onProgress: extendLimit, limit.Token).NoContext();
         }
@@ -350,8 +357,8 @@ internal sealed class StripeIntent
     /// backward, so that an interruption leaves no large gap.
     /// </summary>
     /// <param name="stopAtGap">
-    /// Whether to stop after <see cref="ProbeWindow"/> missing units in a row. A last unit that was found by probing
-    /// may be a stray one, far beyond the rest.
+    /// Whether to stop after <see cref="ProbeWindow"/> missing units in a row. This avoids walking through a huge empty
+    /// range when the last unit, found by a search, is a stray one far beyond the rest.
     /// </param>
     private async Task RemoveUnitsAsync(
         int lastKept,
@@ -621,7 +628,7 @@ internal sealed class StripeIntent
     /// </summary>
     /// <remarks>
     /// After each window that contains a stripe unit, the search skips about twice as far ahead. It ends when the
-    /// window directly after the last unit found is empty.
+    /// window directly after the last unit found is empty, so it crosses any gap shorter than <c>ProbeWindow</c>.
     /// </remarks>
     private async Task<int> FindLastUnitAsync(int lastKnown, CancellationToken cancellationToken)
     {

@@ -31,6 +31,8 @@ internal sealed class StripeUnitReader(Stream source)
         // Request one byte more than expected: if the buffer is not filled, the stream has ended.
         long requested = source.CanSeek ? RemainingBytes + 1 : FullUnitBytes;
         byte[] buffer = ArrayPool<byte>.Shared.Rent((int)Math.Clamp(requested, 1, FullUnitBytes));
+
+        // The pool may return a larger buffer than requested. All of it is used, up to one stripe unit.
         int capacity = Math.Min(buffer.Length, FullUnitBytes);
         int length = await FillAsync(buffer.AsMemory(0, capacity), cancellationToken).NoContext();
 

@@ -141,7 +141,8 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         int objectSize = before.Layout?.ObjectSize ?? StripedObject.ObjectSize;
         StripeLayout newLayout = new(GetNewSize(before), objectSize, intent.Generation);
 
-        // Another writer has shrunk the plain object, so the result fits in one unit and needs no striping after all.
+        // RunAsync chose striping before it had the lock. If another writer has since shrunk the unstriped (plain)
+        // object so that the result fits in one unit, the edit starts again without striping.
         bool staysPlain = !before.IsStriped && newLayout.Size <= newLayout.ObjectSize;
         if (staysPlain)
         {
@@ -151,7 +152,8 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
         RequireIntactFirstUnit(before, newLayout);
         RequireGrowthWithinLimit(before, newLayout);
 
-        // From here on, a failure may leave unreferenced stripe units.
+        // From here on, a failure may leave unreferenced stripe units. The old count is only a starting point, because
+        // the cleanup also searches for units beyond it.
         intent.ScheduleUnitCleanup(lastUnit: before.Layout?.ExtraUnitCount ?? 0);
         try
         {
@@ -227,7 +229,8 @@ internal sealed class StripedEditor(PoolContext pool, string name, int maxPlainB
                 return true;
             }
 
-            // If the object is unchanged, the operation has only missed its deadline, and the loop tries again.
+            // TryCommitAsync adds the deadline, but does not report which condition has failed. If the object is
+            // unchanged, it must have been the deadline, and the loop tries again.
             ObjectState current = await ReadStateAsync(cancellationToken).NoContext();
             if (!IsUnchanged(before, current))
             {

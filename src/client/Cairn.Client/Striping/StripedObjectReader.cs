@@ -55,7 +55,8 @@ internal sealed class StripedObjectReader(
                 throw CreateMissingUnitError(offset, e);
             }
 
-            // The layout has changed harmlessly, for example through an append, so the read is repeated.
+            // Only the layout comparison has failed, after a harmless change such as an append. The repeated read
+            // compares with the layout that the refresh has just stored.
             return await ReadAsync(offset, length, cancellationToken).NoContext();
         }
 
@@ -127,12 +128,13 @@ internal sealed class StripedObjectReader(
         (long index, long offsetInUnit) = Math.DivRem(offset, StripeUnitBytes);
         if (index == 0)
         {
+            // An append also changes the layout, so one that was read again since opening takes precedence.
             StripeLayout expected = _latestLayout ?? layout;
             CompareXattrOp sameLayout = new(StripeLayout.Xattr, Comparison.Equal, expected.Encode());
             return pool.ReadWithGuardAsync(name, sameLayout, offset, length, cancellationToken);
         }
 
-        // The other stripe units need no guard, because each belongs to one generation.
+        // The other stripe units need no guard. Their names include the generation, which a replacement changes.
         string unitName = StripeLayout.GetUnitObjectName(name, layout.Generation, (int)index);
         return stripes.ReadBufferAsync(unitName, offsetInUnit, length, cancellationToken);
     }

@@ -70,7 +70,8 @@ internal sealed class StripedWriteStream(StripedObject target, long length, bool
             return;
         }
 
-        // The buffer is reused only if the write succeeds. After a failure, an operation may still be sent from it.
+        // The Buffer property throws while this field is null, and the field is restored only if the write succeeds.
+        // After a failure, the buffer must not be reused, because an operation may still be sent from it.
         _buffer = null;
         if (isAppend)
         {

@@ -38,6 +38,9 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
 
     private bool IsStriped => _newLayout.Size > StripedObject.ObjectSize;
 
+    /// <summary>
+    /// Replaces the object with the contents of a stream, and then removes the pieces that are no longer in use.
+    /// </summary>
     /// <returns>The number of bytes written.</returns>
     public async Task<long> WriteAsync(
         Stream source,
@@ -51,6 +54,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         }
         finally
         {
+            // WriteCoreAsync may have begun an intent (a durable cleanup record) for the new version and one for the
+            // replaced version. Ending an intent removes the pieces of its version that the object does not use.
             if (_newIntent is not null)
             {
                 await _newIntent.EndAsync(cancellationToken).NoContext();
@@ -117,7 +122,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         // The layout is read only to fail early, before much data is sent, if the object cannot be replaced.
         _ = await StripeLayout.FindAsync(pool, name, cancellationToken).NoContext();
 
-        // An intent is a durable record that has the new units removed if the write fails. WriteAsync ends it.
+        // The intent is a durable record of this write. If the write fails, ending the intent in WriteAsync removes the
+        // new units.
         _newIntent = await StripeIntent.BeginAsync(pool, name, _newLayout.Generation, cancellationToken).NoContext();
         await WriteLaterUnitsAndSetLayoutSizeAsync(_newIntent, bufferedUnits, reader, cancellationToken).NoContext();
 
@@ -155,7 +161,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         CancellationToken cancellationToken
     )
     {
-        // If the input is already known to be too large, only its first stripe unit is read.
+        // If the input is already known to be too large for an unstriped (plain) object, only its first stripe unit is
+        // read. RemainingBytes is 0 if the length is unknown, so such an input may be plain.
         bool mayBePlain = reader.RemainingBytes <= maxPlain;
         List<StripeUnit> units = [];
         long length = 0;
@@ -232,9 +239,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             return true;
         }
 
-        // An intent is a durable record that has the pieces of the stored version removed once it has been replaced.
+        // The stored version's pieces must be removed after the commit. An intent records that durably beforehand.
         await EnsureIntentForStoredVersionAsync(storedLayout, cancellationToken).NoContext();
 
+        // The commit applies only if the layout is still the stored one, and before a deadline set by TryCommitAsync.
         ObjectOperation operation = CreateCommit(content, xattrs, storedLayout);
         if (ReplacesXattrs)
         {
@@ -281,7 +289,10 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         }
     }
 
-    /// <summary>Creates the operation that writes the data, the layout and the xattrs of the first object.</summary>
+    /// <summary>
+    /// Creates the atomic operation that writes the data, layout and xattrs of the object that has the caller's name.
+    /// That object holds all the data if it is unstriped (plain), and otherwise only the first piece (stripe unit).
+    /// </summary>
     /// <param name="content">The buffers with the data of that object, in order.</param>
     /// <param name="expectedLayout">The layout that the object must still have, or null if it must have none.</param>
     private ObjectOperation CreateCommit(
@@ -295,10 +306,12 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             $"the stripe units of '{name}' are committed without their intent"
         );
 
+        // The operation is atomic, so a failed assertion also prevents the write that precedes it.
         ObjectOperation operation = new ObjectOperation().WriteFull(content[0].Data);
         StripeLayout.AddLayoutAssertion(operation, expectedLayout);
 
-        // A plain object can consist of several buffers, whereas a striped object has only its first here.
+        // Input is always buffered in unit-sized pieces, so a plain object can have several. A striped one has one
+        // here.
         for (int i = 1; i < content.Count; i++)
         {
             operation.Write((long)i * StripedObject.ObjectSize, content[i].Data);
@@ -331,6 +344,7 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
         CancellationToken cancellationToken
     )
     {
+        // Either the intent already covers the stored version, or both are null and no intent is needed.
         if (_replacedIntent?.Generation == storedLayout?.Generation)
         {
             return;
@@ -460,6 +474,8 @@ internal sealed class StripedWriter(PoolContext pool, string name, int maxPlainB
             }
 
             _newLayout = _newLayout with { Size = _newLayout.Size + unit.Length };
+
+            // This removes nothing yet. It extends the range that the intent cleans up if the write is not committed.
             intent.ScheduleUnitCleanup(index);
             yield return new NumberedUnit(index, unit);
         }

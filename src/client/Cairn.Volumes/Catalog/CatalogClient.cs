@@ -98,8 +98,9 @@ internal sealed class CatalogClient
             VolumeReply reply = await SendWithRetryAsync(command, cancellationToken).NoContext();
             OpenHandle handle = new(this, command, reply, sentAt);
 
-            // The command may have evicted other handles, whose leases must expire first. The heartbeats start before
-            // that wait, or the handle of a job would expire during it.
+            // The command may have evicted other processes' handles, which can rely on cached data until their leases
+            // expire. Heartbeats start before that wait, or a handle for a job (such as an import) would expire during
+            // it.
             StartHeartbeats(handle);
             await WaitForLeasesAsync(reply, cancellationToken).NoContext();
             return (handle, reply);
@@ -146,7 +147,10 @@ internal sealed class CatalogClient
         }
     }
 
-    /// <summary>Checks handles with the monitors, and applies the result to them.</summary>
+    /// <summary>
+    /// Sends a heartbeat for handles, which renews the lease of each valid one from the time of sending. It also closes
+    /// stray handles, which the monitors still list although this client has closed them.
+    /// </summary>
     /// <param name="confirm">
     /// Whether the reply must reflect every completed command. This is false for the periodic heartbeat.
     /// </param>

@@ -42,7 +42,7 @@ internal sealed class OpenHandle
         Record = Description.Record;
         VerifiedEpoch = reply.VerifiedEpoch;
 
-        // Only the handle of a new snapshot can refer to several volumes.
+        // Only the handle of a new snapshot can refer to several volumes, because a group snapshot covers them at once.
         bool isNewSnapshot = command.SnapshotCreate is not null;
         if (isNewSnapshot)
         {
@@ -281,6 +281,9 @@ internal sealed class OpenHandle
             // epoch.
             VerifiedEpoch = Math.Max(VerifiedEpoch, epoch);
             _onChanged?.Invoke();
+
+            // This write renews HasLease, which readers check without the lock. It comes last, so that a reader that
+            // sees the renewed lease also sees the changes above.
             Volatile.Write(ref _confirmedAt, Math.Max(_confirmedAt, sentAt));
         }
     }
@@ -301,7 +304,7 @@ internal sealed class OpenHandle
     }
 
     /// <summary>Registers a valid handle that the monitors have dropped.</summary>
-    /// <returns>False if the handle is still open, but could not be registered.</returns>
+    /// <returns>True if the handle was registered or has been closed, and false if the registration failed.</returns>
     private async Task<bool> RegisterAgainAsync()
     {
         VolumeCommand open = CreateCommand();
@@ -316,6 +319,7 @@ internal sealed class OpenHandle
                 return true; // The handle was closed while the heartbeat was in flight.
             }
 
+            // A gap in the registration could hide a change, so a new lease number invalidates cached data.
             long sentAt = _catalog.Time.GetTimestamp();
             Interlocked.Increment(ref _leaseNumber);
             VolumeReply reply = await _catalog.SendAsync(open, CancellationToken.None).NoContext();

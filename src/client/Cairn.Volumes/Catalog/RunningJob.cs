@@ -21,6 +21,8 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
     )
     {
         VolumeJobKind kind = command.BeginJob?.Kind ?? VolumeJobKind.Import;
+
+        // OpenAsync sends the command, which both records the job and opens a handle on the volume.
         Volume volume = await pool.OpenAsync(command, GetMode(kind), cancellationToken).NoContext();
         try
         {

@@ -20,7 +20,10 @@ internal sealed class VolumeMetadataTracker
     private volatile PoolContext _pool;
     private volatile PoolContext _objects;
 
-    /// <summary>Opens the parent of a cloned volume, unless the mode excludes it.</summary>
+    /// <summary>
+    /// Sets up where the reads of a volume or its snapshot (0 for the live volume) find their data: in its own objects
+    /// and, for a clone, in its parent, unless the mode excludes that.
+    /// </summary>
     /// <remarks>The parameters are those of the constructor of <see cref="Volume"/>.</remarks>
     public VolumeMetadataTracker(
         CatalogClient catalog,
@@ -46,6 +49,7 @@ internal sealed class VolumeMetadataTracker
         bool isLiveVolume = snapshot == 0;
         _objects = isLiveVolume ? liveObjects : liveObjects.AtSnapshot((long)snapshot);
 
+        // OpenParent uses the catalog, record, ancestors and retry policy that were assigned above.
         ParentLayer? parent = mode.HasFlag(VolumeMode.WithoutParent) ? null : OpenParent(snapshot);
         Views = new ReadViewTracker(new ReadView(_objects, parent), handle, retryPolicy);
     }

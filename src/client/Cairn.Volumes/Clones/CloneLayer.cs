@@ -54,7 +54,9 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// Copies an object from the parent into the clone (a copy-up), unless the clone already has it or the parent has
     /// no data for it.
     /// </summary>
-    /// <param name="isHint">Whether to fail instead of waiting if the pool is full.</param>
+    /// <param name="isHint">
+    /// Whether the copy-up serves an optional request (a hint), which fails instead of waiting if the pool is full.
+    /// </param>
     /// <param name="cancellationToken">
     /// Abandons the I/O of this call. See <see cref="Volume.ModifyObjectAsync"/>.
     /// </param>
@@ -82,6 +84,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
             try
             {
+                // On success, this marks the object as copied up, which ends the loop.
                 await CopyUpIfMissingAsync(number, isHint, cancellationToken).NoContext();
             }
             finally
@@ -153,8 +156,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
     /// Zeroes the part of a clone's object that is in a range, so that the parent's data no longer shows there.
     /// </summary>
     /// <param name="isHint">
-    /// Whether to fail instead of waiting if the pool is full. Even a discard hint masks the parent, because a file
-    /// system on a loop device relies on the zeros.
+    /// Whether the request is an optional discard, which fails instead of waiting if the pool is full.
     /// </param>
     /// <param name="from">The start of the range, as an offset in the volume.</param>
     /// <param name="to">The end of the range, exclusive.</param>
@@ -169,12 +171,14 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             return false;
         }
 
+        // Even an optional discard hides the parent's data, because a file system on a loop device relies on the zeros.
         long objectStart = GetObjectStart(number);
         long objectEnd = objectStart + volume.Info.ObjectSize;
         bool coversObject = from <= objectStart && to >= objectEnd;
         if (coversObject)
         {
-            // An empty object masks all of the parent's data in its range, so nothing needs to be copied.
+            // An empty object masks all of the parent's data in its range, so nothing needs to be copied. The lock's
+            // owner keeps a map of the objects that exist, which must include the new one.
             exclusiveLock.MarkObjectExists(number);
             ObjectOperation writeEmpty = new ObjectOperation().WriteFull(ReadOnlyMemory<byte>.Empty);
             await volume.ModifyObjectAsync(number, writeEmpty, isHint).NoContext();
@@ -223,7 +227,10 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         _owned.Add(number);
     }
 
-    /// <summary>Creates an object of the clone with the parent's data. No other copy-up of it may be running.</summary>
+    /// <summary>
+    /// Creates an object of the clone with the parent's data (a copy-up), unless it exists. No other copy-up of it may
+    /// be running. With <paramref name="isHint"/>, it fails instead of waiting if the pool is full.
+    /// </summary>
     private async Task CopyUpIfMissingAsync(long number, bool isHint, CancellationToken cancellationToken)
     {
         Invariant.Require(

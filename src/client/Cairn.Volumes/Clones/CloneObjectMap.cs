@@ -38,7 +38,10 @@ internal sealed class CloneObjectMap(Volume volume, OpenHandle handle)
         }
     }
 
-    /// <summary>Tries to load the chunk of the object map that covers an object, then allows the next load.</summary>
+    /// <summary>
+    /// Tries to load the chunk of the object map (which records the objects that exist) that covers an object. It then
+    /// clears <c>_isLoading</c>, which the caller has set to allow only one load at a time.
+    /// </summary>
     private async Task LoadInBackgroundAsync(long number)
     {
         try
@@ -69,15 +72,16 @@ internal sealed class CloneObjectMap(Volume volume, OpenHandle handle)
     /// </summary>
     private async Task LoadUnderLeaseAsync(long number)
     {
-        // The lease is chosen first, so that the result is never used if that lease ends during the query.
+        // The object map is tagged with the lease's number before the query. If that lease ends meanwhile, the map is
+        // still stored below, but is ignored because its number is outdated.
         LeasedMap map = GetMapOfCurrentLease();
         if (map.Objects.IsLoaded(number) || !CanHaveLease())
         {
             return;
         }
 
-        // The check above may have missed a writer's lock, because this client's cluster map can be older than the
-        // volume's record. It is repeated with a cluster map that is at least as new.
+        // CanHaveLease looks for a writer's lock in the cluster map, and this client's copy can be older than the
+        // volume's record. So the check is repeated with a cluster map that is at least as new.
         await handle.RefreshAsync().NoContext();
         await handle.Catalog.Client.WaitForEpochAsync(handle.VerifiedEpoch, CancellationToken.None).NoContext();
         if (!CanHaveLease())

@@ -18,7 +18,8 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Runs until the clone is flat, the volume is closed, or the period of ownership ends. The next owner continues.
+    /// Copies the parent's data into a clone until the clone no longer needs its parent (is flat). It stops early if
+    /// the volume is closed or this process stops owning the exclusive lock, whose next owner continues.
     /// </summary>
     public async Task RunAsync(ExclusiveLock exclusiveLock, CancellationToken closing)
     {
@@ -43,8 +44,8 @@ internal sealed class Flattener(Volume volume, CloneLayer clone, TimeProvider ti
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
         {
-            // A copy-up that is still in flight does not change the content, and the OSDs reject it once the lock has a
-            // new owner.
+            // The volume is closing or this ownership of the lock is ending. A copy still in flight is harmless: it
+            // does not change the content, and the OSDs reject it once the lock has a new owner.
         }
     }
 

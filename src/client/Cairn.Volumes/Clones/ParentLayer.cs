@@ -85,7 +85,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     /// <summary>Returns the parent's extents for a range within a single object, in order and without gaps.</summary>
     public async Task<IReadOnlyList<VolumeExtent>> GetExtentsAsync(long offset, long length)
     {
-        // The parent's data is visible only up to its size in the clone. Anything beyond that is a hole.
+        // Size is the number of bytes at the start of the clone that show the parent's data. The rest is a hole.
         List<VolumeExtent> extents = [];
         long inheritedLength = Math.Clamp(Size - offset, 0, length);
         if (inheritedLength > 0)
@@ -93,6 +93,7 @@ internal sealed class ParentLayer(Volume parent, long overlap)
             bool hasObject = await HasObjectAsync(offset >> _objectSizeLog2).NoContext();
             if (!hasObject)
             {
+                // The inherited part is a hole too, so the whole range is one.
                 return [new VolumeExtent(offset, length, IsData: false)];
             }
 
@@ -120,8 +121,8 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     {
         to = Math.Min(to, Objects);
 
-        // After a query has timed out, all of its unanswered objects are assumed to exist. For a large range, asking
-        // again costs far less than masking or copying each of them.
+        // A query that timed out has cached its unanswered objects as existing. For a large range, asking again
+        // costs far less than the caller's needless work on each of those objects.
         if (to - from > Volume.ObjectConcurrency)
         {
             await RepeatTimedOutQueriesAsync(from, to).NoContext();
@@ -151,9 +152,9 @@ internal sealed class ParentLayer(Volume parent, long overlap)
     }
 
     /// <summary>
-    /// Lists the numbers of all objects for which the parent has data. Existence is queried for a chunk of objects at a
-    /// time, and <see cref="ListObjectsAsync"/> assumes that those exist whose placement group (PG) did not reply. This
-    /// method instead confirms each object of such a chunk, and waits for its PG.
+    /// Lists the numbers of all objects for which the parent has data. <see cref="ListObjectsAsync"/> may include
+    /// others, because it assumes that an object exists if its placement group (PG) did not reply in time. This method
+    /// confirms each listed object that was queried together with such a one, and waits for its PG.
     /// </summary>
     public async IAsyncEnumerable<long> ListConfirmedObjectsAsync(
         [EnumeratorCancellation] CancellationToken cancellationToken
@@ -174,8 +175,9 @@ internal sealed class ParentLayer(Volume parent, long overlap)
                 yield return number;
             }
 
-            // If all PGs are back, another query of the chunk saves confirming its other objects one by one. The query
-            // takes seconds while any PG is down, so it is tried only after 1, 2, 4, 8 and so on confirmations.
+            // This queries the object's whole chunk (run of object numbers) again. If all PGs reply, NeedsConfirmation
+            // becomes false for the rest of that chunk. The query takes seconds while any PG is down, so it is tried
+            // only after 1, 2, 4, 8 and so on confirmations.
             confirmations++;
             if (long.IsPow2(confirmations))
             {
@@ -283,7 +285,8 @@ internal sealed class ParentLayer(Volume parent, long overlap)
             return;
         }
 
-        // The parent is a clone itself, so reads must also know which objects it stores rather than inherits.
+        // The parent is a clone itself. So _storedObjects records the objects that it stores, and _objects records
+        // those together with the ones that it inherits from the grandparent.
         _storedObjects.ReplaceChunk(chunk, stored);
 
         BitArray storedOrInherited = new(stored);

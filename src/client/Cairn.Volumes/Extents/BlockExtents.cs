@@ -35,6 +35,8 @@ internal static class BlockExtents
         {
             foreach (Part part in AlignToBlocks(extent))
             {
+                // AppendPart merges the part into pending and returns an empty extent, or else starts a new pending
+                // extent and returns the finished one.
                 VolumeExtent completed = AppendPart(ref pending, part, end);
                 if (completed.Length > 0)
                 {
@@ -54,7 +56,7 @@ internal static class BlockExtents
     /// <returns>The extent that was replaced, or an empty extent if none was.</returns>
     private static VolumeExtent AppendPart(ref VolumeExtent pending, Part part, long end)
     {
-        // A block that an earlier part has covered keeps its status.
+        // The part is clipped to start after the pending extent, so a block that is already covered keeps its status.
         long pendingEnd = pending.Offset + pending.Length;
         long from = Math.Max(part.Start, pendingEnd);
         long to = Math.Min(part.End, end);

@@ -191,10 +191,12 @@ internal sealed class ExtentMapper(Volume volume)
         }
         catch (ObjectNotFoundException)
         {
-            return await GetParentExtentsAsync(view, start, end).NoContext(); // The object was removed concurrently.
+            // The object was removed concurrently. The range then shows the parent's data in a clone, or else a hole.
+            return await GetParentExtentsAsync(view, start, end).NoContext();
         }
 
-        // The allocated ranges are relative to the object. They are data, and the gaps around them are holes.
+        // The allocated ranges are relative to the object, and are converted to offsets in the volume. They are data,
+        // and the gaps around them are holes. AddExtent skips a gap that is empty.
         List<VolumeExtent> extents = [];
         long objectStart = start - offsetInObject;
         long position = start;

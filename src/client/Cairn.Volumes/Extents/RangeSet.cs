@@ -63,7 +63,8 @@ internal sealed class RangeSet
     /// <summary>Returns the bytes that are in this set but not in the other.</summary>
     public RangeSet Except(RangeSet other)
     {
-        // Both sets are sorted, so one pass over each suffices. The constructor drops the ranges that end up empty.
+        // Both sets are sorted, so one pass over each suffices. Where nothing remains, the loop adds a range that does
+        // not end after its start, and the constructor drops it as empty.
         List<VolumeRange> remaining = [];
         int otherIndex = 0;
         foreach (VolumeRange range in Ranges)

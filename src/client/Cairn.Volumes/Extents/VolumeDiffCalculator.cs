@@ -245,7 +245,10 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             }
         });
 
-    /// <summary>Lists the objects, own or inherited, that may read differently than they did at a snapshot.</summary>
+    /// <summary>
+    /// Lists the objects that may read differently than they did at a snapshot. For a clone, that includes objects
+    /// whose data comes from its parent.
+    /// </summary>
     private async Task<ChangedObjects> ListChangedObjectsAsync(long since, CancellationToken cancellationToken)
     {
         ChangedObjects? cached = _cached;
@@ -257,7 +260,8 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         long[] ownChanged = await ListOwnChangedObjectsAsync(since, cancellationToken).NoContext();
         SortedSet<long> numbers = [.. ownChanged];
 
-        // The volume's record holds its sizes at the snapshot, and the snapshot may be newer than the last heartbeat.
+        // AtSnapshot needs the volume's size at the snapshot from the volume's record. The cached record is updated
+        // only periodically, and so may predate the snapshot.
         await volume.RefreshAsync().NoContext();
         Volume earlier = volume.AtSnapshot(since);
 
@@ -300,7 +304,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         CancellationToken cancellationToken
     )
     {
-        // The overlap is the number of bytes at the start of the volume in which the parent's data is visible.
+        // A parent's Size is its overlap: the number of bytes at the start of the volume that show its data.
         ParentLayer? earlierParent = earlier.View.Parent;
         ParentLayer? currentParent = volume.View.Parent;
         long earlierOverlap = earlierParent?.Size ?? 0;
@@ -311,7 +315,8 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             return;
         }
 
-        // The objects in question are those between the ends of the two overlaps.
+        // The objects in question are between the ends of the two overlaps, which only the larger one covers. Its
+        // Objects property is the number of objects that it covers, and so marks its end.
         long first = Math.Min(earlierOverlap, currentOverlap) >> _objectSizeLog2;
         await foreach (long number in larger.ListObjectsAsync(first, larger.Objects, cancellationToken).NoContext())
         {
@@ -336,14 +341,15 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         }
 
         // A clone copies an inherited object from its parent before the first write, so the OSD reports all of it as
-        // changed. Only a comparison shows which data is still the same, and none can be if either version is empty.
+        // changed. Only a comparison shows which data is the same. That is pointless if either version has no data.
         bool bothHaveData = !earlierData.IsEmpty && !data.IsEmpty;
         bool mustCompareData = isEverInherited && bothHaveData;
         RangeSet changed = mustCompareData
             ? await CompareAsync(number, earlier).NoContext()
             : await GetChangedRangesAsync(number, earlier.Info.SnapshotId).NoContext();
 
-        // The result is limited to where this object has or had data, so it includes only its part of the growth.
+        // This adds the whole range by which the volume has grown. The last call then keeps only the parts where this
+        // object has or had data.
         RangeSet changedOrGrown = IncludeVolumeGrowth(changed, earlier);
         return ToWrittenAndZeroedExtents(changedOrGrown, data, earlierData);
     }

@@ -40,7 +40,7 @@ internal sealed class MirrorSynchronizer(
         SentSnapshot sent = await SendAsync(source, standby).NoContext();
         VolumeSnapshot snapshot = sent.Snapshot;
 
-        // The copy that has received the snapshot is read again, because the transfer has changed or created it.
+        // The destination is the standby, read again because the transfer has changed or created it.
         MirrorCopy destination = await GetDestinationAsync(standby?.Pool ?? remotePool, sent).NoContext();
 
         // The destination is no longer a standby if it has been promoted by force in the meantime.
@@ -49,6 +49,7 @@ internal sealed class MirrorSynchronizer(
             await RecordSynchronizationAsync(source, destination, snapshot).NoContext();
         }
 
+        // Either copy can be the source. The remaining steps need the copies by location rather than by role.
         MirrorCopy currentLocal = isSourceLocal ? source : destination;
         MirrorCopy currentRemote = isSourceLocal ? destination : source;
         await RecordPeerAsync(currentLocal, currentRemote).NoContext();
@@ -246,6 +247,7 @@ internal sealed class MirrorSynchronizer(
         }
         else
         {
+            // SetAsync stores this state in the cluster, and also updates the local object that is returned.
             VolumeMirrorState primary = new()
             {
                 Id = local.Info.OriginalId,
@@ -261,6 +263,8 @@ internal sealed class MirrorSynchronizer(
     /// <summary>Throws unless the mirror state of a volume belongs to that volume and to this target.</summary>
     private void RequireThisMirror(MirrorCopy local)
     {
+        // The state names the mirror target that the volume is synchronized with, or is empty if the other cluster runs
+        // the synchronization. The mirror field is the name of this synchronizer's target.
         string target = local.State.Target;
         if (target != mirror)
         {
@@ -271,7 +275,7 @@ internal sealed class MirrorSynchronizer(
             );
         }
 
-        // Any user of the volume can write its mirror state, but cannot choose the volume's ID.
+        // A user could forge the mirror state to reach another volume's remote copy, but cannot choose the volume's ID.
         if (local.State.Id != local.Info.OriginalId)
         {
             throw new VolumeException(
@@ -445,6 +449,7 @@ internal sealed class MirrorSynchronizer(
         SnapshotTransfer transfer = new(source, destination, commonBase, snapshot);
         try
         {
+            // The job opens or creates the standby, and TransferAsync copies the changes, or all data if it is new.
             RunningJob job = destination is null
                 ? await BeginFullImportAsync(source, snapshot).NoContext()
                 : await BeginDiffImportAsync(source, destination, snapshot).NoContext();
@@ -456,8 +461,8 @@ internal sealed class MirrorSynchronizer(
         }
         catch (CairnException) when (!transfer.IsDataCopied)
         {
-            // The snapshot is removed only if the data was not copied completely. After that, the standby may have
-            // received the snapshot despite the error.
+            // TransferAsync sets IsDataCopied once it has copied everything. An error before that makes the snapshot
+            // useless. After a later error it is kept, because the standby may have received it.
             await source.RemoveSnapshotsAsync([new SnapshotDescription { Name = name }]).NoContext();
             throw;
         }

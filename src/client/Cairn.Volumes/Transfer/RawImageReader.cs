@@ -63,6 +63,8 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
         while (!hasEnded)
         {
             byte[] data = AllocateChunk(offset);
+
+            // The head is the start of the image, which has already been read from the stream to check the format.
             int read = CopyHeadIfFirstChunk(offset, data);
             read += await TransferInput.FillAsync(input, data.AsMemory(read), cancellationToken).NoContext();
             RequireWithinVolume(offset + read);
@@ -73,6 +75,8 @@ internal sealed class RawImageReader(Stream input, ReadOnlyMemory<byte> head, lo
             }
 
             offset += read;
+
+            // FillAsync leaves part of the buffer unfilled only at the end of the stream.
             hasEnded = read < data.Length;
         }
 

@@ -58,6 +58,9 @@ internal sealed class VolumeExporter(VolumePool pool)
             await using (source.NoContext())
             {
                 await WriteDiffAsync(source, start, end, output, progress, cancellationToken).NoContext();
+
+                // This keeps a schedule from removing the end snapshot, which the next diff needs, and releases the old
+                // base.
                 await MarkDiffBaseAsync(info, start, end, cancellationToken).NoContext();
             }
         }

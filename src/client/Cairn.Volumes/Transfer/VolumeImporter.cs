@@ -85,7 +85,8 @@ internal sealed class VolumeImporter(VolumePool pool)
             return;
         }
 
-        // An undo is a restore of the snapshot that the import has taken for that purpose.
+        // An import of a diff keeps the volume's earlier content in a snapshot (UndoSnapshot). An undo is a restore job
+        // whose target (Snapshot) is that snapshot.
         bool isUndo = job.Kind == VolumeJobKind.Restore && job.Snapshot == job.UndoSnapshot;
         if (job.Kind != VolumeJobKind.ImportDiff && !isUndo)
         {
@@ -98,7 +99,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         }
         catch (VolumeNotFoundException error) when (error.Reason == ErrorCode.SnapshotNotFound)
         {
-            // The job was still running, and has completed in the meantime.
+            // The job was still running and has completed in the meantime, so there is nothing left to undo.
         }
     }
 
@@ -163,7 +164,8 @@ internal sealed class VolumeImporter(VolumePool pool)
     {
         Volume volume = import.Volume;
 
-        // An existing volume must equal the diff's base. The undo snapshot has its content from before the job.
+        // An existing volume must equal the diff's base, whose name is header.From and whose ID is Job.Snapshot. The
+        // base is compared with UndoSnapshot, which holds the volume's content from before the job.
         if (import.Job.Kind == VolumeJobKind.ImportDiff)
         {
             Volume before = volume.AtSnapshot((long)import.Job.UndoSnapshot);
@@ -286,6 +288,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         CancellationToken cancellationToken
     )
     {
+        // A full diff has no base snapshot (From), so it describes the entire content.
         bool isFullDiff = header.From is null;
         VolumeDescription? found = null;
         try
@@ -296,12 +299,13 @@ internal sealed class VolumeImporter(VolumePool pool)
         }
         catch (VolumeNotFoundException) when (isFullDiff)
         {
-            // A full diff creates the volume.
+            // A full diff creates the volume below.
         }
 
         bool replacesUnfinishedImport = isFullDiff && found?.Record.Job?.Kind == VolumeJobKind.Import;
         if (found is null || replacesUnfinishedImport)
         {
+            // A diff does not specify an object size, and 0 selects the default.
             VolumeCommand create = CreateCommand(header.Size, objectSize: 0, header.To, force);
             return await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
         }
@@ -327,6 +331,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         ulong fromId = FindBaseId(found, volume, header);
         await UndoInterruptedAsync(found.Record, force, cancellationToken).NoContext();
 
+        // The record predates the undo. If it has a job, the content may be half written and is not checked in advance.
         bool willEvictUsers = force && found.Record.Job is null && found.Handles.Count > 0;
         if (willEvictUsers)
         {
@@ -369,6 +374,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         bool isWorkDone = false;
         try
         {
+            // Leaving this block disposes of the job, which closes its volume, before the outer catch block runs.
             await using (job.NoContext())
             {
                 try

@@ -216,7 +216,7 @@ internal sealed class VolumeMover(
             }
             catch (VolumeException e) when (IsTemporaryObstacle(e))
             {
-                // The clients run without restrictions while the move waits for the obstacle to be removed.
+                // A default pace neither slows nor pauses the clients, so they run freely while the move waits.
                 Notify($"waiting: {e.Message}");
                 _pace = new VolumeMovePace();
                 await SetPaceAsync(_pace).NoContext();
@@ -307,7 +307,8 @@ internal sealed class VolumeMover(
     {
         VolumeDescription state = await pool.Snapshots.DescribeAsync(source, token).NoContext();
 
-        // A temporary snapshot may yet become permanent, and snapshots can only be copied in order.
+        // A snapshot that a handle owns is temporary. It may yet become permanent, and snapshots can only be copied in
+        // order, so it can be neither copied nor skipped.
         VolumeHandle? temporaryOwner = state.Handles.FirstOrDefault(h =>
             h.OwnsSnapshot && AwaitsCopy(h.Snapshot, present)
         );
@@ -326,6 +327,7 @@ internal sealed class VolumeMover(
                 continue;
             }
 
+            // The result is null if the snapshot has been removed since it was listed.
             Volume? snapshot = await TryOpenAsync(description.Id).NoContext();
             if (snapshot is not null)
             {
@@ -356,11 +358,13 @@ internal sealed class VolumeMover(
     }
 
     /// <summary>
-    /// Makes the copy equal to a snapshot, by copying the changes since the snapshot that it equals now.
+    /// Makes the move's destination volume (<c>copy</c>) equal to a snapshot of the source, by transferring the changes
+    /// since the previously copied snapshot.
     /// </summary>
     /// <param name="snapshot">The snapshot, which this method takes ownership of.</param>
     private async Task<CopyTotals> CopyAsync(Volume snapshot)
     {
+        // The field takes the snapshot now, so that it is closed at the end of the move even if this method fails.
         Volume? previous = _lastCopiedSnapshot;
         _lastCopiedSnapshot = snapshot;
         try
@@ -379,7 +383,8 @@ internal sealed class VolumeMover(
         }
         catch (VolumeException e) when (IsTemporaryObstacle(e))
         {
-            // The copy equals no snapshot now, so the move cannot continue.
+            // The caller would retry after a temporary obstacle, but a half-written destination matches no snapshot
+            // from which to continue. Refused makes the move fail instead.
             throw new VolumeException(ErrorCode.Refused, e.Message, e);
         }
         finally
@@ -418,6 +423,7 @@ internal sealed class VolumeMover(
     /// <returns>The moved volume, or null if the copying took too long. The clients have then been resumed.</returns>
     private async Task<VolumeInfo?> TrySwitchAsync()
     {
+        // The pace is the limit that the move puts on the clients' I/O. Sending _pace again ends the pause.
         VolumeMovePace pause = new(_pace) { Paused = true, EndsReadLeases = true };
         VolumeReply paused = await pool.Catalog.SendWithRetryAsync(CreatePaceCommand(pause), token).NoContext();
 
@@ -440,7 +446,7 @@ internal sealed class VolumeMover(
             return null;
         }
 
-        // The wait above has suppressed any error, so the task is awaited again to throw it.
+        // This throws any error that the wait above suppressed. MoveAsync then resumes the clients as it cleans up.
         await copying.NoContext();
 
         return await CommitAsync().NoContext();

@@ -199,6 +199,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                 NamespaceLock? ownedState = GetStateIfOwned();
                 if (ownedState is null)
                 {
+                    // The lock covers the whole volume. The range only selects objects whose existence is preloaded.
                     await AcquireAndLoadAsync(first: 0, last: 0, getRefusalReason).NoContext();
                 }
                 else
@@ -211,7 +212,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             }
             catch (LockInterruptedException)
             {
-                // The volume is being moved, so the attempt is repeated when the interruption is over.
+                // The lock is being acquired again, as during a move. Resumed completes when it is time to retry.
             }
 
             await Resumed.NoContext();
@@ -223,6 +224,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// </summary>
     public void Interrupt()
     {
+        // IsClearlyLost examines this client's cluster map, whereas Lost records a loss that was detected earlier.
         if (IsClearlyLost(_lockNamespace.GetLock()))
         {
             MarkLost();
@@ -234,7 +236,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return;
         }
 
-        // Several writes may be rejected at once. Only the first caller starts to acquire the lock again.
+        // Several writes may be rejected at once. Only the caller that sets _resumed starts to acquire the lock again.
         TaskCompletionSource resumed = new(TaskCreationOptions.RunContinuationsAsynchronously);
         TaskCompletionSource? earlier = Interlocked.CompareExchange(ref _resumed, resumed, null);
         if (earlier is not null)
@@ -242,6 +244,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return;
         }
 
+        // These flags make new writes wait for Resumed, and ResumeAsync cancels the writes in flight.
         _isReacquiring = true;
         _isOwner = false;
         _ = ResumeAsync(resumed);
@@ -314,13 +317,15 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     {
         _isOwner = false;
 
-        // The registration keeps other users of the volume in this process from acquiring the lock during the release.
+        // To release the lock, this instance registers as the process's only writer until the finally block. That keeps
+        // other instances in this process from acquiring the lock during the release.
         PoolContext lockNamespace = volume.Objects;
         bool releasesLock = RegisterForReleaseIfHeld(lockNamespace.GetLock());
         bool givesUpEndpoint = !mayReconnect && volume.RequiredHandle.Endpoint.Length > 0;
         try
         {
-            // The monitors have the endpoint only if the lock was acquired at some time.
+            // The monitors know the endpoint only if the lock was once acquired. Otherwise, giving it up is not worth a
+            // command of its own.
             bool mustForgetEndpoint = givesUpEndpoint && _hasEverOwned;
             if (releasesLock || mustForgetEndpoint)
             {
@@ -383,8 +388,9 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     }
 
     /// <summary>
-    /// Whether the lock is certainly lost, now that the OSDs reject this instance's writes. They also do that while the
-    /// volume is being moved, so in case of doubt the result is false, and the caller tries to acquire the lock again.
+    /// Whether the lock is certainly lost, now that the storage daemons (OSDs) reject this instance's writes. A move of
+    /// the volume also causes rejections, so the result is false in case of doubt. The lock has one entry per process,
+    /// but a process has one instance of this class for each time that it opens the volume.
     /// </summary>
     /// <param name="state">The lock's owners, each with the cluster map version (epoch) of its acquisition.</param>
     private bool IsClearlyLost(NamespaceLock state)
@@ -395,7 +401,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return true;
         }
 
-        // Without an entry for this process, the lock was either taken over or has moved away with the volume.
+        // This process is not an owner. Any trace of another owner means a takeover, because a move leaves no state.
         NamespaceLockOwner? ownEntry = FindOwnEntry(state);
         if (ownEntry is null)
         {
@@ -408,7 +414,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             return false;
         }
 
-        // This process has acquired the lock once more. Unless this instance is doing that, another one has it now.
+        // The entry comes from a newer acquisition by this process. If this instance is not reacquiring the lock, that
+        // acquisition was made by a different instance, which now owns it.
         return !_isReacquiring;
     }
 
@@ -445,7 +452,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     /// <exception cref="LockInterruptedException">The caller must retry after <see cref="Resumed"/>.</exception>
     private async Task AcquireAndLoadAsync(long first, long last, Func<NamespaceLock, string?>? getRefusalReason)
     {
-        // Acquiring an interrupted lock again waits for the caller's write to end, so waiting here would deadlock.
+        // ResumeAsync reacquires the lock only after all writes in flight have ended, including the caller's. Waiting
+        // for it here would deadlock, so the exception ends the caller's write.
         if (_isReacquiring && !Lost.IsCompleted)
         {
             throw new LockInterruptedException();
@@ -529,7 +537,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         }
         catch (Exception)
         {
-            // The signal is completed normally. Each waiting write then retries, and reports why the lock was lost.
+            // The signal still succeeds below, so that each waiting write retries, finds the lock lost, and reports
+            // why.
             MarkLost();
         }
 
@@ -655,11 +664,12 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             // The previous owner may have flattened or resized the volume.
             await RefreshVolumeAsync().NoContext();
 
+            // Fencing makes the storage daemons reject any write of the previous owner that is still in flight.
             await FencePreviousOwnerAndLoadChunkAsync(objectToPreload).NoContext();
         }
         catch (Exception e)
         {
-            // After a refusal, the volume does not wait for clients to reconnect, because they could not write.
+            // WasRefused lets the volume skip its wait for reconnecting clients, which could not write anyway.
             WasRefused = e is VolumeLockException;
             UnregisterAsProcessWriter();
             throw;
@@ -778,7 +788,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         bool isMapRefreshed = false;
         while (true)
         {
-            // The monitors reject an outdated state, but nothing checks a veto, so a veto needs the current one.
+            // A cached state suffices for a request, because the monitors reject an outdated one. A veto never reaches
+            // the monitors, so it must be based on the volume's current location.
             (PoolContext lockNamespace, NamespaceLock state) = getRefusalReason is null
                 ? GetCachedState()
                 : await GetCurrentStateAsync().NoContext();
@@ -792,7 +803,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
                     throw new VolumeLockException(vetoReason);
                 }
 
-                // The owner may have released the lock a moment ago, so the caller is asked again with the latest map.
+                // The state comes from this client's cluster map, which may not show a recent release yet. A veto is
+                // therefore final only after one refresh of that map.
                 await catalog.Client.RefreshMapAsync(_closing.Token).NoContext();
                 isMapRefreshed = true;
                 continue;
@@ -835,8 +847,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
         CairnClient client = catalog.Client;
         OpenHandle handle = volume.RequiredHandle;
 
-        // A shared writer cannot join an exclusive one, which relies on being the only writer and would not see the
-        // other's writes.
+        // A shared writer takes the lock from an exclusive one instead of joining it, because that one relies on being
+        // the only writer and would not see the other's writes.
         bool joinsOwners = _isShared && state.Owners.All(o => o.IsShared || o.ClientId == client.Id);
 
         Command command = TakeoverProtocol.CreateAcquireCommand(
@@ -850,6 +862,9 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             _isShared
         );
         command.NamespaceAcquire.OpenedVersion = handle.OpenedVersion;
+
+        // PreservesContent keeps the caches of earlier clients valid. Resumes is refused if this process has ceased to
+        // be an owner. EndsReadLeases makes the readers of a clone stop relying on their cached object maps.
         command.NamespaceAcquire.PreservesContent = mode.HasFlag(VolumeMode.PreservesContent);
         command.NamespaceAcquire.Resumes = _hasEverOwned;
         command.NamespaceAcquire.EndsReadLeases = true;
@@ -909,10 +924,13 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
     {
         try
         {
+            // These values are captured because a reacquisition replaces them, and this task watches only one
+            // ownership.
             PoolContext objects = _lockNamespace;
             long acquiredEpoch = AcquiredEpoch;
             CancellationToken writesToken = WritesToken;
 
+            // An epoch is a cluster map version: state.Epoch is that of the map just read, and advances in each pass.
             NamespaceLock state = objects.GetLock();
             while (FindOwnEntry(state)?.Epoch == acquiredEpoch && !Lost.IsCompleted)
             {
@@ -960,6 +978,7 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             ObjectBitmap objectMap = _isShared ? new ObjectBitmap() : Objects;
             if (!objectMap.IsLoaded(chunkStart))
             {
+                // If this query times out, it reports the unanswered objects as existing.
                 BitArray exists = await QueryChunkAsync(chunkStart).NoContext();
                 objectMap.LoadChunk(ObjectBitmap.GetChunkIndex(chunkStart), exists);
             }
@@ -967,7 +986,8 @@ internal sealed class ExclusiveLock(Volume volume, CatalogClient catalog, RetryP
             List<long> candidates = objectMap.FindAll(next, endInChunk);
             if (MayIncludeManyAssumedObjects(candidates))
             {
-                // One more query costs far less than the caller's work on each object that does not exist.
+                // An earlier query timed out, so many candidates may be only assumed to exist. Asking again may get an
+                // answer now, and costs far less than the caller's work on each absent object.
                 BitArray mayExist = await QueryAsync([.. candidates.Select(ObjectNames.Get)]).NoContext();
                 foreach (long number in DropAbsentAndCorrectMap(candidates, mayExist, first, to))
                 {

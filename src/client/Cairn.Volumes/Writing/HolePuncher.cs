@@ -29,7 +29,8 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         long end = offset + length;
         long started = volume.GetTimestamp();
 
-        // A range at the volume's end is extended to the end of the last object, so that the object can be removed.
+        // A range that reaches the end of an unshared volume is extended to the end of the last object, so that the
+        // object can be removed.
         long extendedEnd = CanExtend(end) ? RoundUpToObjectBoundary(end) : end;
 
         // The ticket becomes ready when all earlier writes that overlap the range have completed. It covers the
@@ -37,6 +38,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         WriteSequencer.Ticket ticket = volume.Sequencer.Enter(offset, extendedEnd - offset);
         try
         {
+            // A punch transfers no data, so it counts only against the limit on operations.
             await ticket.Ready.NoContext();
             await volume.ThrottleAsync(bytes: 0).NoContext();
 
@@ -105,12 +107,14 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
 
         await Concurrency.ForEachAsync(ListObjectsAsync(from, to), Volume.ObjectConcurrency, PunchOneAsync).NoContext();
 
-        // The OSDs check the lock with every write. If there was none, the lock has to be checked separately.
+        // The OSDs verify the lock with every write. If none was sent, it is verified separately, except that a discard
+        // or a job may rely on a recent confirmation by the monitors.
         if (!hasSentWrite && !CanSkipLockCheck(isHint))
         {
             await ConfirmLockAsync().NoContext();
         }
 
+        // This catches a loss that was detected in the background in the meantime.
         if (exclusiveLock.Lost.IsCompleted)
         {
             throw await exclusiveLock.GetLossErrorAsync().NoContext();
@@ -167,6 +171,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
     /// </summary>
     private async ValueTask RemoveOrZeroObjectAsync(long number, long from, long to, bool isHint)
     {
+        // CountObjects(to) is also the number of the first object that is entirely after the range.
         Invariant.Require(
             number >= layout.GetObjectNumber(from) && number < layout.CountObjects(to),
             $"object {number} of volume {volume.Info} is outside the hole from {from} to {to}"
@@ -189,6 +194,8 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         if (coversObject)
         {
             await volume.ModifyObjectAsync(number, new ObjectOperation().Remove()).NoContext();
+
+            // Unless the volume is shared, the lock's owner caches which objects exist.
             exclusiveLock.MarkObjectRemoved(number);
             return;
         }
@@ -196,6 +203,8 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
         long startInObject = Math.Max(from, objectStart) - objectStart;
         long endInObject = Math.Min(to, objectEnd) - objectStart;
         ObjectOperation zero = new ObjectOperation().Zero(startInObject, endInObject - startInObject);
+
+        // Unlike a removal, zeroing may need space. A mere discard (isHint) does not wait for that in a full pool.
         await volume.ModifyObjectAsync(number, zero, isHint).NoContext();
     }
 }

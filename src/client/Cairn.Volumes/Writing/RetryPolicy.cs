@@ -51,10 +51,10 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
             return;
         }
 
-        // The policy of a snapshot that is read through an open volume leaves the waiting to that volume's policy.
+        // If this policy is for a snapshot that is read through an open volume, owner is that volume's policy.
         if (owner is not null)
         {
-            // Access was checked only for the volume, so the caller may simply have no right to read the snapshot.
+            // The owner would wait for access to return. But the caller may never have had access to the snapshot.
             if (error.Status == CairnStatus.PermissionDenied)
             {
                 ExceptionDispatchInfo.Throw(error);

@@ -40,8 +40,8 @@ internal sealed class VolumeWriter(
     }
 
     /// <summary>
-    /// Writes a range under the volume's exclusive lock, and starts over if the lock is interrupted. The caller holds a
-    /// ready <see cref="WriteSequencer.Ticket"/>, so no earlier write to the range is in flight.
+    /// Writes a range under the volume's exclusive lock, and starts over if the lock is interrupted. The caller must
+    /// hold a ready <c>WriteSequencer</c> ticket for the range, so that no earlier write to it is in flight.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask WriteWithTicketAsync(long offset, ReadOnlyMemory<byte> data)
@@ -54,6 +54,8 @@ internal sealed class VolumeWriter(
         {
             try
             {
+                // The scope comes first, so that a reacquisition cannot replace the lock's state after it is checked.
+                // The lock covers the whole volume. The range only selects objects whose existence is preloaded.
                 using ExclusiveLock.WriteScope scope = exclusiveLock.BeginWrite();
                 await exclusiveLock.EnsureAcquiredAsync(firstObject, lastObject).NoContext();
                 await WriteObjectsAsync(offset, data).NoContext();
@@ -61,8 +63,8 @@ internal sealed class VolumeWriter(
             }
             catch (LockInterruptedException)
             {
-                // The whole write is repeated, possibly in another pool. Its ticket keeps later writes from
-                // overtaking it.
+                // The whole write is repeated once the lock is acquired again, possibly in another pool. Its ticket
+                // keeps later writes from overtaking it.
             }
 
             await exclusiveLock.Resumed.NoContext();
@@ -109,7 +111,8 @@ internal sealed class VolumeWriter(
             }
             catch (Exception error) when (EndsOwnership(error))
             {
-                // The lock is either lost for good, or is acquired again, after which the caller repeats its write.
+                // The write was rejected or abandoned. Interrupt decides whether another writer has taken the lock
+                // (lost), or whether it can be acquired again, as after a move (interrupted).
                 exclusiveLock.Interrupt();
                 if (exclusiveLock.Lost.IsCompleted)
                 {
@@ -120,6 +123,7 @@ internal sealed class VolumeWriter(
             }
             catch (CairnException error) when (ShouldRetry(error, isHint))
             {
+                // The error is temporary. That includes a full pool, except for a hint, whose NoSpaceException escapes.
                 await retryPolicy.WaitAsync(error).NoContext();
             }
         }

@@ -33,8 +33,8 @@ internal static class FoldingCrc32C
     private static readonly (ulong Low, ulong High) ShiftBy128Bytes = Crc32CPolynomial.GetFoldConstants(128);
 
     /// <summary>
-    /// Adds one or more full groups of 256 bytes to a CRC state, and advances the span past them. It first folds them
-    /// into 64 bytes that have the same CRC, so that the slower CRC instruction has to process only those.
+    /// Adds all full groups of 256 bytes to a CRC state, and advances the span past them. There must be at least one.
+    /// It first folds them into 64 bytes with the same CRC, so that the slower CRC instruction processes only those.
     /// </summary>
     /// <returns>The new state.</returns>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
@@ -50,8 +50,8 @@ internal static class FoldingCrc32C
         Vector512<ulong> c = Load512(ref start, 128);
         Vector512<ulong> d = Load512(ref start, 192);
 
-        // Shift returns bytes that have the same effect on the CRC when they are XORed into later data. Each register
-        // is folded in this way into its counterpart in the next group.
+        // A CRC is a polynomial remainder, so moving bytes n bits later equals multiplying them by x^n modulo the CRC
+        // polynomial. Shift does that with precomputed factors, and the XOR merges the result into the next group.
         int consumed = 256;
         for (; data.Length - consumed >= 256; consumed += 256)
         {
@@ -92,8 +92,8 @@ internal static class FoldingCrc32C
         Vector256<ulong> c = Load256(ref start, 64);
         Vector256<ulong> d = Load256(ref start, 96);
 
-        // Shift returns bytes that have the same effect on the CRC when they are XORed into later data. Each register
-        // is folded in this way into its counterpart in the next group.
+        // A CRC is a polynomial remainder, so moving bytes n bits later equals multiplying them by x^n modulo the CRC
+        // polynomial. Shift does that with precomputed factors, and the XOR merges the result into the next group.
         int consumed = 128;
         for (; data.Length - consumed >= 128; consumed += 128)
         {

@@ -29,6 +29,7 @@ internal static class InterleavedCrc32C
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static uint Update(uint state, ref ReadOnlySpan<byte> data)
     {
+        // MinBytes is the size of one group of three segments.
         while (data.Length >= MinBytes)
         {
             ReadOnlySpan<ulong> first = MemoryMarshal.Cast<byte, ulong>(data[..SegmentBytes]);

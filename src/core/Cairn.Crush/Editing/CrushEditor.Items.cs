@@ -80,6 +80,7 @@ public sealed partial class CrushEditor
     /// </exception>
     private void AddItem(int item, uint weight, string name, IReadOnlyList<CrushLocation> location)
     {
+        // The validation also returns the lowest bucket of the location that already exists.
         CrushBucket? existingBucket = ValidateLocation(item, location);
         if (existingBucket is not null && existingBucket.IndexOf(item) >= 0)
         {
@@ -89,6 +90,7 @@ public sealed partial class CrushEditor
             );
         }
 
+        // Devices have ids from 0 up, and buckets have negative ones.
         bool isNewDevice = item >= 0 && !_draft.Devices.ContainsKey(item);
         if (isNewDevice)
         {
@@ -96,6 +98,7 @@ public sealed partial class CrushEditor
             _draft.AddOrUpdate(new CrushDevice(item, name));
         }
 
+        // This creates the missing buckets. The shadow trees, which are per-class copies of the hierarchy, follow suit.
         AttachAtLocation(item, location);
         SetWeightAtLocation(location, item, weight);
         _draft.RebuildShadowTrees();
@@ -326,7 +329,8 @@ public sealed partial class CrushEditor
     }
 
     /// <summary>
-    /// Checks that an item can be placed at a location. Levels above the first that exists are ignored.
+    /// Checks that an item can be placed at a location, such as <c>host=a rack=b</c>. It goes from the lowest level up,
+    /// and stops at the first bucket that exists.
     /// </summary>
     /// <returns>
     /// The lowest bucket of the location that already exists, or null if all of them must be created.
@@ -345,7 +349,7 @@ public sealed partial class CrushEditor
 
         foreach (LocationLevel level in levels)
         {
-            // A bucket created for one level would be found again for the next, and would contain itself.
+            // A name that repeats the item's or a lower level's would make a bucket contain itself.
             if (!namesBelow.Add(level.Name))
             {
                 throw new CrushException(

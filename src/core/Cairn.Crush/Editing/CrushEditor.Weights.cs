@@ -107,6 +107,7 @@ public sealed partial class CrushEditor
             sum += childWeight;
         }
 
+        // Weights are 16.16 fixed-point numbers, so uint.MaxValue stands for 65535.99998.
         if (sum > uint.MaxValue)
         {
             throw new CrushException(

@@ -27,7 +27,10 @@ internal sealed class ShadowTreeBuilder
     /// <summary>The id at which the search for a free bucket id continues downward.</summary>
     private int _nextId = -1;
 
-    /// <summary>Starts from a copy of the map without the shadow buckets that must be rebuilt.</summary>
+    /// <summary>
+    /// Starts from a copy of the map without the shadow buckets that must be rebuilt. A shadow bucket is a copy of a
+    /// bucket (a node of the device hierarchy) with only the devices of one class, such as SSDs.
+    /// </summary>
     /// <param name="map">The map.</param>
     /// <param name="stale">The buckets whose shadows must be rebuilt. Null means all.</param>
     private ShadowTreeBuilder(CrushMap map, SortedSet<int>? stale = null)
@@ -235,15 +238,18 @@ internal sealed class ShadowTreeBuilder
         var key = new ShadowKey(original.Id, classId);
         if (_shadows.TryGetValue(key, out int existingId))
         {
-            // A bucket under several parents has one shadow.
+            // The shadow did not need rebuilding, or has already been built, for example for another parent of the
+            // bucket.
             return _buckets[existingId];
         }
 
         string className = _map.Classes[classId];
+
+        // This calls BuildShadowBucket recursively for each child bucket.
         (ImmutableArray<CrushItem> items, List<int> originalIndexes) = BuildShadowItems(original, classId);
         RequireEqualWeightsIfUniform(original, items, className);
 
-        // Ids determine placement, so a shadow bucket that existed before keeps its id.
+        // Ids determine placement, so a shadow that the map had before this build (_map.Shadows) keeps its id.
         int id = _map.Shadows.TryGetValue(key, out int previousId) ? previousId : AllocateId();
         if (_buckets.ContainsKey(id))
         {

@@ -52,8 +52,9 @@ public sealed class WeightSetEditor
     }
 
     /// <summary>
-    /// Sets the weight of an item in a weight set and updates its ancestors in that set. The hierarchy's own weights do
-    /// not change.
+    /// Sets the weight of an item in the weight set <paramref name="id"/>, and updates its ancestors there. A weight
+    /// set is a table of alternative weights, which may differ for each position (first replica, second, and so on).
+    /// The hierarchy's own weights do not change.
     /// </summary>
     /// <param name="weights">One 16.16 weight for each position of the set.</param>
     /// <exception cref="CrushException">
@@ -66,6 +67,7 @@ public sealed class WeightSetEditor
             throw new CrushException(ErrorCode.WeightSetNotFound, "the weight set does not exist; create it first");
         }
 
+        // A set that has no weights yet counts as having one position.
         int positions = Math.Max(1, GetPositionCount(set));
         if (weights.Count != positions)
         {
@@ -85,6 +87,8 @@ public sealed class WeightSetEditor
         }
 
         SetAndPropagateWeights(id, itemId, weights);
+
+        // The shadow trees are per-class copies of the hierarchy, whose weights derive from the ones just changed.
         _draft.RebuildShadowTrees();
     }
 

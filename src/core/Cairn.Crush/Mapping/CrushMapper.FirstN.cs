@@ -25,12 +25,13 @@ public sealed partial class CrushMapper
         int count = 0;
         for (int replica = 0; replica < choice.Wanted; replica++)
         {
+            // The work budget limits how many items one mapping may examine.
             if (count == chosen.Length || context.IsOutOfWork)
             {
                 break;
             }
 
-            // A replica that cannot be placed leaves its position to the next one.
+            // The replica number only varies the hash. If it finds nothing, the next one fills the same position.
             if (TryChooseOne(ref context, start, choice, replica, chosen, position: count, leaves))
             {
                 count++;
@@ -56,10 +57,12 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
+        // Failures counts all failed descents, and FailuresSinceTop only those since the last restart from start.
         var retry = new RetryState(StartNode: start, Failures: 0, FailuresSinceTop: 0);
         do
         {
-            // The attempt number is an input of the hash, so each failure leads to a different descent.
+            // The attempt number is hashed, so each failure leads to a different descent. AttemptOffset varies a nested
+            // search for a device, and position selects the weights if the map has separate ones for each position.
             int attempt = replica + choice.AttemptOffset + retry.Failures;
             Descent descent = DescendFirstN(
                 ref context,
@@ -131,6 +134,8 @@ public sealed partial class CrushMapper
         while (true)
         {
             ref readonly CrushNode node = ref _buckets.Nodes[nodeIndex];
+
+            // The work budget limits how many items one mapping may examine.
             if (!context.TryConsumeWorkBudget(node.Size))
             {
                 return new Descent(DescentOutcome.OutOfWork, nodeIndex);
@@ -152,7 +157,7 @@ public sealed partial class CrushMapper
                 return new Descent(outcome.Value, nodeIndex, itemIndex, attempt);
             }
 
-            // The item is a bucket of another type, so the next pick is made inside it.
+            // A null outcome means that the item is a bucket of another type. The descent continues at its node.
             nodeIndex = _buckets.Children[itemIndex];
         }
     }
@@ -222,7 +227,8 @@ public sealed partial class CrushMapper
             return true;
         }
 
-        // The item is a bucket, such as a host, so the same search runs again inside it, this time for one device.
+        // The item is a bucket, such as a host, so the same search runs again inside it, this time for one device. With
+        // the VaryR setting, AttemptOffset lets a second visit to this bucket yield another device.
         var deviceChoice = new ChooseParameters
         {
             Wanted = 1,
@@ -231,10 +237,11 @@ public sealed partial class CrushMapper
             AttemptOffset = GetLeafAttemptOffset(context.VaryR, bucketAttempt: descent.Attempt),
         };
 
-        // The replica number is hashed. The Stable setting fixes it, so a bucket keeps its device at any position.
+        // The replica number affects which device is picked. With the Stable setting it is always 0, so it does not
+        // change when the bucket moves to another position of the result.
         int replica = context.Stable ? 0 : position;
 
-        // What that search chooses is the leaf of this one. A device has nothing below it, so it needs no leaves.
+        // The inner search writes its device directly into leaves, and needs no leaves of its own.
         int bucket = GetFoundBucketNode(descent);
         return TryChooseOne(ref context, bucket, deviceChoice, replica, chosen: leaves, position, leaves: default);
     }

@@ -40,6 +40,7 @@ public sealed partial class CrushMapper
                     continue;
                 }
 
+                // The attempt writes chosen[position] and leaves[position]. It checks all the positions for duplicates.
                 PositionOutcome outcome = AttemptPosition(
                     ref context,
                     start,
@@ -97,11 +98,12 @@ public sealed partial class CrushMapper
         scoped Span<int> leaves
     )
     {
-        // A map may have separate weights for each position. As in Ceph, all positions here use those of the first.
+        // A map may have alternative weights (a weight set) for each position. As in Ceph, all positions here use those
+        // of the first.
         int weightSetPosition = allPositions.Start.Value;
         Descent descent = DescendIndep(ref context, start, choice, round, position, weightSetPosition);
 
-        // A descent that reached an invalid device, or missed the requested type, is never retried.
+        // A descent that reached an invalid device, or missed the requested type, leaves the position empty for good.
         if (descent.Outcome == DescentOutcome.DeadEnd)
         {
             MarkAsHole(position, chosen, leaves);
@@ -113,6 +115,7 @@ public sealed partial class CrushMapper
             return PositionOutcome.RetryNextRound;
         }
 
+        // The helper stores the device in leaves[position] if one is requested, and fails if none is usable.
         int item = GetFoundItem(descent);
         bool isDuplicate = chosen[allPositions].Contains(item);
         if (isDuplicate || !TryChooseLeafAndAcceptIndep(ref context, choice, descent, position, leaves))
@@ -175,6 +178,7 @@ public sealed partial class CrushMapper
             }
 
             // The pick is a hash of the input and an attempt number, which varies with the position and the round.
+            // weightSetPosition only selects the weights.
             int attempt = position + choice.AttemptOffset + (GetRoundStride(node, choice.Wanted) * round);
             int itemIndex = _buckets.Choose(node, context.X, attempt, context.Args, weightSetPosition);
             DescentOutcome? outcome = GetOutcomeAtItem(itemIndex, wantedType: choice.Type);
@@ -183,7 +187,7 @@ public sealed partial class CrushMapper
                 return new Descent(outcome.Value, nodeIndex, itemIndex, attempt);
             }
 
-            // The item is a bucket of another type, so the next pick is made inside it.
+            // A null outcome means that the item is a bucket of another type. The descent continues at its node.
             nodeIndex = _buckets.Children[itemIndex];
         }
     }
@@ -226,7 +230,7 @@ public sealed partial class CrushMapper
             AttemptOffset = descent.Attempt,
         };
 
-        // What that search chooses is the leaf of this one. A device has nothing below it, so it needs no leaves.
+        // The inner search fills just this position, directly in leaves. It picks a device, so it recurses no further.
         ChooseIndep(
             ref context,
             start: GetFoundBucketNode(descent),

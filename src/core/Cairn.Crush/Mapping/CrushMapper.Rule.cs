@@ -18,7 +18,8 @@ public sealed partial class CrushMapper
         scoped Span<int> scratch
     )
     {
-        // The scratch space holds the working set, the output of a choose step, and the devices below that output.
+        // The scratch space holds the working set, the output of a choose step, and a buffer in which ExecuteChooseStep
+        // collects the devices (leaves) below the buckets that it picks.
         int size = result.Length;
         Span<int> working = scratch[..size];
         Span<int> chosen = scratch.Slice(size, size);
@@ -105,6 +106,7 @@ public sealed partial class CrushMapper
             return 0;
         }
 
+        // The step's second argument is the type to select. leaves[i] will be the device below chosen[i].
         var choice = new ChooseParameters
         {
             Wanted = wanted,
@@ -120,7 +122,7 @@ public sealed partial class CrushMapper
             int node = _buckets.FindNode(source);
             if (node < 0)
             {
-                // The source is a hole or a device, so there is nothing below it.
+                // The source is a device or a hole (an unfilled position), so there is nothing below it.
                 continue;
             }
 
@@ -131,6 +133,7 @@ public sealed partial class CrushMapper
             }
             else
             {
+                // An indep step keeps its positions fixed, and leaves a hole in each one that it cannot fill.
                 count += ChooseIndepWithHoles(ref context, node, choice, chosen[count..], leaves[count..]);
             }
         }

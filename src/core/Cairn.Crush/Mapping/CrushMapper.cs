@@ -151,6 +151,7 @@ public sealed partial class CrushMapper
             return 0;
         }
 
+        // The rule's steps pass their intermediate items to each other in these buffers, each as long as the result.
         Span<int> scratch =
             result.Length <= MaxResultOnStack
                 ? stackalloc int[ScratchBuffers * MaxResultOnStack]

@@ -18,6 +18,7 @@ internal readonly struct FlatBucketTable
     /// <summary>Creates a node for each bucket, and concatenates the items of all buckets in the flat arrays.</summary>
     public FlatBucketTable(CrushMap map)
     {
+        // The four arrays of this length are parallel. StoreItems fills each bucket's range of them.
         int itemCount = map.Buckets.Values.Sum(b => b.Items.Length);
         Nodes = new CrushNode[map.Buckets.Count];
         _nodeIds = [.. map.Buckets.Keys];
@@ -26,7 +27,7 @@ internal readonly struct FlatBucketTable
         Children = new int[itemCount];
         _cumulativeWeightsOrStraws = new uint[itemCount];
 
-        // The tree weights are known only after the loop, which replaces this placeholder.
+        // The real array is assigned after the loop, in which CreateNode collects the weights of each tree bucket.
         _treeWeights = [];
 
         var treeWeights = new List<uint>();
@@ -252,9 +253,9 @@ internal readonly struct FlatBucketTable
     }
 
     /// <summary>
-    /// Makes a straw2 choice as if every hash were 0, and returns the item's index in the flat arrays. Each draw is
-    /// then the same negative logarithm divided by the item's weight, so the heaviest item wins. Among equal draws, the
-    /// first one does.
+    /// Picks an item from a bucket whose hash function is unknown, which makes every hash 0, and returns its index in
+    /// the flat arrays. The straw2 algorithm picks the highest log(hash) / weight. That logarithm is negative and the
+    /// same for all items here, so the heaviest item wins, or the first among equal draws.
     /// </summary>
     private static int ChooseStraw2WithZeroHash(in CrushNode node, uint[] allWeights)
     {

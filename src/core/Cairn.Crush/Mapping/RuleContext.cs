@@ -80,8 +80,8 @@ internal ref struct RuleContext
     public readonly bool IsOut(int device) => IsOut(device, X, Reweights);
 
     /// <summary>
-    /// Whether the device rejects input x. Its override weight is the share of inputs that it accepts, and a device
-    /// without one rejects all of them.
+    /// Whether the device rejects <paramref name="x"/>, the value that is being mapped to devices. Its entry in
+    /// <paramref name="reweights"/> is the share of all values that it accepts. Without an entry, it rejects them all.
     /// </summary>
     public static bool IsOut(int device, uint x, ReadOnlySpan<uint> reweights)
     {
@@ -101,7 +101,8 @@ internal ref struct RuleContext
             return true;
         }
 
-        // For a partial weight, a hash decides, so the same input always gets the same answer.
+        // A hash decides, so the same input always gets the same answer. The draw has 16 bits and One is 0x10000, so
+        // the share of draws below the weight is weight / One.
         uint draw = CrushHash.Hash(x, (uint)device) & CrushHash.DrawMask;
         return draw >= weight;
     }

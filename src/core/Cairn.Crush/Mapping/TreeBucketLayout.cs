@@ -26,7 +26,8 @@ internal static class TreeBucketLayout
             return [];
         }
 
-        // The tree is just deep enough to have a leaf for each item.
+        // The binary tree is just deep enough to have a leaf for each item. Its nodes are numbered from left to right,
+        // starting at 1, so the leaves have the odd indexes and the root is in the middle of the array.
         int depth = 1 + GetBitLength(items.Length - 1);
         var nodes = new uint[1 << depth];
         for (int i = 0; i < items.Length; i++)

@@ -63,6 +63,7 @@ internal sealed partial class CrushCompiler
         var sort = new DependencySort();
         foreach (BucketSyntax start in _syntax.Buckets)
         {
+            // Enter pushes a bucket onto the path unless it is finished, and throws if it is already being visited.
             sort.Enter(start, errorPosition: start.Name);
 
             // This is a depth-first search. It does not recurse, because the nesting may be deep.
@@ -74,6 +75,7 @@ internal sealed partial class CrushCompiler
                 }
                 else
                 {
+                    // This pushes the bucket back with its next index, and then enters the item if that is a bucket.
                     VisitNextItem(visit, sort);
                 }
             }

@@ -95,6 +95,9 @@ public sealed record CrushLayer(string Type, BucketAlgorithm Algorithm, int Size
     )
     {
         var created = new List<CrushItem>();
+
+        // The layer's Size is the number of items per bucket, or 0 for one bucket with all of them. Its Type is the
+        // name of the bucket type, such as "host", and the parameter type is that type's number.
         bool isSingleBucket = Size == 0;
         int size = isSingleBucket ? items.Count : Size;
         foreach (CrushItem[] part in items.Chunk(size))

@@ -109,7 +109,11 @@ internal static class GrantParser
         while (!words.IsEmpty)
         {
             (string key, string value, int wordCount) = ReadRestriction(words);
+
+            // The word that ends the restriction is needed only for error messages.
             string trailingWord = words[wordCount - 1];
+
+            // The check is inside the loop, because a grant without restrictions is valid either way.
             if (!allowRestrictions)
             {
                 error = $"unexpected '{trailingWord}' after the permissions";
@@ -159,6 +163,7 @@ internal static class GrantParser
             return ParsePoolOwnerProfile(words, isMonitor, ref error);
         }
 
+        // Of the remaining profiles, only volume-host is also valid in an osd capability.
         bool isOnlyForMonitors = profile != "volume-host";
         if (isOnlyForMonitors && !isMonitor)
         {
@@ -177,6 +182,7 @@ internal static class GrantParser
             return null;
         }
 
+        // The caller has checked the name with IsRoleProfile, so the default arm is never reached.
         return profile switch
         {
             "osd-host" => new Grant(Access.Read) { Role = Role.OsdHost },

@@ -36,6 +36,8 @@ internal sealed class MapEncoding
     public MapEncoding(OsdMap map, MapEncoding? previous)
     {
         Map = map;
+
+        // The Add methods read this field to find the segments that they can reuse.
         _previous = previous;
 
         // The segments are in field number order, so the bytes are the same as for a single message.
@@ -44,7 +46,8 @@ internal sealed class MapEncoding
         AddPlacement(map);
         AddSettings(map);
 
-        // The CRC covers only the segments up to here.
+        // Stored map updates contain a CRC of the segments up to here, so its scope is fixed. The map's digest covers
+        // the rest too.
         _crcSegmentCount = _segments.Count;
         AddHistoryAndMonitors(map);
         AddNamespaces(map);

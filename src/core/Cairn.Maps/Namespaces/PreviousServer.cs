@@ -34,7 +34,8 @@ public sealed record PreviousServer(string Name, bool IsShared, bool IsTakenOver
         ImmutableArray<NamespaceWriter> others
     )
     {
-        // A displaced writer loses the lock without releasing it, so it is taken over even if it allowed sharing.
+        // Displaced writers are the current ones that do not continue. They are the newest entries, so they come first.
+        // They lose the lock without releasing it, so they are taken over even if they allowed sharing.
         List<PreviousServer> servers = [];
         foreach (NamespaceWriter displaced in state.Writers.Except(others))
         {

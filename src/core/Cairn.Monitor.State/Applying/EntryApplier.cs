@@ -68,15 +68,16 @@ internal sealed class EntryApplier
         // lower one.
         uint featureLevel = Math.Max(state.ActiveFeatureLevel, entry.FeatureLevel);
 
-        // The provisional level, which release 0.1 used while a new cluster was starting, is below the oldest supported
-        // one, but can still be replayed.
+        // Release 0.1 used a provisional level while a new cluster was starting, and such entries can still be
+        // replayed. Unsupported older versions used the same number, but recorded no clock.
         bool isProvisional = ProvisionalLevel.Matches(featureLevel, entry.ClockMs);
         if (!isProvisional)
         {
             UnsupportedFeatureLevelException.ThrowIfUnknown(featureLevel);
         }
 
-        // The cluster time never goes backward. Entries at the provisional level use it as their timestamp too.
+        // ClockMs is the cluster time, which never goes backward. StampUnixMs is the leader's wall clock, except that
+        // entries at the provisional level use the cluster time for it too.
         long clock = Math.Max(state.ClockMs, entry.ClockMs);
         state = state with
         {
@@ -174,6 +175,7 @@ internal sealed class EntryApplier
     {
         for (int i = 0; i < _results.Length; i++)
         {
+            // A destructive change is refused if another one has succeeded since its safety check.
             _results[i] = ApplyWithSafetyRevision(_entry.Changes[i], i);
         }
 
@@ -189,6 +191,8 @@ internal sealed class EntryApplier
         state = WithDraftRecords(state);
         if (_isProvisional)
         {
+            // Release 0.1 wrote this entry while a new cluster was starting. It kept fewer records then, and the replay
+            // must reach the same state.
             state = ProvisionalLevel.RemoveNewerRecords(state);
         }
 
@@ -276,6 +280,8 @@ internal sealed class EntryApplier
         MapHistory history = state.History.Append(previous, next);
         MapEventWriter.Write(_draft, previous, next);
 
+        // Parent is the previous map's digest, or 0 when replaying early entries of release 0.1, which kept no digests.
+        // The previous map is recorded too, because it may be the first map or come from such an entry.
         bool hasParentDigest = next.Parent != 0;
         return state with
         {

@@ -142,8 +142,8 @@ public static class PgAutoscaler
     /// <summary>Returns the reason why no pool can be scaled now, or null if one can.</summary>
     private static string? GetClusterWaitReason(OsdMap map, IReadOnlyList<PgView> pgs, (OsdId Osd, double Used) fullest)
     {
-        // Whatever stops the balancer from moving data stops the autoscaler too, except the balancer being switched
-        // off.
+        // Whatever stops the balancer from moving data stops the autoscaler too. The balancer's off switch must not, so
+        // the check uses default options, in which it is on.
         BalancerOptions enabledBalancer = new();
         string? balancerIdleReason = BalancerPolicy.GetIdleReason(map, pgs, enabledBalancer);
         if (balancerIdleReason is not null)
@@ -157,6 +157,8 @@ public static class PgAutoscaler
             return $"pg {unsettledPg.Pg} is {unsettledPg.State}";
         }
 
+        // A pool is splitting while its new PGs are still placed with the PGs that they came from, unless its
+        // nopgchange flag keeps them there.
         Pool? splittingPool = map.Pools.Values.FirstOrDefault(PgpNumPolicy.IsSplitting);
         if (splittingPool is not null)
         {

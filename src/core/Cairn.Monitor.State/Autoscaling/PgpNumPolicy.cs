@@ -15,7 +15,8 @@ namespace Cairn.Monitor.State.Autoscaling;
 public static class PgpNumPolicy
 {
     /// <summary>
-    /// Finds the pools whose new PGs are ready to move to their own OSDs, which is started by raising pgp_num.
+    /// Finds the pools whose newly split placement groups (PGs) are ready to move to their own storage daemons (OSDs).
+    /// The move is started by raising pgp_num, the number of PGs that are placed independently.
     /// </summary>
     /// <param name="getPgs">Lists the PGs. That is expensive, so it is only called while a pool is splitting.</param>
     /// <returns>The commands to propose. They have no IDs yet.</returns>
@@ -31,6 +32,7 @@ public static class PgpNumPolicy
         var commands = ImmutableArray.CreateBuilder<Command>();
         foreach (Pool pool in splittingPools)
         {
+            // A pool is ready when all of its PgNum PGs, including the new ones, are listed and healthy.
             PgView[] poolPgs = [.. pgs.Where(view => view.Pg.Pool == pool.Id)];
             if (poolPgs.Length == pool.PgNum && poolPgs.All(IsActiveAndClean))
             {

@@ -68,6 +68,8 @@ internal sealed class PoolBalancer
         // true of all the emptier ones that follow it.
         foreach ((double deviation, int osd) in _osdsByDeviation.Reverse())
         {
+            // A move is needed if this OSD is too full or the emptiest one is too empty. It is useless if they differ
+            // by at most one PG, because it would not bring them closer.
             double lowestDeviation = _osdsByDeviation.Min.Deviation;
             bool isMoveNeeded = deviation > maxDeviation || lowestDeviation < -maxDeviation;
             if (!isMoveNeeded || IsMoveUseless(deviation, lowestDeviation))
@@ -132,6 +134,9 @@ internal sealed class PoolBalancer
     {
         Span<int> buffer = stackalloc int[_maxSetSize];
         int count = _map.ComputeRawSet(_pool, pg, buffer);
+
+        // The balancer leaves a PG alone if an administrator has set its entire OSD list (PgUpmap), or if its number
+        // within the pool (Seed) shows that it does not exist.
         bool isPinnedByAdministrator = _map.PgUpmap.ContainsKey(pg);
         if (isPinnedByAdministrator || pg.Seed >= _pool.PgNum)
         {
@@ -227,12 +232,13 @@ internal sealed class PoolBalancer
         Move? best = null;
         foreach (uint seed in GetPgs(from))
         {
+            // The target must be strictly below the limit, and more than one PG below the source's deviation.
             int? to = FindEmptiestTarget(seed, from, sourceDeviation, exclusiveDeviationLimit);
             if (to is not null)
             {
                 best = new Move(seed, to.Value);
 
-                // The remaining PGs have to find an even emptier target.
+                // Lowering the limit makes each later hit better than this one, so the last hit is the best.
                 exclusiveDeviationLimit = _deviationByOsd[to.Value];
             }
 
@@ -309,7 +315,10 @@ internal sealed class PoolBalancer
         AdjustDeviation(to, 1);
     }
 
-    /// <summary>Updates the upmap pairs of a PG so that they include a move.</summary>
+    /// <summary>
+    /// Records that a replica of the PG with the number <paramref name="seed"/> moves between two OSDs. Moves are
+    /// stored as upmap pairs, which override the computed (CRUSH) placement.
+    /// </summary>
     private void UpdatePairs(uint seed, int from, int to)
     {
         if (!_pairsByPg.TryGetValue(seed, out List<UpmapPair>? pairs))
@@ -318,8 +327,7 @@ internal sealed class PoolBalancer
             _pairsByPg.Add(seed, pairs);
         }
 
-        // A pair maps the OSD that CRUSH chose to its substitute. The OSD that the replica leaves may be such a
-        // substitute.
+        // A pair's From is the OSD that CRUSH chose, and its To is where the replica is now.
         int index = pairs.FindIndex(pair => pair.To == from);
         if (index < 0)
         {

@@ -26,6 +26,7 @@ internal sealed class RuleTopology
         {
             if (step.Op == CrushOp.Take)
             {
+                // The argument of a take step is the id of the bucket at which the subtree starts.
                 root = step.Arg1;
                 chosenTypes.Clear();
             }
@@ -36,6 +37,7 @@ internal sealed class RuleTopology
             }
             else if (step.Op == CrushOp.Emit && root is not null && chosenTypes.Count > 0)
             {
+                // The subtree copies the list, so it can be reused.
                 _subtrees.Add(new RuleSubtree(crush, root.Value, chosenTypes, map));
                 root = null;
             }
@@ -79,6 +81,7 @@ internal sealed class RuleTopology
     /// </summary>
     private bool IsValidSubstitute(ReadOnlySpan<int> members, int at, int from, int to)
     {
+        // A subtree is a part of the hierarchy in which the rule places data.
         foreach (RuleSubtree subtree in _subtrees)
         {
             if (!subtree.Locations.TryGetValue(from, out OsdLocation? original))
@@ -91,7 +94,9 @@ internal sealed class RuleTopology
                 continue;
             }
 
-            // The substitute must be able to store data, and may differ from the original only in its failure domain.
+            // The substitute must be able to store data. It may be in another failure domain (the bucket, such as a
+            // host, that no two replicas may share), but the rule's chosen buckets above that (Ancestors) must be the
+            // same.
             bool hasSameAncestors = substitute.Ancestors.AsSpan().SequenceEqual(original.Ancestors);
             if (substitute.Weight > 0 && hasSameAncestors)
             {

@@ -41,7 +41,8 @@ public static class UpmapValidator
         ReferenceEquals(before.PgUpmapItems, map.PgUpmapItems) && map.HasSameCrushInputs(before);
 
     /// <summary>
-    /// Whether every OSD that a PG's upmap items substitute for one of CRUSH's choices satisfies the pool's rule.
+    /// Whether a placement group (PG) still satisfies its pool's placement rule after its upmap items are applied. Each
+    /// item replaces one OSD of the computed (CRUSH) placement with another.
     /// </summary>
     private static bool IsValid(OsdMap map, Pool pool, RuleTopology topology, PgId pg)
     {

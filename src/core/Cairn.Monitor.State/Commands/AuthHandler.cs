@@ -23,6 +23,7 @@ internal static partial class AuthHandler
     /// <summary>Adds a client. It is not an error if the client already exists with the same capabilities.</summary>
     public static ChangeResult Add(Draft draft, AuthAdd command)
     {
+        // The validation also rewrites requested, so that its per-volume grants refer to volume IDs.
         ClientCaps requested = ReadCaps(command.Caps);
         ChangeResult? refusal = ValidateAndBindVolumeIds(draft, command.Entity, ref requested);
         if (refusal is not null)
@@ -42,6 +43,7 @@ internal static partial class AuthHandler
             );
         }
 
+        // OSDs detect resent requests by a hash of the client's name, so no two names may have the same hash.
         refusal = CheckCount(draft.Map.Auth.Count + 1) ?? CheckHashes(draft, [command.Entity]);
         if (refusal is not null)
         {

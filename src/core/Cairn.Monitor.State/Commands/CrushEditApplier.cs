@@ -78,6 +78,8 @@ internal static class CrushEditApplier
     /// </param>
     private static ChangeResult? CheckPools(Draft draft, OsdMap next, bool force)
     {
+        // Work is the number of items examined. MaxWork, the limit for one mapping, is the threshold for "expensive",
+        // and the larger MaxWorkForAllPools is the limit for this entire check.
         long workSpent = 0;
         foreach (Pool pool in draft.Map.Pools.Values)
         {

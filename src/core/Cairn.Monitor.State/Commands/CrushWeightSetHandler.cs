@@ -13,11 +13,12 @@ namespace Cairn.Monitor.State.Commands;
 internal static class CrushWeightSetHandler
 {
     /// <summary>
-    /// Creates the weight set of a pool, or the compat weight set if the command names no pool. A positional set has a
-    /// separate weight for each replica.
+    /// Creates a weight set (a table of alternative placement weights) for a pool. If the command names no pool, it
+    /// creates the compat set, which pools without their own share. A positional set has a weight for each replica.
     /// </summary>
     public static ChangeResult Create(Draft draft, CrushWeightSetCreate command)
     {
+        // This describes the set whether or not it exists yet. Null means that the named pool does not exist.
         WeightSet? set = FindWeightSet(draft, command.Pool);
         if (set is null)
         {

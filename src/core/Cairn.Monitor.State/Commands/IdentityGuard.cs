@@ -22,6 +22,10 @@ internal static class IdentityGuard
         return refusal;
     }
 
+    /// <summary>
+    /// Refuses a command if a pool, OSD or client that it names is no longer the one that the sender saw: it has been
+    /// removed, or replaced by a successor with the same name. Returns null if all identities match.
+    /// </summary>
     private static ChangeResult? CheckExpected(OsdMap map, Command command)
     {
         if (command.Expected.Count == 0)
@@ -29,6 +33,7 @@ internal static class IdentityGuard
             return null;
         }
 
+        // Only pools are limited, because finding one by its name is a linear search.
         if (command.Expected.Count(static expected => expected.Kind == ResourceKind.Pool) > MaxExpectedPools)
         {
             return ChangeResult.Invalid($"a command can expect the identities of at most {MaxExpectedPools} pools");

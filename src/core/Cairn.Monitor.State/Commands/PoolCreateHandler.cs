@@ -76,6 +76,7 @@ internal static class PoolCreateHandler
             return refusal;
         }
 
+        // A new rule is added only to this local map, which AddPool stores in the draft if it accepts the pool.
         OsdMap map = draft.Map;
         if (command.CrushRule.Length == 0)
         {
@@ -124,6 +125,8 @@ internal static class PoolCreateHandler
             return ChangeResult.Invalid(error);
         }
 
+        // The name differs from the command's only for an erasure-coded pool's default rule, which the caller has added
+        // if it was missing.
         string ruleName = pool.Type == PoolType.Erasure ? ErasurePools.GetRuleName(command) : command.CrushRule;
         CrushRule? rule = FindRule(map, ruleName);
         if (rule is null)

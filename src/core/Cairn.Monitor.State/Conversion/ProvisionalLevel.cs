@@ -84,12 +84,14 @@ internal static class ProvisionalLevel
     }
 
     /// <summary>
-    /// Replays a command that release 0.1 logged while a new cluster was starting, at a provisional feature level at
-    /// which commands had fewer effects. The replay must reach the same state, but <paramref name="apply"/> knows only
-    /// the current rules, so the additional effects are undone afterward.
+    /// Replays a command that release 0.1 logged while a new cluster was starting, when a provisional feature level
+    /// gave commands fewer effects. The replay must reach the same state, but <paramref name="apply"/> knows only the
+    /// current rules, so the additional effects are prevented or undone. If the old outcome may have been different,
+    /// this throws.
     /// </summary>
     private static ChangeResult ApplyAtProvisionalLevel(Draft draft, Command command, Func<Command, ChangeResult> apply)
     {
+        // These collections are immutable, so applying the command leaves the saved values as they are.
         var configBefore = draft.Config;
         var osdsBefore = draft.Osds;
 

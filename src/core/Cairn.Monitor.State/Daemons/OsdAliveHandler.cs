@@ -11,12 +11,15 @@ namespace Cairn.Monitor.State.Daemons;
 internal static class OsdAliveHandler
 {
     /// <summary>
-    /// Raises an OSD's <c>up_thru</c> to the requested epoch, if the request is from its current process.
+    /// Raises an OSD's <c>up_thru</c>, the latest epoch (map version) through which it is recorded as having been
+    /// alive. The request must come from the OSD's current process.
     /// </summary>
     public static ChangeResult Apply(Draft draft, OsdAlive alive)
     {
         OsdId osd = new(alive.Osd);
         OsdState? state = draft.GetOsd(osd);
+
+        // UpFrom is the epoch in which the OSD was last marked up, so it identifies one process.
         if (state is not { Up: true } || state.UpFrom.Value != alive.UpFrom)
         {
             return ChangeResult.Refused(

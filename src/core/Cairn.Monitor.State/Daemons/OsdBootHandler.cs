@@ -50,7 +50,8 @@ internal static class OsdBootHandler
             return ChangeResult.Ok($"{osd} is up") with { Epoch = state.UpFrom.Value };
         }
 
-        // The old process must appear as down in one committed epoch, or the other OSDs would miss the restart.
+        // Other OSDs notice a restart only if a committed epoch shows the old process as down. Being down in the draft
+        // is not enough, so this tests the committed map.
         bool isUpInCommittedMap = draft.PreviousMap.GetOsd(osd) is { Up: true };
         if (isUpInCommittedMap)
         {
@@ -163,7 +164,7 @@ internal static class OsdBootHandler
         bool canMarkIn = !draft.Map.Flags.HasFlag(OsdMapFlags.NoIn);
         if (canMarkIn)
         {
-            // An OSD is in (it is assigned data) if its weight is positive.
+            // An OSD is in (assigned data) if its weight is positive. Only a new or AutoOut OSD gets a new weight here.
             newState = newState with { Weight = GetWeightAfterBoot(state, record), AutoOut = false };
         }
 

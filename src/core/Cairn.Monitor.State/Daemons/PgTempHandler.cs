@@ -43,7 +43,8 @@ internal static class PgTempHandler
             return;
         }
 
-        // Only the PG's primary in the current map may change its acting set, not an earlier one whose request is late.
+        // Only the current primary of the serving OSDs (the acting set) or of the up set may change the entry. A late
+        // request from an earlier primary is dropped.
         PgMapping mapping = map.MapPg(pg);
         if (mapping.ActingPrimary != osd && mapping.UpPrimary != osd)
         {
@@ -57,6 +58,7 @@ internal static class PgTempHandler
             return;
         }
 
+        // An invalid ID stands for an unfilled position in the list, not for an OSD that is down.
         bool hasDownMember = acting.Any(member => member.IsValid && !map.IsUp(member));
         if (hasDownMember || acting.Length > pool.Size)
         {

@@ -111,6 +111,8 @@ internal static class EncryptionHealth
         List<string> pendingRotations = [];
         foreach (OsdId osd in osdsNeedingNewKeys)
         {
+            // An OSD's secrets are its disk keys. While the recovery key can unlock the disk, a missing key counts only
+            // as a pending rotation.
             bool isDiskKeyMissing = secrets.Of(owner: $"{osd}").IsEmpty;
             if (isDiskKeyMissing && !holdsRecoveryKey)
             {

@@ -30,7 +30,7 @@ internal static class OverdueScrubHealth
                 continue; // The PG is new, or has not reported.
             }
 
-            // A deep scrub also counts as a regular one.
+            // A deep scrub also counts as a regular one, so ageMs is never greater than deepAgeMs.
             long deepAgeMs = input.NowUnixMs - stat.LastDeepScrubUnixMs;
             long ageMs = Math.Min(deepAgeMs, input.NowUnixMs - stat.LastScrubUnixMs);
             if (deepAgeMs <= GraceMs)

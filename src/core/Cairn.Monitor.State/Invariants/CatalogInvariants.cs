@@ -90,12 +90,14 @@ internal static class CatalogInvariants
             return; // The cluster has not been initialized yet.
         }
 
-        // A pool that is not loaded yet may have clones of any snapshot, and loading it may add some without a parent.
+        // The clones in a pool whose catalog is still loading are unknown, and loading may reveal some whose parent was
+        // already removed. The rule therefore holds only once all pools are loaded.
         if (before.Volumes.GetPendingPools(before.Map).Any())
         {
             return;
         }
 
+        // The earlier state shows which clones were intact (undamaged). Only those must keep their parent.
         CatalogView earlier = new(before.Map, before.Volumes);
         foreach ((VolumeSnapshotKey parent, ImmutableSortedSet<VolumeKey> remainingClones) in after.Volumes.Children)
         {

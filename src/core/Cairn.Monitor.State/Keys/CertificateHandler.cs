@@ -38,8 +38,8 @@ internal static class CertificateHandler
     /// <returns>The generation of the new certificate. A revocation invalidates the lower generations.</returns>
     public static uint Register(Draft draft, string entity, bool keepsExisting, CertificateRecord? certificate)
     {
-        // If the list of certificates is full, the one that prepares a revocation is issued without being listed.
-        // Otherwise the thief of a key could prevent its replacement and revocation by filling the list.
+        // If the list is full, the certificate is issued without being listed. Callers allow that only in preparation
+        // for a revocation, so that the thief of a key cannot block its revocation by filling the list.
         bool canList = draft.Certificates.HasRoom(entity, keepsExisting, draft.Map.Revocations);
 
         uint generation;
@@ -50,6 +50,9 @@ internal static class CertificateHandler
         else
         {
             generation = KeyRevocationHandler.RevokeCertificates(draft, entity);
+
+            // Since release 0.2, earlier certificates for the new certificate's key are exempt from the revocation. ID
+            // 0 exempts none.
             SpareKey(draft, entity, certificate?.KeyId ?? 0);
         }
 
@@ -154,8 +157,8 @@ internal static class CertificateHandler
         RevocationList revocations = draft.Map.Revocations;
         CertificateRecord? known = draft.Certificates.Find(entity, command.KeyId);
 
-        // An unknown certificate is assumed to be of the newest generation, so that it counts as revoked only if its
-        // key is listed.
+        // A certificate is revoked if its generation is too old or its key is listed. The maximum generation is never
+        // too old, so only the key decides for an unknown certificate.
         uint generation = known?.Generation ?? uint.MaxValue;
         if (revocations.IsRevoked(entity, generation, command.KeyId))
         {
@@ -176,6 +179,7 @@ internal static class CertificateHandler
             );
         }
 
+        // The same confirmation also permits revoking a certificate of an entity that is in use.
         ChangeResult? refusal = CheckRevokedKeyLimit(revocations);
         refusal ??= KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
         if (refusal is not null)

@@ -75,6 +75,7 @@ internal static class JoinTokenHandler
     /// </summary>
     public static ChangeResult Redeem(Draft draft, AuthRedeemToken command)
     {
+        // An orphan is a daemon's token whose parent, the token of its host, no longer exists.
         JoinTokenEntry? token = FindUnexpiredToken(draft, command);
         if (token is null || !IsCreatorAuthorized(draft.Map, token) || IsOrphan(draft.Map, token))
         {
@@ -94,6 +95,8 @@ internal static class JoinTokenHandler
             );
         }
 
+        // The limit on an entity's valid certificates is waived if this token revokes them, or if its creator has
+        // another token that will. Register still revokes them only if this token does.
         bool leadsToRevocation = !token.KeepExisting || PreparesRevocation(draft, token);
         ChangeResult? refusal = CertificateHandler.CheckRoom(draft, token.Entity, keepsExisting: !leadsToRevocation);
         if (refusal is not null)

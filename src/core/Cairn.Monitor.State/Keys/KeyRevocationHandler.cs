@@ -46,7 +46,8 @@ internal static partial class KeyRevocationHandler
     /// </summary>
     public static ChangeResult RevokeHost(Draft draft, HostRevoke command)
     {
-        // The client and the monitor are found by the host's name, and the OSDs by their CRUSH location.
+        // The client and the monitor are named after the host, the monitor with dashes for dots. CanBelongToHost
+        // excludes invalid names and the administrator. The OSDs are found by their CRUSH location.
         string monitor = command.Host.Replace('.', '-');
         string[] candidates = [$"client.{command.Host}", $"mon.{monitor}"];
         string[] namedAfterHost = [.. candidates.Where(CanBelongToHost)];
@@ -64,8 +65,8 @@ internal static partial class KeyRevocationHandler
             );
         }
 
-        // The entities that are named after the host are revoked even if the monitors have no record of them. The host
-        // may also have the keys of OSDs that have not booted, and so have no location.
+        // The entities named after the host are revoked even if the monitors have no record of them. An OSD without a
+        // location, such as one that has not booted yet, could have its key on this host, so it is revoked too.
         List<string> osdsWithoutLocation = FindOsdsByParent(draft.Map, parent: null);
         string[] entities = [.. namedAfterHost, .. osds, .. osdsWithoutLocation];
         return RevokeIfConfirmed(draft, entities, command);
@@ -112,8 +113,8 @@ internal static partial class KeyRevocationHandler
     /// <returns>The oldest generation of the entity's certificates that is still valid.</returns>
     public static uint RevokeCertificates(Draft draft, string entity)
     {
-        // Raising the oldest valid generation revokes every certificate so far. The entries for the entity's
-        // individually revoked keys are then redundant.
+        // Certificates may already have been issued with the "next" generation, so only the one after it stays valid.
+        // The entity's individually revoked keys are then redundant, and its spared (exempted) key loses its exemption.
         uint oldestValid = draft.Map.GetNextCertGeneration(entity) + 1;
         RevocationList revocations = draft.Map.Revocations;
         revocations = revocations with

@@ -102,6 +102,8 @@ internal static class OpenVolumeGuard
             foreach (VolumeKey key in openVolumes.Where(key => isAffected(process, key)))
             {
                 CatalogVolume volume = draft.Volumes.Find(key)!;
+
+                // A session is one process of a client (entity). This also lists the client's other affected processes.
                 foreach (VolumeHandle handle in FindAffectedHandles(volume, process.Entity, isAffected))
                 {
                     open.Add($"{view.GetPath(volume)} on {handle.Client.Host}");
@@ -174,6 +176,7 @@ internal static class OpenVolumeGuard
 
         foreach (ulong snapshot in snapshots)
         {
+            // The list starts with the parent, and Needed is how many of its first entries the content depends on.
             var ancestors = view.GetAncestors(volume, snapshot);
             IEnumerable<CatalogVolume> needed = ancestors.All.Take(count: ancestors.Needed);
             foreach (CatalogVolume ancestor in needed)
@@ -183,7 +186,10 @@ internal static class OpenVolumeGuard
         }
     }
 
-    /// <summary>Whether the map gives a client access to a volume, by a publication or by its capabilities.</summary>
+    /// <summary>
+    /// Whether the map gives a client access to a volume, either by a publication (a grant of that volume to one host)
+    /// or by the client's capabilities.
+    /// </summary>
     private static bool Allows(OsdMap map, string client, VolumeKey volume, Access needed)
     {
         ClientCaps caps = ClientCaps.Get(map, client);
@@ -202,6 +208,8 @@ internal static class OpenVolumeGuard
             return false;
         }
 
+        // Monitors and OSDs must both allow the access. The monitors' levels are ordered, and the empty object name
+        // matches only those OSD grants that cover every object of the volume.
         VolumeAccess neededVolumeAccess = needed == Access.Read ? VolumeAccess.Read : VolumeAccess.Use;
         return monCaps.GetVolumeAccess(pool.Name, volume.Id) >= neededVolumeAccess
             && osdCaps.Allows(needed, pool.Name, volume.Namespace.Name, "");

@@ -131,8 +131,8 @@ public sealed class OsdFailureDetector
 
     /// <summary>Returns the change that marks an OSD down, or null if its reports are not sufficient.</summary>
     /// <param name="markedDown">
-    /// The OSDs already chosen to be marked down. Their reports are ignored, because an isolated OSD reports all of its
-    /// peers. If two hosts cannot reach each other, one therefore stays up.
+    /// The OSDs already chosen to be marked down. They do not count as reporters, because an isolated OSD reports all
+    /// of its peers. Of two hosts that report each other, only the first is therefore marked down.
     /// </param>
     private OsdMarkDown? DecideMarkDown(
         OsdMap map,
@@ -144,8 +144,8 @@ public sealed class OsdFailureDetector
     {
         foreach ((OsdId reporter, ReceivedReport report) in reportsByReporter)
         {
-            // A single report suffices only if the leader has confirmed it. Otherwise, anyone with the key of one OSD
-            // could mark all other OSDs down.
+            // One report from any OSD suffices if the leader has itself confirmed that the process has exited. If
+            // unconfirmed reports did, anyone with the key of one OSD could mark all other OSDs down.
             if (report.Kind == FailureKind.ExitConfirmed)
             {
                 return CreateMarkDown(map, osd, DownCause.ProcessGone, $"connection refused (reported by {reporter})");
@@ -244,8 +244,8 @@ public sealed class OsdFailureDetector
     }
 
     /// <summary>
-    /// Counts the failure domains that could report the target, up to the required number. OSDs on the target's own
-    /// host are not counted if they have been reported too.
+    /// Counts the failure domains (usually hosts) that could report the target, up to the required number. A cluster
+    /// with fewer of them needs a report only from each of these.
     /// </summary>
     private int CountPossibleReporterDomains(OsdMap map, LivenessOptions options, OsdId target)
     {
@@ -260,6 +260,8 @@ public sealed class OsdFailureDetector
             }
 
             int domain = FailureDomainResolver.GetDomain(map, osd, options.ReporterSubtreeType);
+
+            // A neighbor that has been reported too has probably failed with the target, and so cannot report it.
             bool isReportedNeighbor = domain == targetDomain && _reports.ContainsKey(osd);
             if (!isReportedNeighbor)
             {

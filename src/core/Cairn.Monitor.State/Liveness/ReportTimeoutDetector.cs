@@ -50,6 +50,8 @@ public sealed class ReportTimeoutDetector
         foreach ((OsdId osd, long silentForMs) in silent)
         {
             OsdId? confirmingPeer = failures.FindReporter(osd, reporting);
+
+            // An OSD was watched if a heartbeat peer would have noticed its failure at the time when it fell silent.
             bool wasWatched = WasWatchedAt(watchedSinceMs, osd, timeMs: nowMs - silentForMs);
             string? reason = GetMarkDownReason(silentForMs, confirmingPeer, wasWatched, options);
             if (reason is not null)
@@ -133,7 +135,8 @@ public sealed class ReportTimeoutDetector
     }
 
     /// <summary>
-    /// Returns how long each up OSD has gone without reporting. It also records the incarnations that are new.
+    /// Returns how long each up OSD has gone without reporting. It also records when each incarnation (one run of an
+    /// OSD's process) was first seen, and forgets those of the OSDs that are down.
     /// </summary>
     private List<ReportAge> UpdateIncarnationsAndGetReportAges(OsdMap map, ClusterStats stats, long nowMs)
     {

@@ -159,8 +159,8 @@ internal static class MonitorMembershipHandler
     }
 
     /// <summary>
-    /// Makes a joining monitor a member. If it is still a member at its old address, only that entry is removed, and
-    /// the monitor remains listed as joining.
+    /// Makes a joining monitor a member. A move to a new address takes two calls: the first only removes the member at
+    /// the old address, and the second promotes the monitor, which is still listed as joining.
     /// </summary>
     public static ChangeResult PromoteToMember(Draft draft, MonitorReady change)
     {
@@ -202,8 +202,8 @@ internal static class MonitorMembershipHandler
     }
 
     /// <summary>
-    /// Checks that the name is a member's only if the command is a move, that no other monitor uses the addresses, and
-    /// that the map has room.
+    /// Checks that a monitor can join. A move must name an existing member, and an addition must not. No other monitor
+    /// may use the addresses, and the map must have room.
     /// </summary>
     /// <returns>The refusal, or null if the entry can be listed as joining.</returns>
     private static ChangeResult? CheckCanJoin(MonitorMap monitors, MonAdd add, MonitorEntry entry)

@@ -47,7 +47,8 @@ internal static class NamespaceLockHandler
     /// </summary>
     private static ChangeResult GrantLock(Draft draft, NamespaceState state, NamespaceAcquire command, bool hasCatalog)
     {
-        // A handle is the catalog's record that a process has a volume open. Not every pool has a volume catalog.
+        // Handles, content promises and the map budget apply only if hasCatalog is set. A handle is the catalog's
+        // record that a process has a volume open, which the caller indicates by sending the version that it opened.
         bool hasHandle = hasCatalog && command.HasOpenedVersion;
         NamespaceId id = state.Id;
         NamespaceWriter writer = CreateWriter(draft, command, hasHandle);
@@ -105,8 +106,8 @@ internal static class NamespaceLockHandler
     }
 
     /// <summary>
-    /// Removes the writer, and the entry that remembers a previous server at the endpoint that it has left. The map
-    /// changes only if either exists.
+    /// Removes the writer, if any, and drops the endpoint that the caller has left from <c>PreviousServers</c>, the
+    /// endpoints at which clients of earlier writers may reconnect. The map changes only if something was removed.
     /// </summary>
     /// <param name="writer">The caller's entry among the writers, or null if it does not hold the lock.</param>
     private static void RemoveWriterAndEndpoint(

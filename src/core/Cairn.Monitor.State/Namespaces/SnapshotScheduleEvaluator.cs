@@ -15,6 +15,7 @@ public static class SnapshotScheduleEvaluator
     /// <summary>Whether the schedule's namespace or volume is in a state in which no snapshot is taken.</summary>
     private static bool IsSuspended(OsdMap map, VolumeCatalog catalog, SnapshotSchedule schedule)
     {
+        // A schedule has the ID of its namespace.
         bool isInTrash = map.Namespaces.GetValueOrDefault(schedule.Id)?.Removal is not null;
         if (isInTrash)
         {
@@ -32,7 +33,8 @@ public static class SnapshotScheduleEvaluator
             return false;
         }
 
-        // The volume's state must be known before a snapshot is taken.
+        // Unlike a pool without a catalog, this pool tracks the volume's state, so a snapshot waits until that is
+        // known.
         VolumeRecord? record = catalog.Find(key)?.Record;
         if (!pool.IsLoaded || record is null)
         {

@@ -103,7 +103,7 @@ internal static class SnapshotScheduleHandler
     /// </summary>
     public static ChangeResult RunSchedules(Draft draft)
     {
-        // One snapshot covers a whole batch of namespaces, and each of their schedules then records its ID.
+        // Each batch of namespaces shares one snapshot. All batches are in the same draft, and so take effect together.
         SnapshotSchedule[] runnable = FindRunnableSchedules(draft);
         foreach (SnapshotSchedule[] batch in runnable.Chunk(SnapshotHandler.MaxNamespacesPerCommand))
         {
@@ -117,6 +117,7 @@ internal static class SnapshotScheduleHandler
 
             foreach (SnapshotSchedule schedule in batch)
             {
+                // This also removes the schedule's expired snapshots.
                 RecordScheduledSnapshot(draft, schedule, result.Snapshot);
             }
         }

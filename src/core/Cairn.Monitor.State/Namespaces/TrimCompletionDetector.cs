@@ -12,7 +12,8 @@ namespace Cairn.Monitor.State.Namespaces;
 public static class TrimCompletionDetector
 {
     /// <summary>
-    /// Returns a change for each pool whose PGs have all trimmed the snapshots that were removed from it.
+    /// Returns a change for each pool whose PGs have all finished trimming, which deletes the data of removed
+    /// snapshots. Progress is an epoch: a PG reports the map version through which it has processed all removals.
     /// </summary>
     /// <param name="getPgs">Lists the PGs. This is expensive, so it is called only while trimming is pending.</param>
     public static ImmutableArray<SnapshotsTrimmed> Evaluate(OsdMap map, Func<IReadOnlyList<PgView>> getPgs)
@@ -26,14 +27,14 @@ public static class TrimCompletionDetector
         var changes = ImmutableArray.CreateBuilder<SnapshotsTrimmed>();
         foreach ((long pool, Epoch lastRemoval) in map.SnapshotTrims)
         {
-            // A map can lack a pool that was not removed. No PG reports on such a pool.
+            // A map can lack a pool that was not removed. No PG reports progress on such a pool.
             if (!map.Pools.ContainsKey(pool))
             {
                 continue;
             }
 
-            // The pool is as far as its slowest PG, and a PG without a report counts as 0. A report of a completed trim
-            // stays true, because no clones are created for a removed snapshot.
+            // The slowest PG decides, and one without a report counts as 0. Even an old report is reliable, because a
+            // removed snapshot never gains new data to trim.
             uint trimmedThrough = pgs.Where(v => v.Pg.Pool == pool)
                 .Min(static v => v.Stat?.SnapshotsTrimmedThrough ?? 0);
             if (trimmedThrough >= lastRemoval.Value)

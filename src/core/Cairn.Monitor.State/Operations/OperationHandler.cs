@@ -61,7 +61,8 @@ internal static class OperationHandler
     }
 
     /// <summary>
-    /// Applies a step that the leader has decided on: the operation either starts stopping or completes.
+    /// Advances an operation (a long-running task, such as removing a host) as the leader has decided. It either starts
+    /// stopping its OSDs or completes.
     /// </summary>
     public static ChangeResult Advance(Draft draft, OperationStep step)
     {
@@ -71,6 +72,7 @@ internal static class OperationHandler
             return ChangeResult.NotFound(ErrorCode.NotFound, $"operation {step.Id} is not in progress");
         }
 
+        // The removal of a host must not continue if OSDs have joined or left that host.
         string? hostChange = FindHostChange(draft.Map, operation);
         if (hostChange is not null)
         {
@@ -84,6 +86,7 @@ internal static class OperationHandler
             return ChangeResult.Ok();
         }
 
+        // Any other step completes the operation, unless an OSD that it would destroy or remove is up again.
         return CompleteUnlessRestarted(draft, operation);
     }
 
@@ -145,7 +148,8 @@ internal static class OperationHandler
     }
 
     /// <summary>
-    /// Records a CA rotation, whose steps are separate commands, from the change that one of them has made to the map.
+    /// Tracks a CA rotation as an operation. Each step of a rotation is a separate command, so this infers the progress
+    /// from how a command has changed the trusted CAs.
     /// </summary>
     /// <param name="before">The trusted CAs before the command, or null if the CA had never been rotated.</param>
     /// <param name="entity">The client that sent the command.</param>
@@ -157,14 +161,14 @@ internal static class OperationHandler
             return;
         }
 
-        // The first step of a rotation creates its operation, and the later steps find it.
+        // The first step of a rotation creates its operation. Later steps find it, and store it again unchanged.
         OperationRecord? operation = draft.Operations.Active.FirstOrDefault(static r =>
             r.Kind == OperationKind.RotateCa
         );
         operation ??= Create(draft, OperationKind.RotateCa, entity);
         draft.Operations = draft.Operations.With(operation);
 
-        // The rotation has ended once only the current CA is trusted.
+        // Next is the incoming CA and Previous is the outgoing one. The rotation has ended once neither is trusted.
         bool hasEnded = after.Next.IsEmpty && after.Previous.IsEmpty;
         if (!hasEnded)
         {
@@ -406,6 +410,8 @@ internal static class OperationHandler
     /// <summary>Destroys or removes the OSDs if the kind of operation calls for it, and ends the operation.</summary>
     private static void Complete(Draft draft, OperationRecord operation, OsdId[] osds)
     {
+        // A destroyed OSD keeps its ID for the replacement disk, whereas a removed one leaves the map. A drain keeps
+        // its OSDs.
         List<string> messages = [];
         if (operation.Kind == OperationKind.Replace)
         {

@@ -40,7 +40,7 @@ public static class OperationPolicy
             return new OperationPlan(GetProgress(operation, pgsLeft), hostBlocker);
         }
 
-        // The operation first waits until its OSDs are drained. That completes a drain; all other kinds then stop them.
+        // In the Running phase, data moves off the OSDs. A drain ends there, and all other kinds then stop the OSDs.
         bool isDraining = operation.Phase == OperationPhase.Running;
         if (isDraining)
         {
@@ -137,7 +137,7 @@ public static class OperationPolicy
         start.Pgs = (uint)CountPgs(osds, seen);
         start.ZeroWeight = false;
 
-        // A trial run shows what the command would do. If the state machine will refuse it, no check is needed.
+        // A failed trial run means that the state machine will refuse the command by itself, so it can be proposed.
         Draft? trial = SafetyPolicy.TryApply(state, command);
         if (trial is null)
         {
@@ -151,12 +151,13 @@ public static class OperationPolicy
             return null;
         }
 
+        // For a replacement, this may also set ZeroWeight.
         return PrepareNewOperation(state, command, osds, trial.Map, seen);
     }
 
     /// <summary>
     /// Checks that an operation removes no host that runs a monitor, and that the data of its OSDs can be drained or
-    /// discarded. For a replacement, it also completes the command.
+    /// discarded. For a replacement, it may also set <c>ZeroWeight</c> in the command.
     /// </summary>
     /// <param name="trialMap">The map after a trial run of the command.</param>
     /// <returns>The refusal, or null if the operation can start.</returns>
@@ -185,7 +186,7 @@ public static class OperationPolicy
             return PrepareReplacement(state, command, osds[0], trialMap, seen);
         }
 
-        // A host without OSDs has nothing to drain.
+        // A forced drain skips the check that the other OSDs can take the data. A host without OSDs has no data.
         bool isForcedDrain = start.Kind == OperationKind.Drain && start.Force;
         if (isForcedDrain || osds.Length == 0)
         {
@@ -197,7 +198,7 @@ public static class OperationPolicy
 
     /// <summary>
     /// Checks that an OSD can be replaced, with or without first draining its data to other OSDs. For a drain, it also
-    /// sets <c>ZeroWeight</c> in the command if that is needed.
+    /// sets <c>ZeroWeight</c> in the command if marking the OSD out is not enough.
     /// </summary>
     /// <param name="trialMap">The map after a trial run of the command.</param>
     /// <returns>The refusal, or null if the replacement can start.</returns>
@@ -211,7 +212,7 @@ public static class OperationPolicy
     {
         OperationStart start = command.OperationStart;
 
-        // An OSD that is down cannot be drained. If it is down on purpose, skipping the drain must be requested.
+        // Unless the caller has asked to skip the drain, an OSD that was stopped on purpose is refused.
         if (!start.SkipDrain)
         {
             ChangeResult? refusal = CheckNotDownOnPurpose(state, osd);
@@ -221,6 +222,7 @@ public static class OperationPolicy
             }
         }
 
+        // The drain is skipped on request, and also whenever the OSD is down.
         if (OperationHandler.SkipsDrain(state.RequireMap(), start, [osd]))
         {
             return CheckReplaceWithoutDrain(state, osd, seen);

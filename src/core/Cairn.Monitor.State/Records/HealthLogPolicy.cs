@@ -50,8 +50,11 @@ public sealed class HealthLogPolicy
         {
             HealthCheck? check = checks.GetValueOrDefault(code);
             IReadOnlyList<ClusterRecord> recent = log.GetLatestHealthRecords(code, FlapThreshold);
+
+            // This updates _unlogged, which counts the times that a check was raised without being logged.
             CountUnloggedEpisodes(code, GetNewest(recent), check, nowMs);
 
+            // The history shows whether the check is flapping, which means being raised and cleared repeatedly.
             CheckHistory history = GetHistory(code, recent, nowMs);
             HealthRecord? change = GetChange(history, check, report.IsProvisional, nowMs);
             if (change is not null)

@@ -34,7 +34,8 @@ public static class QuorumLossPolicy
         long nowUnixMs
     )
     {
-        // A witness is a monitor that had no leader at the moment when the leader's own period ended.
+        // A witness is a monitor that was still without a leader when this leader's own period ended. If the witnesses
+        // are a majority, no quorum can have existed just before then.
         LeaderlessPeriod[] witnesses = [own, .. others.Where(other => IncludesEndOf(other, own))];
         bool areWitnessesMajority = 2 * witnesses.Length > monitorCount;
         if (!areWitnessesMajority || IsLogged(own, log, clockMs))
@@ -42,16 +43,18 @@ public static class QuorumLossPolicy
             return null;
         }
 
+        // Nothing can be logged without a quorum, so the start and the end of the outage are logged together.
         HealthRecord lost = DescribeOutage(own, witnesses, nowUnixMs);
         HealthRecord restored = new(lost) { Severity = HealthSeverity.HealthOk };
         return new HealthUpdate { Changes = { lost, restored } };
     }
 
-    /// <summary>Returns the record of an outage that ended with the leader's own period without a leader.</summary>
+    /// <summary>Builds the log record of a quorum outage, which ended when <paramref name="own"/> did.</summary>
     /// <param name="witnesses">The periods of the monitors that had no leader then, including the leader's own.</param>
     private static HealthRecord DescribeOutage(LeaderlessPeriod own, LeaderlessPeriod[] witnesses, long nowUnixMs)
     {
-        // Monitors that were running know when the quorum was lost. Those that have restarted know only a lower bound.
+        // The outage is dated from when the last running witness lost its leader, which is the smallest BeganMsAgo. A
+        // monitor that has restarted knows only when it started up.
         LeaderlessPeriod[] running = [.. witnesses.Where(static period => !period.BeganAtStartup)];
         bool isStartKnown = running.Length > 0;
         long beganMsAgo = isStartKnown ? running.Min(static period => period.BeganMsAgo) : own.BeganMsAgo;

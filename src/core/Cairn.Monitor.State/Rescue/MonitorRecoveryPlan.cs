@@ -329,7 +329,8 @@ public sealed class MonitorRecoveryPlan
     }
 
     /// <summary>
-    /// Keeps the saved secrets that still have their owner, and adds the recovery keys if any OSD is encrypted.
+    /// Keeps the saved secrets whose owner, such as an OSD or a client, still exists. If any OSD is encrypted
+    /// (<c>HasDiskKeys</c>), it adds the recovery keys as secrets of the monitors.
     /// </summary>
     private SecretStore BuildSecrets(Epoch epoch, IEnumerable<ByteString> recoveryKeys)
     {
@@ -339,6 +340,7 @@ public sealed class MonitorRecoveryPlan
             return secrets;
         }
 
+        // The epoch in the names keeps these keys apart from those that an earlier recovery has stored.
         foreach ((int index, ByteString key) in recoveryKeys.Index())
         {
             var secret = new Secret

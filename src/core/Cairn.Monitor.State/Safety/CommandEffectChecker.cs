@@ -96,8 +96,8 @@ internal sealed class CommandEffectChecker
         int oldMinSize = _before.Pools[view.Pg.Pool].MinSize;
         int newMinSize = _after.Pools[view.Pg.Pool].MinSize;
 
-        // A PG that is short of complete replicas may depend on any OSD, including one that it is no longer mapped to.
-        // Stopping an OSD therefore concerns every PG.
+        // Stopping an OSD can affect any PG, because a PG may still need a replica on an OSD that it has moved away
+        // from.
         bool isAffected = _stopsOsd || newMinSize > oldMinSize;
         if (!isAffected)
         {
@@ -110,6 +110,7 @@ internal sealed class CommandEffectChecker
             return null;
         }
 
+        // Describe adds a remark on the OSDs that are already in maintenance or being removed, if there are any.
         return Refuse(
             ErrorCode.UnsafeToStop,
             $"pg {view.Pg} ({view.State}) would have {serving} replica(s) left that are known to be complete"

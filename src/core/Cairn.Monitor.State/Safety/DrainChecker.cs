@@ -16,6 +16,7 @@ internal static class DrainChecker
     /// <returns>The reason why CRUSH cannot place the PGs, or null if it can.</returns>
     public static string? CheckPlacement(OsdMap before, OsdMap after, bool mustBecomeClean)
     {
+        // The eventual placement is the one that results once all down OSDs, except destroyed ones, are back up.
         Func<PgId, OsdId[]> getEventualOsdsBefore = SafetyPolicy.GetEventualPlacement(before);
         Func<PgId, OsdId[]> getEventualOsdsAfter = SafetyPolicy.GetEventualPlacement(after);
         List<PgId> undersized = [];
@@ -27,6 +28,7 @@ internal static class DrainChecker
                 continue;
             }
 
+            // Unless it must become clean, an undersized PG counts only if the drain leaves it with fewer OSDs.
             if (mustBecomeClean || placed < getEventualOsdsBefore(pg).Length)
             {
                 undersized.Add(pg);
@@ -136,6 +138,7 @@ internal static class DrainChecker
         HashSet<OsdId> receivers = [];
         foreach (PgView view in seen.Pgs)
         {
+            // A replica's size on disk is estimated as the PG's share, by logical size, of its holders' used space.
             OsdId[] holders = [.. view.CompleteReplicas];
             double replicaBytes = EstimateReplicaBytes(GetLogicalBytes(map, view), holders, stats, logicalBytesByOsd);
             foreach (OsdId target in getEventualOsds(view.Pg).Where(stats.ContainsKey))

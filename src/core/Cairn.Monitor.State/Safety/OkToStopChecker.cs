@@ -34,8 +34,8 @@ public static class OkToStopChecker
                 continue;
             }
 
-            // The permission to stop outlasts a backfill, so both the OSDs that serve the PG now (its acting set) and
-            // those that it is moving to (its up set) are checked.
+            // The PG may finish moving before the OSDs actually stop, so both its current OSDs (the acting set) and its
+            // future ones (the up set) are checked. Here, every stopping OSD counts as a requested one.
             string? problem = CheckActingSet(map, view, stopping);
             problem ??= CheckPlacement(map, view.Pg, view.Mapping.Up, requested: stopping, stopping: stopping);
             if (problem is not null)

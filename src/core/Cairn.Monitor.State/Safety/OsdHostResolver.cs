@@ -16,8 +16,8 @@ public static class OsdHostResolver
             .Distinct();
 
     /// <summary>
-    /// Returns the hosts' CRUSH names and the host names that they report. A host that simulates several CRUSH hosts,
-    /// as in a development cluster, matches none of them.
+    /// Returns all names of the hosts of <paramref name="osds"/>: their names in CRUSH (the placement hierarchy), and
+    /// the host names that their OSDs report, which may be different.
     /// </summary>
     /// <param name="reports">The reports of all OSDs.</param>
     public static string[] GetHostNames(OsdMap map, IEnumerable<OsdId> osds, IEnumerable<OsdStat> reports)
@@ -32,8 +32,8 @@ public static class OsdHostResolver
                 continue;
             }
 
-            // A reported name counts only if all OSDs that report it are under one CRUSH host, which is among those
-            // sought.
+            // A reported name counts only if it belongs to exactly one CRUSH host, and that is one of ours. In a
+            // development cluster, one machine may simulate several CRUSH hosts.
             string[] crushNames = [.. GetCrushHosts(map, host)];
             if (crushNames.Length == 1 && crushHosts.Contains(crushNames[0]))
             {

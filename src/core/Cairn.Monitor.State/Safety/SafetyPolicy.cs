@@ -64,7 +64,7 @@ public static class SafetyPolicy
             // These commands are always checked.
             Action.OperationStart or Action.MonRemove => SafetyClass.Checked,
 
-            // These commands cannot harm an OSD unless they are confirmed, which counts as forcing them.
+            // These commands can harm an OSD only with a confirmation, and a confirmation skips the check.
             Action.OsdLost or Action.AuthRevoke => SafetyClass.Forced,
 
             Action.OsdOut => CheckedUnless(command.OsdOut.Force),
@@ -117,7 +117,7 @@ public static class SafetyPolicy
 
         change.CheckedRevision = state.SafetyRevision;
 
-        // A verdict on a successor with the same name would say nothing about what the command is meant for.
+        // The target may have been removed and recreated under the same name, and then the wrong one would be checked.
         ChangeResult? wrongTarget = IdentityGuard.Check(state.RequireMap(), command);
         if (wrongTarget is not null)
         {
@@ -147,6 +147,8 @@ public static class SafetyPolicy
     /// <returns>The refusal, or null if the change can be proposed.</returns>
     public static ChangeResult? CheckMove(MonitorState state, Change change)
     {
+        // The revision counts destructive changes, so this stamp reveals whether another one is applied after the
+        // check.
         change.CheckedRevision = state.SafetyRevision;
 
         // If the trial run fails, the state machine will refuse the command by itself.
@@ -156,6 +158,7 @@ public static class SafetyPolicy
             return null;
         }
 
+        // Each PG needs enough OSDs at its new location that are up and not about to stop.
         string? reason = CheckTargets(state, draft.Map);
         if (reason is null)
         {
@@ -173,7 +176,9 @@ public static class SafetyPolicy
         result is { Retry: true, Code: ErrorCode.ConcurrentChange };
 
     /// <summary>
-    /// Checks whether OSDs and monitors can stop, in addition to those that may already stop at any moment.
+    /// Checks whether OSDs and monitors can stop. OSDs that are in maintenance, or whose removal or replacement has
+    /// reached its stopping phase, may stop at any moment, so they count as stopping too. A verdict without a reason
+    /// means that stopping is safe.
     /// </summary>
     public static SafetyVerdict CheckOkToStop(
         MonitorState state,
@@ -270,7 +275,10 @@ public static class SafetyPolicy
         return null;
     }
 
-    /// <summary>Returns the problem with the OSDs that one PG would move to, or null.</summary>
+    /// <summary>
+    /// Returns the problem with the OSDs that one PG would move to, or null. <paramref name="stopping"/> has the IDs of
+    /// <paramref name="stoppingOsds"/>, which itself serves only for the message.
+    /// </summary>
     private static string? CheckPgTargets(
         OsdMap before,
         OsdMap after,
@@ -283,7 +291,8 @@ public static class SafetyPolicy
         int staying = targets.Count(osd => !stopping.Contains(osd));
         int minSize = after.Pools[pg.Pool].MinSize;
 
-        // Below min_size, a PG is still accepted if none of its OSDs is about to stop, or if it gets no worse.
+        // A PG passes if min_size of its targets keep running, if it has targets and all of them keep running, or if no
+        // fewer of its OSDs keep running than before.
         bool areAllStaying = staying > 0 && staying == targets.Length;
         if (staying >= minSize || areAllStaying || staying >= CountStayingBefore(before, pg, stopping))
         {
@@ -389,11 +398,13 @@ public static class SafetyPolicy
     }
 
     /// <summary>
-    /// Refuses to remove a pool that may contain objects. A removal with --yes-i-really-mean-it skips this check.
+    /// Refuses to remove a pool that may contain objects. <c>Classify</c> exempts a confirmed or forced removal from
+    /// this check.
     /// </summary>
     /// <returns>The refusal, or null to pass the command on to the state machine.</returns>
     private static ChangeResult? CheckPoolRemoval(MonitorState state, PoolRemove command, ClusterObservation seen)
     {
+        // In these cases, the command is passed on so that the state machine can refuse it with a better reason.
         Pool? pool = state.RequireMap().FindPool(command.Name);
         if (pool is null || HasMoreSpecificRefusal(state, pool, command))
         {

@@ -74,6 +74,8 @@ internal static class EncryptionHandler
 
         ByteString current = draft.Map.Encryption.RecoveryKey;
         bool isReplacement = !replaced.IsEmpty;
+
+        // Creating the same key again is a harmless retry, but replacing a key with itself is an error.
         if (key == current)
         {
             return isReplacement
@@ -89,6 +91,7 @@ internal static class EncryptionHandler
             );
         }
 
+        // When the first key is created, both are empty.
         if (current != replaced)
         {
             return ChangeResult.Exists(
@@ -107,7 +110,8 @@ internal static class EncryptionHandler
             policy.RecoveryKey = key;
             policy.RecoveryKeyConfirmed = false;
 
-            // The disk keys are sealed for the previous recovery key, so they are replaced too.
+            // Raising KeyEpoch makes all existing disk keys outdated, which starts their rotation. They must be
+            // replaced because they are sealed for the previous recovery key.
             policy.KeyEpoch = draft.NextEpoch.Value;
         });
 

@@ -55,6 +55,8 @@ public static partial class SecretHandler
     {
         OsdId? owningOsd = KeyRevocationHandler.ParseOsdEntity(secret.Owner);
         Secret? existing = draft.Secrets.Of(secret.Owner).GetValueOrDefault(secret.Name);
+
+        // Without a recovery key, the secret could not be backed up, so it is refused.
         ChangeResult? refusal = EncryptionHandler.RequireRecoveryKey(draft) ?? Validate(draft.Map, secret);
         if (refusal is not null)
         {
@@ -69,7 +71,8 @@ public static partial class SecretHandler
 
         draft.Secrets = draft.Secrets.With(secret);
 
-        // The secret itself stays out of the map, which records only who has secrets and when they last changed.
+        // The secret stays out of the map. The map records only that an OSD is encrypted, or when another owner's
+        // secrets last changed, which a monitor recovery compares with its backup.
         if (owningOsd is { } osd)
         {
             RecordEncryptedOsd(draft, osd);

@@ -90,6 +90,7 @@ public sealed record CommandSessionTable
     /// </summary>
     public ChangeResult? FindReply(string entity, CommandSession command)
     {
+        // This is the ID of the session. Commands within a session are identified by their sequence numbers.
         if (command.Id.Length != SessionIdBytes)
         {
             return ChangeResult.Invalid("the command ID or the session ID is missing or is not 16 bytes long");
@@ -101,6 +102,8 @@ public sealed record CommandSessionTable
             return result;
         }
 
+        // A stamp is the count of executed commands as the sender saw it before first sending this one. It shows
+        // whether the command is old enough to have been executed and its result discarded.
         if (command.Stamp is null)
         {
             string message = "the command has no stamp; send it again with the stamp of this reply";
@@ -125,6 +128,8 @@ public sealed record CommandSessionTable
 
         EntitySessions sessions = GetSessions(GetOwner(entity));
         SessionRecord? latest = sessions.Find(command.Id);
+
+        // The session may be missing because it was discarded after this command had been executed.
         if (latest is null && command.Stamp.Count < sessions.Horizon)
         {
             return CreateUnknownOutcome(
@@ -132,6 +137,7 @@ public sealed record CommandSessionTable
             );
         }
 
+        // A session keeps only the result of its latest command.
         if (latest is not null && command.Sequence < latest.Sequence)
         {
             return CreateUnknownOutcome("its session has continued with a later command");
@@ -221,6 +227,10 @@ public sealed record CommandSessionTable
         return wire;
     }
 
+    /// <summary>
+    /// Restores the table of command results, which keeps retried commands from being executed twice. The stamp counts
+    /// the executed commands, and a horizon is the count up to which results may have been discarded.
+    /// </summary>
     internal static CommandSessionTable FromWire(SessionTableState? wire)
     {
         if (wire is null)

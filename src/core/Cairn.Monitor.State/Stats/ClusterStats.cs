@@ -280,6 +280,7 @@ public sealed class ClusterStats
         PgView? cached
     )
     {
+        // A state is stale if the PG has no primary (leading OSD) to report it, or if that OSD has fallen silent.
         if (!mapping.ActingPrimary.IsValid)
         {
             return _stateParser.AddStalePrefix(stat.State);
@@ -297,6 +298,7 @@ public sealed class ClusterStats
             return Peering;
         }
 
+        // UpFrom is the epoch in which the OSD last came up. A restart also forces the PG to peer again.
         bool hasPrimaryRestarted = map.GetOsd(reporter)!.UpFrom.Value > stat.ReportedEpoch;
         if (hasPrimaryRestarted)
         {
@@ -318,6 +320,7 @@ public sealed class ClusterStats
             return;
         }
 
+        // A report's ActingPrimary is its sender. Only reports from the same sender can be compared.
         PoolPgStats reports = GetReports(pool);
         PgStat? previous = reports.Stats[pg.Seed];
         PgStat? previousFromSameOsd = previous?.ActingPrimary == pg.ActingPrimary ? previous : null;

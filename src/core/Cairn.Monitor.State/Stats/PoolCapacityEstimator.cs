@@ -28,8 +28,7 @@ public static class PoolCapacityEstimator
                 return null;
             }
 
-            // New data spreads evenly over the PGs, so the OSD receives a part of it that is proportional to its
-            // number of PGs.
+            // New data spreads evenly over the PGs, so this OSD receives the fraction pgsOnOsd / pgs.Count of it.
             double bytesUntilFull = GetBytesBelowFullRatio(map, stat) * pgs.Count / pgsOnOsd;
             bytesUntilFirstOsdIsFull = Math.Min(bytesUntilFirstOsdIsFull, bytesUntilFull);
         }
@@ -40,7 +39,8 @@ public static class PoolCapacityEstimator
             return null;
         }
 
-        // In an erasure-coded pool, an OSD stores only one shard of each of its PGs.
+        // In an erasure-coded pool, an OSD stores only 1 / DataShards of each of its PGs, so that many times more data
+        // fits. DataShards is 0 for a replicated pool.
         Pool pool = map.Pools[pgs.First().Pg.Pool];
         return (ulong)(bytesUntilFirstOsdIsFull * Math.Max(1, pool.DataShards));
     }

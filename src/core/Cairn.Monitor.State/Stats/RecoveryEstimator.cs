@@ -84,7 +84,8 @@ public sealed class RecoveryEstimator
             StartMeasuring(nowMs);
         }
 
-        // If the up set has changed, the backlog may have shrunk without any work because an OSD came back.
+        // A smaller backlog counts as progress only if the PG is mapped to the same OSDs (its up set), because an OSD
+        // that comes back shrinks it without any work. The entry is added again below if a backlog remains.
         _backlogs.Remove(pg, out PgBacklog? previous);
         if (previous is not null && remainingCopies < previous.Copies && previous.Stat.Up.Equals(stat.Up))
         {

@@ -160,7 +160,8 @@ internal sealed class CatalogEditor : CatalogView
         VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
         VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
 
-        // The new tombstones come first, so that the limit drops the oldest.
+        // LimitTombstones prefers those at the front, so the new tombstones precede the old ones among the kept
+        // handles.
         List<VolumeHandle> tombstones = [];
         if (mayReconnect)
         {
@@ -201,12 +202,13 @@ internal sealed class CatalogEditor : CatalogView
     }
 
     /// <summary>
-    /// Requires that none of these handles is open, unless the caller forces the change. The reply then counts them as
-    /// evicted, and the caller must drop them.
+    /// Requires that no open handle matches the predicate, unless the change is forced. In that case, this adds the
+    /// matching handles to <c>Reply.Evicted</c>, and the caller must drop them.
     /// </summary>
     /// <param name="action">The refused action, such as "remove volume 'vms/db'".</param>
     public void RequireClosed(CatalogVolume volume, Func<VolumeHandle, bool> predicate, bool force, string action)
     {
+        // Just after a monitor recovery, the catalog may not list all handles yet. Only then does this call refuse.
         RequireKnownUsers(volume.Pool);
         VolumeHandle[] users = [.. GetUsers(volume).Where(predicate)];
         if (users.Length == 0)

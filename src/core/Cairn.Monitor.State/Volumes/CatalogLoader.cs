@@ -227,8 +227,9 @@ public static class CatalogLoader
     }
 
     /// <summary>
-    /// Adds one part of a directory to its pool's catalog. The first part discards what the monitors have, unless they
-    /// keep their own copy. The last part marks the pool as loaded, and reconciles it with the map.
+    /// Loads one part of a volume directory (the volume records stored in a pool) into the catalog (the monitors'
+    /// copy). The first part clears the pool's catalog unless <c>Keep</c> is set. The last part marks the pool as
+    /// loaded, and reconciles it with the map.
     /// </summary>
     private static void LoadPart(CatalogEditor editor, CatalogLoad load)
     {
@@ -244,6 +245,7 @@ public static class CatalogLoader
         bool isFirstPart = load.Offset == 0;
         if (isFirstPart && !load.Keep)
         {
+            // IsUntrusted, which means that clients may have written the directory, must survive the reset.
             PoolCatalog empty = PoolCatalog.Empty with { IsUntrusted = before.IsUntrusted };
             editor.EditCatalog(catalog => catalog.WithoutPool(load.Pool).WithPool(load.Pool, _ => empty));
         }
@@ -416,15 +418,17 @@ public static class CatalogLoader
             return;
         }
 
-        // No release has created a volume with an invalid ID, and no command could name it.
+        // No version of Cairn creates a volume with an invalid ID, and no command could remove it, so it is purged.
         if (!VolumeNames.IsValidId(key.Id))
         {
             SchedulePurge(editor, key);
             return;
         }
 
+        // A volume whose record is lost is listed as damaged, so that its data can still be removed.
         AddAsDamagedIfMissing(editor, key);
 
+        // From now on, the catalog alone tracks whether the volume is in the trash.
         bool isInTrashOfMap = removalInMap is not null;
         if (isInTrashOfMap)
         {

@@ -144,13 +144,14 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         CatalogVolume? volume = pool.Volumes.GetValueOrDefault(id);
         string name = target.Name.Length > 0 ? target.Name : target.Id;
 
-        // A volume host whose capabilities do not cover the volume can use it only through a publication.
+        // A host whose capabilities do not cover the volume needs a publication, which grants it that one volume.
         bool needsPublication = orIfPublished && IsVolumeHost && !Allows(needed, target.Pool, volume?.Record.Id);
         if (needsPublication)
         {
             return RequirePublished(volume, name);
         }
 
+        // Access is checked before existence. For a missing volume, the null ID requires access to the whole pool.
         Require(needed, target.Pool, volume?.Record.Id, action);
         if (Catalog.Moves.ContainsKey(new VolumeKey(target.Pool, target.Id)))
         {
@@ -290,7 +291,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         VolumeAncestry ancestry = GetAncestors(volume, snapshot);
         if (ancestry.PendingPool is not null)
         {
-            // A needed ancestor is in a pool that is still being loaded, so this call refuses the command.
+            // A needed ancestor is in a pool that is still being loaded, so this call always throws.
             RequireLoaded(ancestry.PendingPool.Value);
         }
 
@@ -304,10 +305,12 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
         if (isWrite)
         {
+            // The secondary copy of a mirrored volume is read-only.
             RequirePrimary(volume);
         }
 
-        // A publication gives its host access to the volume and to the ancestors that the volume needs.
+        // A publication (a grant of the volume to the calling host) gives access to the current content and to the
+        // ancestors that it needs, but not to the volume's snapshots.
         if (snapshot == 0 && FindPublication(volume) is not null)
         {
             return;
@@ -668,6 +671,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// </summary>
     private IEnumerable<SnapshotDescription> DescribeSnapshots(CatalogVolume volume, Func<SnapshotRecord, bool> include)
     {
+        // A snapshot counts as scheduled if the volume's schedule lists it, or if its own record is marked as such.
         SnapshotSchedule? schedule = Map.SnapshotSchedules.GetValueOrDefault(volume.Key.Namespace);
         HashSet<ulong> scheduled = [.. schedule?.SnapshotIds ?? []];
         foreach (Snapshot snapshot in GetSnapshots(volume).All)

@@ -88,7 +88,8 @@ public sealed record PoolCatalog
         CatalogVolume? old = Volumes.GetValueOrDefault(id);
         PoolCatalog next = this with { Volumes = volume is null ? Volumes.Remove(id) : Volumes.SetItem(id, volume) };
 
-        // The volume directory does not store handles, so a change that affects only them needs no new version.
+        // Only records and snapshots are saved in the pool's volume directory. A change that affects only handles,
+        // which track who has the volume open, therefore needs no new version.
         bool hasSameRecords =
             ReferenceEquals(old?.Record, volume?.Record) && ReferenceEquals(old?.Snapshots, volume?.Snapshots);
         if (hasSameRecords)
@@ -96,7 +97,8 @@ public sealed record PoolCatalog
             return next;
         }
 
-        // A full journal drops its oldest entry to make room.
+        // A journal entry has the version from before its change, and a full journal drops its oldest entry. Unsettled
+        // lists the volumes outside the trash that have a job or are damaged.
         ImmutableList<JournalEntry> journal = Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0);
         return next with
         {

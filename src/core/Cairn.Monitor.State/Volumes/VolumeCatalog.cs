@@ -221,6 +221,8 @@ public sealed record VolumeCatalog
     /// <param name="after">The volume after the change, or null if it was removed.</param>
     private VolumeCatalog IndexReleased(CatalogVolume? before, CatalogVolume? after)
     {
+        // A snapshot's status can change in two ways: it gains or loses this volume as a clone, or it is one of this
+        // volume's own snapshots and its mark as removed appears or disappears.
         List<VolumeSnapshotKey> affected = [.. GetParentSnapshots(before, after)];
         bool haveSnapshotsChanged = !ReferenceEquals(before?.Snapshots, after?.Snapshots);
         if (haveSnapshotsChanged)
@@ -315,8 +317,8 @@ public sealed record VolumeCatalog
             return next;
         }
 
-        // Removing a handle drops the volume from the entries of its session and its export name, although a remaining
-        // handle may have the same ones.
+        // ApplyHandleChanges has dropped the index entries for the session and the export name of each removed handle.
+        // These calls restore those that a remaining handle still needs.
         next = next.ReindexSharedSessions(volume, removed, remaining: after);
         return next.ReindexSharedExportNames(volume, removed, remaining: after);
     }

@@ -183,8 +183,8 @@ internal static class VolumeCommandHandler
                 continue;
             }
 
-            // A catalog that is already over the limit may still be changed, as long as it does not grow. The draft has
-            // the catalog from before the command.
+            // A catalog that is over the limit may still change, as long as it does not grow. The editor has not
+            // written its changes to the draft yet, so the draft still has the old size.
             long bytesBefore = editor.Draft.Volumes.Pools[pool].Bytes;
             if (bytes > bytesBefore)
             {

@@ -15,7 +15,8 @@ internal static class VolumeCreateHandler
     private const uint DefaultObjectBytes = 4 << 20;
 
     /// <summary>
-    /// Creates the command's first target. If the command has a second target, it is the parent of a clone.
+    /// Creates the volume that <c>command.Volumes[0]</c> names. For a clone, <c>CreateRecord</c> takes the parent from
+    /// <c>command.Volumes[1]</c>.
     /// </summary>
     /// <param name="id">The ID of the new volume, which is derived from the command's ID.</param>
     /// <returns>The result message.</returns>
@@ -36,9 +37,11 @@ internal static class VolumeCreateHandler
         VolumeRecord record = CreateRecord(editor, command, create, id);
         CatalogVolume volume = new(pool, record);
         RequireUnusedId(editor, catalog, volume, id);
+
+        // This marks the pool's stored list of volumes (its directory) as owned by the monitors.
         editor.ClaimDirectory(pool);
 
-        // Updating the volume adds it to the catalog, and gives it its first version.
+        // Update also inserts a new volume, and assigns its first version. Handles are valid from that version on.
         volume = editor.Update(volume, static r => r.ValidFrom = r.Version);
         editor.Reply.Id = id;
         if (create.Import is not null)

@@ -17,8 +17,9 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     private const int MaxRecordBytes = 1 << 20;
 
     /// <summary>
-    /// Checks each handle that a process reports, and returns a status for those that need its attention. A regular
-    /// heartbeat also records the load, keeps the process's handles alive, and lists those that it has forgotten.
+    /// Checks each handle (open volume) that a client process reports, and returns a status for those that need its
+    /// attention. A regular heartbeat also records the load, keeps the handles alive, and returns those that the
+    /// catalog lists for the process but the heartbeat omits.
     /// </summary>
     public VolumeReply Answer(CatalogView view, VolumeCommand command, long nowMs)
     {
@@ -33,6 +34,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return reply;
         }
 
+        // A handle is registered if the catalog lists it.
         ReportedHandle[] registered = [.. handles.Where(static h => h.IsRegistered)];
         foreach (ReportedHandle handle in registered)
         {
@@ -110,6 +112,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return new HandleStatus { Unknown = true };
         }
 
+        // A registered handle is one that the catalog lists. Any other would be added, which requires access.
         if (!handle.IsRegistered && IsDenied(view, handle))
         {
             return CreateDeniedStatus(view);
@@ -128,6 +131,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return new HandleStatus { Unknown = true };
         }
 
+        // This excludes an unregistered handle whose volume has moved, because its client must first learn where to.
         if (handle.MustRegisterAgain)
         {
             return new HandleStatus { Unregistered = true };
@@ -151,12 +155,16 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
         && !view.Allows(VolumeAccess.Read, handle.Key.Pool, handle.Key.Id)
         && view.FindPublication(handle.Volume) is null;
 
-    /// <summary>Sends the volume's record to a client whose copy is outdated, or whose volume is being moved.</summary>
+    /// <summary>
+    /// Builds the status that carries a volume's record to a client whose copy is outdated, or whose volume is being
+    /// moved.
+    /// </summary>
     /// <returns>The status that brings a valid handle up to date, or null if it is up to date.</returns>
     private static HandleStatus? CheckForUpdate(in ReportedHandle handle, bool isReplyFull)
     {
         Invariant.Require(handle.Volume is not null, "the volume of a valid handle must exist");
 
+        // A pace, which throttles the clients, exists only during a move. HasMoved means that a move has completed.
         VolumeRecord record = handle.Volume.Record;
         bool isBeingMoved = handle.Pace is not null;
         if (record.Version == handle.Report.KnownVersion && !isBeingMoved)
@@ -164,7 +172,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return null;
         }
 
-        // The reply is full, so the client will ask about this handle in its next heartbeat.
+        // Unknown makes the client ask about this handle again in its next heartbeat.
         if (isReplyFull)
         {
             return new HandleStatus { Unknown = true };

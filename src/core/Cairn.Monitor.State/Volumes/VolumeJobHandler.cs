@@ -291,8 +291,9 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>
-    /// Prepares the restore of a snapshot, whose data the client then copies into the volume. The new job records that
-    /// snapshot, and an undo snapshot, to which the volume can return if the job is interrupted.
+    /// Prepares the restore of a snapshot, whose data the client then copies into the volume. This fills in
+    /// <paramref name="newJob"/> with that snapshot and with an undo snapshot, to which the volume can return if the
+    /// job is interrupted.
     /// </summary>
     /// <returns>The stored volume, which has the sizes that it had at the restored snapshot.</returns>
     private static CatalogVolume BeginRestore(
@@ -310,7 +311,7 @@ internal static class VolumeJobHandler
 
         if (volume.Record.IsInconsistent)
         {
-            // An interrupted job has left mixed content, so the last good content is in that job's undo snapshot.
+            // The content is a mixture left by an interrupted job, so that job's undo snapshot is reused.
             VolumeJob interruptedJob = volume.Record.Job;
             newJob.UndoSnapshot = interruptedJob.UndoSnapshot;
         }

@@ -375,8 +375,8 @@ internal static class VolumeLockHandler
     }
 
     /// <summary>
-    /// Returns the handles of the writers that the caller would displace, excluding the caller's dead predecessor at
-    /// the same endpoint.
+    /// Returns the writable handles of the lock holders that the caller would displace. It excludes the caller itself,
+    /// its dead predecessor at the same endpoint, and the holders that would share the lock with it.
     /// </summary>
     private static VolumeHandle[] FindLiveOwners(CatalogView view, CatalogVolume volume, NamespaceAcquire command)
     {

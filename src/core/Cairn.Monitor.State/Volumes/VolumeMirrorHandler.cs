@@ -33,9 +33,12 @@ internal static class VolumeMirrorHandler
         }
 
         CatalogVolume volume = editor.Find(target, VolumeAccess.Use, "mirror this volume");
+
+        // The request has the version that the caller last saw. The stored state gets the record's new version below.
         RequireMirrorVersion(editor, volume, wanted.Version);
 
-        // A secondary copy is read-only, so a volume that becomes one must lose its writers in the same step.
+        // Every role above Primary is a secondary copy, which is read-only. An existing volume that becomes one must
+        // therefore lose its writers in the same step.
         bool wasWritable = create is null && !volume.Record.IsSecondary;
         bool becomesSecondary = wanted.Role > VolumeMirrorRole.Primary;
         if (wasWritable && becomesSecondary)

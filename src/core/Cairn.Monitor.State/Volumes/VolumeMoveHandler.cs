@@ -23,7 +23,8 @@ internal static class VolumeMoveHandler
 
     /// <summary>
     /// Sets the pace of a volume that is being moved, which throttles or pauses its clients. The pace is stored in a
-    /// handle of the moving process, and ends with it. The command's targets are the source and the destination.
+    /// handle (open-volume record) of the moving process, and ends with that handle. The command's targets are the
+    /// source and the destination.
     /// </summary>
     /// <returns>An empty result message.</returns>
     public static string Pace(CatalogEditor editor, VolumeCommand command)
@@ -49,6 +50,7 @@ internal static class VolumeMoveHandler
             Pause(editor, command, source, destination);
         }
 
+        // A read lease lets a client read from its cache. It must end before the volume is written in another pool.
         if (requested.EndsReadLeases)
         {
             source = CloneReadLeases.EndForMove(editor, source);
@@ -94,6 +96,8 @@ internal static class VolumeMoveHandler
         long pool = command.Volumes[0].Pool;
         string name = command.Volumes[0].Name;
         CatalogVolume source = FindSource(editor, command.Volumes[1], pool);
+
+        // Open snapshots do not block the start of a move. Snapshot 0 means the current content.
         RequireMovable(editor, source, pool, isBlockingHandle: static _ => false);
         editor.RequireReadable(source, snapshot: 0);
         VolumeCreateHandler.RequireUnusedName(editor, pool, name);
@@ -105,7 +109,7 @@ internal static class VolumeMoveHandler
 
         CatalogVolume copy = CreateCopy(editor, command, source, pool, id);
 
-        // The job records the volume to replace, together with the name that the copy will get at the commit.
+        // This target has two purposes: Pool and Id identify the source, and Name is the copy's name after the commit.
         VolumeTarget replaced = new()
         {
             Pool = source.Pool,
@@ -145,12 +149,14 @@ internal static class VolumeMoveHandler
         SnapshotCopy[] snapshots = MatchSnapshots(editor, source, copy);
         RequireCanCommit(editor, command, source, copy, snapshots);
 
+        // Claiming the name can change the source's record, if the source had that name before an earlier move.
         string oldPath = editor.GetPath(source);
         source = ClaimDestinationName(editor, source, copy);
         source = DropHandlesThatCannotFollow(editor, source);
         RemoveUnmatchedSnapshots(editor, copy, snapshots);
 
-        // The source's handles stay open on the copy. They refer to versions of the old pool, and may hold the lock.
+        // The source's handles stay open on the copy. The new pool's catalog version must therefore not be below the
+        // versions at which they were opened, and their lock must move with them.
         RaisePoolVersion(editor, newPool: copy.Pool, oldPool: source.Pool);
         CopyLock(editor, source, copy);
         MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
@@ -214,6 +220,9 @@ internal static class VolumeMoveHandler
             Id = source.Key.Id,
             Path = oldPath,
         };
+
+        // Despite its name, MoveSource.Name is the name in the new pool. Pruning drops the size history entries that
+        // none of the copy's snapshots needs.
         CatalogVolume moved = CreateMoved(source, copy.Key, snapshots);
         return editor.Update(moved, record =>
         {
@@ -302,6 +311,7 @@ internal static class VolumeMoveHandler
         SnapshotCopy[] snapshots
     )
     {
+        // A lock that was broken and acquired again has a different epoch.
         NamespaceWriter? writer = editor.GetLock(copy).FindWriter(editor.Entity, command.Client.Id);
         bool hasKeptLock = writer is not null && writer.Since.Value == command.MoveCommit.LockEpoch;
         if (!hasKeptLock)
@@ -312,6 +322,7 @@ internal static class VolumeMoveHandler
             );
         }
 
+        // Any open snapshot blocks the commit, except for the temporary ones from which the caller has been copying.
         RequireMovable(editor, source, copy.Pool, isBlockingHandle: h =>
             !IsCallersTemporarySnapshot(editor, command, h)
         );
@@ -360,9 +371,11 @@ internal static class VolumeMoveHandler
     {
         VolumeRecord record = new(source.Record) { Id = key.Id, Parent = null };
 
+        // The record has a bounded list of the volume's earlier locations, to which the caller adds one.
         MakeRoomForFormerLocation(record);
 
-        // The snapshots have new IDs in the new pool, so the size history and the snapshot records are rebuilt.
+        // Each snapshot has a new ID (Copy) in place of its old one (Source), so the size history and the snapshot
+        // records are rebuilt. A history entry gives the size of the snapshots up to the ID in UpTo.
         record.SizeHistory.Clear();
         VolumeState moved = new()
         {
@@ -564,8 +577,8 @@ internal static class VolumeMoveHandler
     }
 
     /// <summary>
-    /// Whether capabilities that allow one level of access to a volume in its pool do not allow it in another pool. A
-    /// moved volume gets a new ID, so only the capabilities for all volumes of the new pool count there.
+    /// Whether a client that has a level of access to a volume would lose it, on the OSDs or on the monitors, if the
+    /// volume moved to another pool.
     /// </summary>
     private static bool LosesAccessLevel(
         MonCaps mon,
@@ -583,6 +596,8 @@ internal static class VolumeMoveHandler
             return false;
         }
 
+        // The volume gets a new ID, so only grants for all volumes of the new pool count. The bare namespace prefix and
+        // the null ID stand for any volume, and the empty name for any object.
         bool keepsOsdAccess = osd.Allows(neededOnOsds, newPool, VolumeNamespace.Prefix, "");
         if (!keepsOsdAccess)
         {

@@ -92,6 +92,7 @@ internal static class VolumeOpenHandler
     {
         bool Matches(VolumeHandle handle) => handle.ExportName == name && isSelected(handle);
 
+        // Exports maps a name to the volumes whose handles have it. It is immutable, so the loop can edit the catalog.
         bool wasUsed = false;
         foreach (VolumeKey key in editor.Catalog.Exports.GetValueOrDefault(name, []))
         {

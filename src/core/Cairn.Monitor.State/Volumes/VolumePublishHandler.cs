@@ -205,8 +205,8 @@ internal static class VolumePublishHandler
     }
 
     /// <summary>
-    /// Requires that the volume is published to several hosts only if all of them share it, and that only those hosts
-    /// are writing to it.
+    /// Requires that a new publication, which grants one host the use of a volume, conflicts with nothing. Several
+    /// publications must all be shared, and any process that holds the write lock must be on a host that has one.
     /// </summary>
     private static void RequireNoConflictingUse(CatalogView view, CatalogVolume volume, VolumePublish publish)
     {

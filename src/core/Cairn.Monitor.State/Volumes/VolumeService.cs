@@ -78,8 +78,8 @@ public sealed class VolumeService
         long bytes = 0;
         foreach (VolumeKey key in GetVolumesToDescribe(command, reply))
         {
-            // The result may be that of another command with the same session and sequence number, so it does not
-            // prove access to these targets.
+            // A retried command gets a stored result, which is found by session and sequence number alone. A caller
+            // could reuse those with other targets, so access is checked again.
             CatalogVolume? volume = state.Volumes.Find(key);
             if (volume is null || !CanRead(view, volume))
             {
@@ -123,7 +123,8 @@ public sealed class VolumeService
     }
 
     /// <summary>
-    /// Records a rejected heartbeat, for example after a key was revoked. The process is alive, and its I/O waits.
+    /// Records a heartbeat that was rejected, for example because its key was revoked. It still proves that the process
+    /// is alive, so its handles are kept, and the rejection is recorded as the reason why its I/O waits.
     /// </summary>
     /// <remarks>A client that has been removed is not coming back, so its handles expire.</remarks>
     public void RecordRejectedHeartbeat(
@@ -140,6 +141,7 @@ public sealed class VolumeService
             return;
         }
 
+        // The administrator exists even without an entry in the map.
         bool clientExists = entity == ClientCaps.Administrator || state.Map!.Auth.ContainsKey(entity);
         if (clientExists)
         {
@@ -291,7 +293,7 @@ public sealed class VolumeService
     {
         PoolCatalog pool = view.GetPool(poolId);
 
-        // A grant for a single volume is enough to list that volume. Without any, Require throws the refusal.
+        // A grant for a single volume is enough to get a filtered list. Without any, Require throws the refusal.
         if (!view.HasAnyAccess(poolId))
         {
             view.Require(VolumeAccess.Read, poolId, id: null, "list volumes");
@@ -299,7 +301,8 @@ public sealed class VolumeService
 
         VolumeReply reply = ListCatalogPage(view, poolId, pool, list);
 
-        // The volumes that are being purged are no longer in the catalog, and are all listed on the first page.
+        // After its time in the trash, a volume leaves the catalog while its data is purged. The first page lists
+        // these.
         bool isFirstPage = list.AfterId.Length == 0;
         if (list.Trash && isFirstPage)
         {
@@ -337,7 +340,9 @@ public sealed class VolumeService
         return reply;
     }
 
-    /// <summary>Describes the targets of a command, which must be distinct and must fit into one reply.</summary>
+    /// <summary>
+    /// Describes the targets of a command, which must be distinct and must not be too many for one reply.
+    /// </summary>
     private VolumeReply DescribeTargets(CatalogView view, VolumeCommand command)
     {
         VolumeReply reply = new();
@@ -355,6 +360,7 @@ public sealed class VolumeService
                 );
             }
 
+            // Only the earlier descriptions count, so the last one may take the reply over the limit.
             if (bytes > MaxReplyBytes)
             {
                 throw new VolumeRefusedException(

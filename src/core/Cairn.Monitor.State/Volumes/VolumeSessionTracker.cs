@@ -105,6 +105,8 @@ internal sealed class VolumeSessionTracker
     /// </summary>
     private void RecordNewSessionsAndJobs(VolumeCatalog catalog, long nowMs)
     {
+        // Each job is identified by the handle that runs it, so a handle that the previous tick did not see is a new
+        // job.
         ILookup<VolumeSession, ulong> previousJobs = _jobHandlesBySession;
         _jobHandlesBySession = FindJobs(catalog);
         foreach (VolumeSession session in catalog.Sessions.Keys)
@@ -115,8 +117,8 @@ internal sealed class VolumeSessionTracker
                 continue;
             }
 
-            // Starting a job is a sign of life. A process whose earlier handles were short-lived has had no reason to
-            // send heartbeats.
+            // A process that closes its handles quickly may never send a heartbeat, so its SeenMs can be old. Without
+            // this update, its new job could time out at once.
             bool hasNewJob = _jobHandlesBySession[session].Except(previousJobs[session]).Any();
             if (hasNewJob)
             {
@@ -143,7 +145,8 @@ internal sealed class VolumeSessionTracker
                 continue;
             }
 
-            // The sessions that exceed their entity's share of this tick expire in a later one.
+            // Expiring handles blocks other commands, so the volumes per tick are limited for each entity (a client
+            // identity, which may have many processes). Its remaining sessions expire in a later tick.
             int alreadyExpiring = expiringVolumesByEntity.GetValueOrDefault(session.Entity);
             if (alreadyExpiring >= MaxExpiringVolumesPerEntity)
             {

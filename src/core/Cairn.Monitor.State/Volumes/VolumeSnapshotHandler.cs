@@ -39,7 +39,8 @@ internal static class VolumeSnapshotHandler
             editor.RequireConsistent(volume);
             editor.RequireSnapshotName(volume, create.Name);
 
-            // A read-only snapshot exists only to be read. For a damaged volume, this check reports the damage.
+            // A read-only snapshot is useless unless the caller can read the current content (snapshot 0). For a
+            // damaged volume, the same check reports the damage.
             if (create.ReadOnly || volume.Record.Damage.Length > 0)
             {
                 editor.RequireReadable(volume, snapshot: 0);
@@ -49,7 +50,7 @@ internal static class VolumeSnapshotHandler
         editor.RequireSnapshotCapacity(volumes.Select(static v => v.Pool));
         ulong id = editor.AddSnapshot(volumes);
 
-        // The reply describes the volume that is registered last, so the first target comes last.
+        // Each Register call overwrites the reply. The order is reversed so that the reply describes the first target.
         foreach (CatalogVolume volume in Enumerable.Reverse(volumes))
         {
             CatalogVolume withSnapshot = volume.WithSnapshot(id, static s => s.Temporary = true);
@@ -104,6 +105,8 @@ internal static class VolumeSnapshotHandler
         bool isDeferred = command.SnapshotRemoveDeferred is not null;
         IReadOnlyList<string> labels = (command.SnapshotRemove ?? command.SnapshotRemoveDeferred!).Snapshots;
 
+        // A backup service needs only read access to remove its own snapshots. The orIfKept flag also finds a removed
+        // volume that is kept in the trash for its snapshots.
         VolumeAccess needed = GetAccessForRemoval(editor, command, labels);
         CatalogVolume volume = editor.Find(target, needed, "remove snapshots", orIfKept: true);
         if (labels.Count > SnapshotHandler.MaxRemovalsPerCommand)

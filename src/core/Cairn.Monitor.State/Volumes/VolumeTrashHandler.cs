@@ -35,6 +35,8 @@ internal static class VolumeTrashHandler
     {
         bool isDeferred = command.RemoveDeferred is not null;
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "remove this volume");
+
+        // A grant for this one volume is not enough: the null ID requires access to all volumes of the pool.
         editor.Require(VolumeAccess.Use, volume.Pool, id: null, "remove volumes");
         ulong retentionMs = ChooseRetention(editor, volume, command.Remove ?? command.RemoveDeferred!);
 
@@ -74,8 +76,8 @@ internal static class VolumeTrashHandler
     }
 
     /// <summary>
-    /// A removed volume can be kept in the trash for as long as any of its snapshots has a name or a clone. This starts
-    /// the countdown to its purge once none has. It is called again whenever snapshots of the volume are deleted.
+    /// For a removed volume that is kept for its snapshots, this starts the retention time before its purge once none
+    /// of them has a name or a clone. It is called again whenever snapshots of the volume are deleted.
     /// </summary>
     /// <returns>The volume as it is now stored.</returns>
     public static CatalogVolume ReleaseIfUnneeded(CatalogEditor editor, CatalogVolume volume)
@@ -90,7 +92,8 @@ internal static class VolumeTrashHandler
             return volume;
         }
 
-        // A snapshot that is marked as removed waits for its clones, and is deleted when it has none left.
+        // The remaining snapshots are unnamed and not yet marked as removed. Marking those with clones makes them be
+        // deleted after their last clone, which calls this method again.
         ulong[] cloned = ListSnapshotsWithClones(editor, volume);
         if (cloned.Length > 0)
         {
@@ -287,6 +290,8 @@ internal static class VolumeTrashHandler
             $"volume {volume.Record.Id} of pool {volume.Pool} must not be purged before its time in the trash ends"
         );
 
+        // The namespace holds the volume's objects. Its removal records when the purge is due (now), when the volume
+        // entered the trash, and the volume's name.
         NamespaceId id = volume.Key.Namespace;
         NamespaceTrashInfo removal = new(draft.ClockMs, volume.Record.Trash.RemovedUnixMs, volume.Record.Name)
         {
@@ -305,12 +310,15 @@ internal static class VolumeTrashHandler
     }
 
     /// <summary>
-    /// Requires that no clone in another pool depends on this one. Unless the removal is forced, also requires that no
-    /// volume is in use, and that the caller has confirmed the loss of the volumes.
+    /// Requires that no clone in another pool depends on a snapshot in the pool, even if the removal is forced. An
+    /// unforced removal also requires that no volume is in use, and that the caller has confirmed the loss of the
+    /// volumes.
     /// </summary>
     private static void RequireRemovablePool(CatalogEditor editor, Pool pool, PoolRemove command)
     {
         string action = $"remove pool '{pool.Name}'";
+
+        // VolumeFences is null until the monitors own the volume catalog.
         bool isCatalogEnabled = editor.Map.VolumeFences is not null;
         if (isCatalogEnabled)
         {

@@ -87,8 +87,11 @@ internal static class VolumeUpdateHandler
         editor.RequireNoUnfinishedShrink(volume);
         RequireSizeHistoryCapacity(editor, volume);
 
-        // The fence makes readers fetch the new size. Its new epoch also reveals a later monitor rollback.
+        // The fence makes the OSDs reject reads until each client has fetched the new size. It also creates a new map
+        // epoch, which reveals if the monitors later revert to an older state.
         editor.FenceReaders(volume);
+
+        // A previous size is recorded only for a shrink, which leaves objects beyond the new end.
         return editor.Resize(volume, size, previousSize: 0);
     }
 

@@ -29,8 +29,8 @@ public static class OpValidator
 
     /// <summary>Validates an operation on a PG rather than on an object. Returns null if it is valid.</summary>
     /// <remarks>
-    /// Only one step is allowed. Permissions are checked against that step, and a thousand pages would delay the other
-    /// PGs and not fit in a reply.
+    /// Only one step is allowed, and permissions are checked against it. A step can list a whole page of objects, so
+    /// many steps would delay the other PGs and not fit in a reply.
     /// </remarks>
     private static OpError? ValidatePgSteps(OsdOp op)
     {

@@ -87,6 +87,7 @@ public static class ObjectCloneQuery
         ulong baseSnapshot
     )
     {
+        // The walk moves current back one clone at a time, until it is the content that the snapshot saw.
         List<StoredRange> changes = [];
         (ObjectId Id, ObjectStat Stat) current = state;
         while (WasWrittenAfter(current.Stat, baseSnapshot))
@@ -108,7 +109,9 @@ public static class ObjectCloneQuery
     /// <summary>Whether a head or clone is newer than a snapshot. Since is the last snapshot before it.</summary>
     private static bool WasWrittenAfter(ObjectStat stat, ulong snapshot) => snapshot <= stat.Since;
 
-    /// <summary>Finds the next older clone of a head or clone. Its ID is the newest snapshot that it serves.</summary>
+    /// <summary>
+    /// Finds the next older clone (a copy preserved for snapshots) of an object's current content or of another clone.
+    /// </summary>
     /// <returns>Null if there is none, or if it serves only snapshots before <paramref name="notBefore"/>.</returns>
     private static (ObjectId Id, ObjectStat Stat)? FindOlderClone(
         IObjectCatalog catalog,
@@ -117,6 +120,7 @@ public static class ObjectCloneQuery
         ulong notBefore
     )
     {
+        // A clone is identified by the newest snapshot that reads from it, and 0 means that no older clone exists.
         ulong olderClone = state.Stat.OlderClone;
         if (olderClone == 0 || olderClone < notBefore)
         {

@@ -107,6 +107,7 @@ internal sealed class LostObjectHandler(
             return;
         }
 
+        // This method runs repeatedly during a revert, and _expectedPeers collects all peers that it has seen so far.
         bool hasPeerGoneDown = !_expectedPeers.All(pg.Peers.Contains);
         if (hasPeerGoneDown)
         {
@@ -171,6 +172,7 @@ internal sealed class LostObjectHandler(
                 break;
             }
 
+            // Need is the version that recovery is trying to obtain for a missing object.
             bool needsLostVersion = pg.Missing.TryGet(id, out MissingItem item) && item.Need == lostVersion;
             if (!needsLostVersion)
             {
@@ -184,7 +186,7 @@ internal sealed class LostObjectHandler(
                 continue;
             }
 
-            // If a peer may have the lost version after all, the object is left to ordinary recovery.
+            // An object is unfound if no peer is known to have that version. Any other is left to ordinary recovery.
             bool isUnfound = missingLocator.FindSource(id, lostVersion) is null;
             if (isUnfound)
             {
@@ -217,8 +219,8 @@ internal sealed class LostObjectHandler(
     }
 
     /// <summary>
-    /// Advances the revert of one object. Its newest older copy is first read, then pulled to the primary, and finally
-    /// given a new version. An object without older copies is deleted.
+    /// Takes one step in the revert of an object, and is called again for the next. The newest older copy is first
+    /// read, then pulled to the primary, and finally given a new version. An object without older copies is deleted.
     /// </summary>
     private void TakeNextStep(MissingItem item)
     {
@@ -236,7 +238,8 @@ internal sealed class LostObjectHandler(
             return;
         }
 
-        // The copy is read completely before anything is overwritten. If that fails, the next step tries an older one.
+        // The copy is read completely before anything is overwritten. Copies whose read failed were filtered out above,
+        // so an entry here means that the read succeeded.
         bool hasBeenRead = _isReadable.ContainsKey(newestCopy);
         if (!hasBeenRead)
         {

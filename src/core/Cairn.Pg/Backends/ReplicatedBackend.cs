@@ -51,6 +51,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
     /// </summary>
     public override bool CanWriteDegraded(ObjectId id)
     {
+        // The count starts with all OSDs that serve the PG (the acting set), and drops for each that lacks the object.
         int completeCopies = pg.Interval.ActingCount;
         bool isDegraded = false;
         foreach (PeerId osd in pg.Replicas)
@@ -62,7 +63,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
                 continue;
             }
 
-            // An object that is missing on a replica whose backfill has not finished must be recovered first.
+            // An incomplete replica is still being filled from scratch (backfilled), and must receive the object first.
             if (peer.Info.IsIncomplete)
             {
                 return false;
@@ -70,7 +71,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
 
             isDegraded = true;
 
-            // A backfill target is not in the acting set, so its copy was never counted.
+            // A backfill target, even a filled one, is not in the acting set, so its copy was never counted.
             if (!pg.BackfillTargets.Contains(osd))
             {
                 completeCopies--;
@@ -95,6 +96,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
         ReadPurpose purpose = ChoosePurpose(op, extents.Count);
 
         var data = new ReadOnlyMemory<byte>[extents.Count];
+
+        // The callbacks run one at a time, as events of this PG, so the countdown needs no lock.
         int readsLeft = data.Length;
         string? firstError = null;
         for (int i = 0; i < data.Length; i++)
@@ -109,7 +112,8 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
             firstError ??= GetError(read);
             readsLeft--;
 
-            // The store's buffer is valid only while this event is handled, so it is copied if the reply comes later.
+            // The store's buffer is valid only during this event. It is copied if other reads are outstanding, or if
+            // the operation is a write, whose reply is sent only after its commit.
             ReadOnlyMemory<byte> bytes = read.Data.GetValueOrDefault();
             bool isNeededLater = op.IsWrite || readsLeft > 0;
             data[index] = isNeededLater ? CopyForRequest(op, bytes) : bytes;

@@ -47,8 +47,8 @@ internal sealed class BackfillReceiver(PgContext pg)
     }
 
     /// <summary>
-    /// Stores the new <c>last_backfill</c>, and replies when it is durable. A target that is now complete also adopts
-    /// the primary's counts.
+    /// Stores how far the primary has copied objects to this OSD (<c>last_backfill</c>), and replies when that is
+    /// durable. Once everything is copied, this OSD also adopts the primary's totals of objects and bytes.
     /// </summary>
     public void OnProgress(PeerId from, BackfillProgress message)
     {
@@ -68,6 +68,7 @@ internal sealed class BackfillReceiver(PgContext pg)
             }
         }
 
+        // Save adds the PG's metadata, including the position and the totals, to the empty transaction.
         pg.Save(new StoreTransaction(), () =>
             pg.Send(from, new BackfillProgressReply(message.LastBackfill) { Pg = pg.Id, Epoch = pg.Map.Epoch })
         );

@@ -91,9 +91,13 @@ internal sealed class BackfillTask
         _manager = manager;
         _target = target;
 
+        // Three positions start out equal: how far the target has all objects (completed), how far it has been notified
+        // of that (reported), and how far the scan has come (started), which is kept in the target's Peer record.
         _completedUpTo = target.Info.LastBackfill;
         _reportedUpTo = _completedUpTo;
         target.SetLastBackfillStarted(_completedUpTo);
+
+        // The next listing of the target's objects (a digest) begins after the last object that it has completed.
         _digestUpTo = _completedUpTo.Last;
     }
 
@@ -133,6 +137,7 @@ internal sealed class BackfillTask
             return;
         }
 
+        // LastBackfillStarted is the scan's position, which is complete once the scan has passed the last object.
         bool hasScannedEverything = _target.LastBackfillStarted.IsComplete;
         if (hasScannedEverything)
         {
@@ -144,7 +149,8 @@ internal sealed class BackfillTask
         bool hasWrittenInThisInput = _writeReplicator.LastWriteInput == _pg.InputSerial;
         if (hasWrittenInThisInput)
         {
-            // A write of this input is not visible in the catalog yet, so the scan continues in the next input.
+            // A write becomes visible in the catalog only after the current input (one event of the PG) has been
+            // handled. The scan therefore requests an immediate tick, and continues then.
             _pg.WakeAt(_pg.NowMs);
             return;
         }
@@ -167,7 +173,8 @@ internal sealed class BackfillTask
 
     /// <summary>
     /// Scans one object after another, until the scan must wait, has ended, or has as many objects in flight as
-    /// allowed. Both sides list their objects in batches, and a batch of the target's is called a digest.
+    /// allowed. The scan merges two sorted listings, which are read in batches: the local one, and the target's, whose
+    /// batches are called digests.
     /// </summary>
     private void AdvanceScan()
     {
@@ -207,8 +214,9 @@ internal sealed class BackfillTask
     {
         ScanItem? next = FindNextObject(localBatch);
 
-        // An earlier object may be in neither list because it is being removed. Until that removal is committed, the
-        // object can come back, so the scan must not pass it.
+        // An object that is being removed may be in neither list. If the scan passed it and the removal were rolled
+        // back, the target would never receive it. This looks for one before the next object, or up to the end if next
+        // is null.
         ObjectId? beingRemoved = FindUncommittedRemoval(next?.Id);
         if (beingRemoved is not null)
         {
@@ -385,7 +393,10 @@ internal sealed class BackfillTask
 
     private bool IsOverdue(long sentAtMs) => _pg.NowMs - sentAtMs >= _pg.Options.ResendMs;
 
-    /// <summary>Starts pushing a local object, unless the target has the same version or the scan must wait.</summary>
+    /// <summary>
+    /// Starts pushing a local object, unless the target has the same version or the scan must wait. The result is
+    /// <c>Passed</c> if the scan can move on to the next object.
+    /// </summary>
     /// <param name="local">The object, with its version on the primary.</param>
     /// <param name="targetVersion">The version that the target has, or null if it does not have the object.</param>
     private ScanStep BackfillObject(ObjectVersion local, Eversion? targetVersion)
@@ -398,7 +409,7 @@ internal sealed class BackfillTask
             return ScanStep.MustWait;
         }
 
-        // While the object is being written or recovered, new writes are blocked, or it might never become idle.
+        // Setting _blockedOn holds back new writes to the object, which might otherwise never become idle.
         bool isBusy = !_locks.IsQuiesced(id) || _recoveryManager.IsActive(id) || _pg.Missing.Contains(id);
         if (isBusy)
         {
@@ -552,8 +563,8 @@ internal sealed class BackfillTask
     /// </summary>
     private void UpdateProgress()
     {
-        // The cursor must not pass an object that the target is still missing; otherwise the target would not know that
-        // it is missing after this interval.
+        // The completed position must not pass an object that the target still lacks. If the backfill were interrupted,
+        // the target would be assumed to have every object up to that position.
         while (_scannedNotCompleted.TryPeek(out ObjectId? next) && IsCompleteOnTarget(next))
         {
             _scannedNotCompleted.Dequeue();
@@ -561,6 +572,7 @@ internal sealed class BackfillTask
             _completedSinceReport++;
         }
 
+        // LastBackfillStarted is the scan's position, which is complete once the scan has passed the last object.
         bool isEverythingComplete = _target.LastBackfillStarted.IsComplete && _scannedNotCompleted.Count == 0;
         if (isEverythingComplete && !_hasReportedCompletion)
         {

@@ -69,8 +69,8 @@ public static class ClientAuthorizer
     }
 
     /// <summary>
-    /// Whether to reject a write to the object named like the volume directory, in which the monitors back up a pool's
-    /// volume catalog.
+    /// Whether the name of the volume directory object is reserved, so that this client's write to it must be rejected.
+    /// The monitors use that object to back up a pool's catalog of volumes.
     /// </summary>
     private static bool IsVolumeDirectoryReserved(OsdMap map, ClientPermissions client, OsdOp op)
     {
@@ -91,8 +91,9 @@ public static class ClientAuthorizer
             return false;
         }
 
-        // The pool has never had a volume, so an application may use the name for an ordinary object. It must not store
-        // a volume record there, which the monitors would load after a recovery.
+        // The pool has never had a volume, so a client that may write ordinary objects may use this name too, unlike a
+        // host that is limited to volumes. It must not store a volume record, which the monitors would load after a
+        // recovery.
         return !MayWriteOrdinaryObjects(map, client, pool) || SetsVolumeRecord(op);
     }
 
@@ -197,8 +198,8 @@ public static class ClientAuthorizer
     }
 
     /// <summary>
-    /// Whether an entity's publications allow an operation on a volume. A publication grants access either to the
-    /// volume itself or to one of its snapshots.
+    /// Whether an entity's publications allow an operation on a volume. A publication is a grant that gives the entity
+    /// access either to the volume itself (read-only or writable) or to one of its snapshots.
     /// </summary>
     private static bool IsAllowedByPublications(NamespaceState state, string entity, OsdOp op, Access needed)
     {
@@ -214,6 +215,7 @@ public static class ClientAuthorizer
             return IsVolumePublishedWritable(state, entity) && !HasRollback(op);
         }
 
+        // A listing exposes no object data, so a publication of either the volume or any snapshot is enough.
         if (RevealsOnlyWhichObjectsExist(op))
         {
             return HasAnyPublication(state, entity);

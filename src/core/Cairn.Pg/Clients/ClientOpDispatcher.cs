@@ -51,6 +51,10 @@ internal sealed class ClientOpDispatcher
     /// </summary>
     private OsdMap? _lastCheckedMap;
 
+    /// <summary>
+    /// Creates the handlers for a PG's client operations. <c>locks</c> orders the operations on each object, and
+    /// <c>lease</c> is the primary's permission to serve reads. Neither is related to the locks that clients hold.
+    /// </summary>
     public ClientOpDispatcher(
         PgContext pg,
         ObjectLockTable locks,
@@ -70,7 +74,8 @@ internal sealed class ClientOpDispatcher
         _replies = new OpReplySender(pg, writeReplicator);
         _duplicates = new DuplicateDetector(pg, locks);
 
-        // The clock of locks and watches is the interval's first epoch together with the primary's monotonic time.
+        // This table holds the clients' locks and watches. Its clock uses Eversion as an ordered pair: the epoch in
+        // which the PG's OSDs last changed, and then the primary's monotonic time.
         _objectLeases = new LeaseTable(
             clock: () => new Eversion(pg.Interval.Since, (ulong)pg.NowMs),
             pg.Environment.LeaseBudget
@@ -249,12 +254,14 @@ internal sealed class ClientOpDispatcher
             return false;
         }
 
-        // The operation must see the object's last write, which can be read only once the PG handles its next event.
+        // The operation must see the object's last write. A write that was submitted during the current event becomes
+        // readable only in the PG's next event, so the operation is retried then.
         if (_locks.TryDeferUntilWriteVisible(id, lockState))
         {
             return false;
         }
 
+        // A write that will be rejected for lack of space never touches the object, so it need not wait for recovery.
         if (NeedsRecovery(op, id) && !WillBeRejectedAsFull(op, id))
         {
             _recovery.PrioritizeObject(id);

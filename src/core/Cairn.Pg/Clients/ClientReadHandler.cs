@@ -42,7 +42,7 @@ internal sealed class ClientReadHandler(
     /// <param name="fetched">The data that a previous execution requested, or null.</param>
     /// <returns>
     /// False if the operation must stay in its object's queue until the read lease is valid. True if it has been
-    /// answered or is now running.
+    /// answered, even with a rejection, or is now running.
     /// </returns>
     public bool TryRead(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
@@ -51,7 +51,8 @@ internal sealed class ClientReadHandler(
             return true;
         }
 
-        // A read that has fetched its data already passed the lease check when it started.
+        // The read lease guarantees that no other OSD has taken over as primary and accepted newer writes. A read that
+        // returns here with its fetched data already passed this check when it started.
         bool isFirstExecution = fetched is null;
         if (isFirstExecution)
         {
@@ -72,7 +73,10 @@ internal sealed class ClientReadHandler(
         return true;
     }
 
-    /// <summary>Executes a read and completes it, or starts to fetch the data that the execution lacks.</summary>
+    /// <summary>
+    /// Executes a read and completes it, or starts to fetch the data that the execution lacks. When that data arrives,
+    /// <c>OnFetched</c> has the read executed again.
+    /// </summary>
     [Borrows(Until.RequestEnds)]
     private void ExecuteOrFetch(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
@@ -80,7 +84,8 @@ internal sealed class ClientReadHandler(
         OpOutcome outcome = Execute(op, id, target, fetched);
         if (pg.Backend.NeedsGather(op, outcome, _emptyTransaction))
         {
-            // In an erasure-coded pool, the execution needs more from the backend, such as data of other shards.
+            // An erasure-coded pool needs more from other shards. The backend keeps what it gathers, so fetched is
+            // unchanged. The failure count lets OnFetched detect that the local copy was found corrupt in the meantime.
             uint copyFailuresAtStart = BeginRead(op, lockState);
             pg.Backend.Gather(op, error => OnFetched(op, id, lockState, copyFailuresAtStart, error, fetched));
         }
@@ -99,8 +104,8 @@ internal sealed class ClientReadHandler(
     }
 
     /// <summary>
-    /// Lists one page of the PG's objects. Waits for in-flight writes first, because they might still be rolled back. A
-    /// client that has taken over a namespace relies on the reply to know that no writes of the previous writer are
+    /// Lists one page of the PG's objects, after waiting for earlier writes, which might still be rolled back. The
+    /// reply thus also proves to a client that has taken over a namespace that its previous writer has no writes
     /// pending.
     /// </summary>
     public void ListObjects(WaitingOp op)
@@ -110,10 +115,11 @@ internal sealed class ClientReadHandler(
             return;
         }
 
+        // The read lease guarantees that no other OSD has taken over as primary and accepted newer writes.
         lease.RenewIfNeeded();
 
-        // A waiting listing comes through here again. It waits only for the writes that were logged before its first
-        // attempt.
+        // A waiting listing is retried through this method. It keeps the log position of its first attempt, so that
+        // later writes cannot delay it forever.
         op.LogHeadAtArrival ??= pg.Log.Head;
         if (!lease.IsReadable || HasUncommittedWritesUpTo(op.LogHeadAtArrival.Value))
         {
@@ -274,6 +280,7 @@ internal sealed class ClientReadHandler(
         lockState.EndRead(op.Range);
         _inProgress.Remove(op);
 
+        // The counter rises whenever this OSD's copy of the object is found corrupt, after which recovery replaces it.
         bool wasCopyFoundCorruptMeanwhile = copyFailuresAtStart != lockState.LocalCopyFailures;
         if (wasCopyFoundCorruptMeanwhile)
         {
@@ -289,6 +296,7 @@ internal sealed class ClientReadHandler(
             ResumeRead(op, id, lockState, fetched);
         }
 
+        // This runs the object's queued operations that can now proceed, including this read if it was requeued.
         locks.Drain(id, lockState);
     }
 

@@ -72,7 +72,10 @@ internal sealed class ClientWriteHandler(
         return true;
     }
 
-    /// <summary>Executes a write and submits it, or locks the object and fetches the data that it lacks.</summary>
+    /// <summary>
+    /// Executes a write and submits it, or locks the object and fetches the data that it lacks. When that data arrives,
+    /// <c>OnFetched</c> has the write executed again from the start.
+    /// </summary>
     [Borrows(Until.RequestEnds)]
     private void ExecuteOrFetch(WaitingOp op, ObjectId id, ObjectLockState lockState, FetchedData? fetched)
     {
@@ -81,7 +84,8 @@ internal sealed class ClientWriteHandler(
         OpOutcome outcome = Execute(op, id, version, changes, fetched);
         if (pg.Backend.NeedsGather(op, outcome, changes))
         {
-            // In an erasure-coded pool, the execution needs more from the backend, such as data of other shards.
+            // In an erasure-coded pool, the write needs more from other shards, or must wait for memory. The backend
+            // keeps what it gathers, so fetched is unchanged.
             lockState.Exclusive = op;
             pg.Backend.Gather(op, error => OnFetched(op, id, lockState, error, fetched));
         }
@@ -97,7 +101,10 @@ internal sealed class ClientWriteHandler(
         }
     }
 
-    /// <summary>Executes the operation's steps. If they succeed, their changes are added to the transaction.</summary>
+    /// <summary>
+    /// Executes the operation's steps. If they succeed, their changes are added to the transaction. <c>fetched</c> is
+    /// the object data that an earlier execution asked for, or null if none has been fetched.
+    /// </summary>
     private OpOutcome Execute(
         WaitingOp op,
         ObjectId id,
@@ -107,6 +114,9 @@ internal sealed class ClientWriteHandler(
     )
     {
         SnapshotSet snapshots = pg.Map.GetSnapshots(id.Pool, id.Namespace);
+
+        // The backend supplies the catalog that lists which ranges of the object hold data, because in an erasure-coded
+        // pool the local store knows only one shard.
         IObjectCatalog extentCatalog = pg.Backend.BeginExecution(op, id);
         return executor.Execute(
             id,
@@ -137,7 +147,8 @@ internal sealed class ClientWriteHandler(
     /// <returns>Null if the write may be executed.</returns>
     private OpError? FindRejectionReason(WaitingOp op, ObjectId id)
     {
-        // The request may have been applied and then trimmed from the log, so executing it could apply it twice.
+        // A request is not accepted if the log, which drops old records, cannot rule out that it was already applied.
+        // If this OSD knows that no copy of it was executed, it has merely expired. Otherwise its outcome is unknown.
         if (op.Admission != Admission.Accepted)
         {
             return op.MayBeExecuted ? OutcomeUnknownError : ExpiredError;
@@ -177,7 +188,8 @@ internal sealed class ClientWriteHandler(
         StoreTransaction changes
     )
     {
-        // Only an erasure-coded pool has shards. There, even a write that frees space may have to store new parity.
+        // Encode returns one transaction for each shard of an erasure-coded pool, or null for a replicated pool. With
+        // shards, even a write that frees space may have to store new parity.
         StoreTransaction[]? shards = pg.Backend.Encode(op, changes);
         if (space.IsOsdFull && WritesData(shards))
         {
@@ -185,7 +197,8 @@ internal sealed class ClientWriteHandler(
             return;
         }
 
-        // The last shard is a parity shard, which changes wherever any other shard does.
+        // The log entry records the changed ranges for recovery. The last shard stands in for all shards there, because
+        // it holds parity, which changes wherever any other shard does.
         StoreTransaction loggedChanges = shards is null ? changes : shards[^1];
         LogEntry entry = CreateLogEntry(op, id, outcome, version, loggedChanges);
 

@@ -24,7 +24,9 @@ internal sealed class DuplicateDetector(PgContext pg, ObjectLockTable locks)
     /// is in doubt, which means that the log may have dropped its record. An operation that is still waiting when the
     /// PG starts a new interval is checked again, because the log may have changed.
     /// </summary>
-    /// <returns>False if the client must resend the operation, because it would overtake an earlier write.</returns>
+    /// <returns>
+    /// False if the client must resend it, because it would overtake a write. True for all three verdicts.
+    /// </returns>
     public bool TryAdmit(WaitingOp op, ObjectId id)
     {
         if (op.IsWrite && pg.Log.TryFindRequest(op.Id, out DupEntry original))
@@ -33,7 +35,8 @@ internal sealed class DuplicateDetector(PgContext pg, ObjectLockTable locks)
             return true;
         }
 
-        // A log entry that an earlier check has found may have been rolled back or dropped since.
+        // A log entry that an earlier check found may have been rolled back or dropped since. Admission is kept,
+        // because an accepted request stays accepted however long it waits.
         op.Duplicate = null;
         if (op.Admission == Admission.Accepted)
         {
@@ -46,6 +49,7 @@ internal sealed class DuplicateDetector(PgContext pg, ObjectLockTable locks)
             return true;
         }
 
+        // The order is checked only on arrival. An operation that is checked again already has its place in the order.
         bool isFirstCheck = op.Admission == Admission.Unchecked;
         if (isFirstCheck && !IsPredecessorAccepted(op, id))
         {

@@ -50,7 +50,8 @@ internal sealed class PauseTracker(PgContext pg, ObjectLockTable locks, OpReplyS
             return;
         }
 
-        // The ID is unique: no other primary uses this epoch, and neither does this OSD after a restart.
+        // The ID pairs the map epoch with Newest, which counts the pauses. It is unique, because another primary, or
+        // this OSD after a restart, can take over only in a later epoch.
         Newest++;
         var id = new Eversion(pg.Map.Epoch, Newest);
         long untilMs = pg.NowMs + PauseOp.TimeoutMs;

@@ -135,18 +135,21 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
     }
 
     /// <summary>
-    /// Drops all waiting notifications and polls, which their clients must resend, and releases their memory budget.
+    /// Drops all waiting notifications and polls when the PG's interval (a period with unchanged OSDs) ends. Their
+    /// clients must resend them.
     /// </summary>
     public void EndInterval()
     {
         foreach (Notification notification in _notifications.Values)
         {
+            // A negative charge returns the notification's memory to the client's budget.
             pg.Environment.LeaseBudget.Charge(notification.Op.Client.Entity, -notification.Bytes);
             replies.Drop(notification.Op);
         }
 
         foreach ((LeaseState state, Watcher watcher) in _watchers)
         {
+            // The watcher is discarded below, so the end of its watch must no longer call back into this class.
             state.OnEnded = null;
             if (watcher.Poll is not null)
             {
@@ -301,6 +304,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
             return;
         }
 
+        // PollStep is computed from Poll, the waiting request, so this clears both.
         watcher.Poll = null;
 
         List<KeyValuePair<string, ReadOnlyMemory<byte>>> notifications = [];
@@ -312,7 +316,7 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
             return;
         }
 
-        // The reply's version is the position from which the client's next poll continues.
+        // The reply's version field is reused as a cursor, which the client sends back in its next poll.
         var version = new Eversion(pg.Interval.Since, coveredSequence);
         var result = new StepResult(OpStatus.Ok) { Values = notifications };
         replies.Send(op, OpStatus.Ok, version, [result], message: "");
@@ -328,11 +332,13 @@ internal sealed class WatchNotifier(PgContext pg, LeaseTable leases, OpReplySend
         List<KeyValuePair<string, ReadOnlyMemory<byte>>> notifications
     )
     {
-        // The poll names the last sequence number that the client has received, and the interval that assigned it.
-        // The numbers of an earlier interval mean nothing in this one.
+        // Received is not an object version: it holds the last sequence number that the client received, and the first
+        // epoch of the interval that assigned it. A number from another interval is ignored, and one that is too high
+        // is capped.
         bool isSameInterval = poll.Received.Epoch == pg.Interval.Since;
         ulong coveredSequence = isSameInterval ? Math.Min(poll.Received.Version, watcher.Sequence) : 0;
 
+        // From here on, coveredSequence advances with each notification that is added to the reply.
         long bytes = 0;
         foreach ((ulong sequence, Notification notification) in watcher.Queue)
         {

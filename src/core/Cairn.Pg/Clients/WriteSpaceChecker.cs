@@ -142,6 +142,7 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
         IEnumerable<ObjectOp> replacingSteps = steps.Where(static step => step is OmapSetOp or OmapRemoveKeysOp);
         HashSet<string> uncountedKeys = [.. replacingSteps.SelectMany(static step => step.OmapKeys)];
 
+        // A condition after a write may describe a value that this operation has just set, instead of the stored one.
         IEnumerable<ObjectOp> stepsBeforeFirstWrite = steps.TakeWhile(static step => !step.IsWrite);
 
         long bytes = 0;
@@ -154,7 +155,7 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
                 continue;
             }
 
-            // Each key is counted once, even if several conditions compare it.
+            // Remove succeeds only for a key that the operation replaces, and only once, even if it is compared again.
             if (uncountedKeys.Remove(condition.Key))
             {
                 bytes += condition.Key.Length + condition.PayloadBytes;

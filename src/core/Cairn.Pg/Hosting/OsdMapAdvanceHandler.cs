@@ -109,8 +109,8 @@ internal sealed class OsdMapAdvanceHandler<THost>(OsdId whoami, Func<Epoch, OsdM
             return new StoreFullnessChanged(Fullness);
         }
 
-        // ActMap makes the PG act on the newest map. It is delivered once for that map, unless the map shows this
-        // OSD's previous process as up (CanAct is false).
+        // So far the PG has only recorded the maps. ActMap makes it act on the newest one, and is delivered once per
+        // map. CanAct is false after a restart, for as long as the map still shows this OSD's previous process as up.
         if (pg.ActMapEpoch == map.Epoch || !CanAct)
         {
             return null;

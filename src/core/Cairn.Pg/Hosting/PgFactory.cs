@@ -27,7 +27,9 @@ internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> 
         return (now, effects) => PlacementGroup.Create(pg, map, history, PastIntervals.None, environment, now, effects);
     }
 
-    /// <summary>Creates a PG in response to a peer's message, at the epoch of that message.</summary>
+    /// <summary>
+    /// Returns a function that creates a PG in response to a peer's message, at the epoch of that message.
+    /// </summary>
     /// <returns>Null if the message does not create a PG.</returns>
     public PgConstructor? FromMessage(PgMessage message, OsdMap newest)
     {
@@ -57,8 +59,8 @@ internal sealed class PgFactory(PgEnvironment environment, Func<Epoch, OsdMap?> 
             return null;
         }
 
-        // If the PG has split since, the message is from a past interval. A PG created at that epoch would split into
-        // children that already exist here.
+        // A PG splits into child PGs when its pool's PG count grows. If that has happened since, the message is
+        // outdated: a PG created at its epoch would repeat the split, into children that may already exist here.
         if (PgSplit.IsAffected(pg, poolAtEpoch.PgNum, poolNow.PgNum))
         {
             return null;

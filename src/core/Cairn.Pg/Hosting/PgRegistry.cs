@@ -274,7 +274,8 @@ public sealed class PgRegistry<THost>(
             return advanced;
         }
 
-        // All existing PGs are up to date, so it is now clear which ones are missing.
+        // All existing PGs are up to date, so it is now clear which ones are missing and must be created. The items
+        // that were waiting for a map or a PG are also handed back for delivery.
         if (_map is not null)
         {
             QueueMissingPgsAndRedeliveries(_map);
@@ -410,14 +411,18 @@ public sealed class PgRegistry<THost>(
         return [.. primaries.Select(static local => local.Pg).Where(IsAbsent)];
     }
 
-    /// <summary>Creates the absent PGs whose map history has arrived.</summary>
+    /// <summary>
+    /// Queues the creation of the absent PGs (assigned to this OSD, but not stored here) whose old maps have arrived.
+    /// </summary>
     private void CreateAbsentPgs(OsdMap newest)
     {
         foreach ((PgId pg, IReadOnlyList<OsdMap> maps) in _absent.ListWithHistory())
         {
             if (!AreAllShardsCurrent())
             {
-                // Another shard may be creating this PG by a split.
+                // A shard is a partition of this OSD's PGs. One that is behind the newest map may yet create this PG by
+                // splitting its parent. The check is inside the loop so that a recheck is scheduled only if a PG is
+                // waiting.
                 ScheduleRecheckOnce();
                 return;
             }
@@ -430,8 +435,8 @@ public sealed class PgRegistry<THost>(
             }
             else
             {
-                // The fetched maps do not reach the cached ones. The next check finds the PG absent and fetches them
-                // again.
+                // There is a gap between the fetched maps and the cached ones. The flag repeats the search for absent
+                // PGs, which finds this one and fetches its maps again.
                 _needsAbsentCheck = true;
             }
         }
@@ -445,8 +450,8 @@ public sealed class PgRegistry<THost>(
     {
         if (!AreAllShardsCurrent())
         {
-            // Another shard may be creating this PG by a split. Replying that it does not exist would be wrong, and
-            // could lose data.
+            // A shard that is behind the newest map may yet split this PG, with its objects, off a parent PG. A reply
+            // that the PG does not exist would make the sender overlook those objects, and could lose data.
             ScheduleRecheckOnce();
             return Defer(item);
         }
@@ -465,6 +470,7 @@ public sealed class PgRegistry<THost>(
             Emit(new ReplyForAbsentPg(from, reply));
         }
 
+        // No PG receives the message, even if it was answered on the PG's behalf.
         return RoutingResult.Undeliverable;
     }
 

@@ -26,8 +26,8 @@ public sealed class PgShardTracker(int count)
     }
 
     /// <summary>
-    /// Whether every shard has delivered this epoch to all its PGs, including split children, and no child is in
-    /// transit between shards.
+    /// Whether every shard (a partition of this OSD's placement groups) has brought all its PGs to this map epoch, and
+    /// every child PG that a split has transferred to another shard has been adopted there.
     /// </summary>
     public bool HaveAllShardsReached(Epoch epoch)
     {
@@ -39,8 +39,8 @@ public sealed class PgShardTracker(int count)
             }
         }
 
-        // Read Adopted before Transferred. If the totals are equal, there was a moment between the reads when no child
-        // was in transit.
+        // Both counters only grow, and a child is transferred before it is adopted. Adopted is read first, so equal
+        // totals prove without a lock that no child was in transit at some moment between the two loops.
         int adopted = 0;
         foreach (Progress shard in _shards)
         {

@@ -39,7 +39,7 @@ public sealed class StoredPgIndex
     /// the other, and overwrite it.
     /// </summary>
     /// <param name="meta">
-    /// One of the imported PG's metadata entries. Only the one that has its pg_num can lead to a result.
+    /// Any metadata entry of the imported PG. Only the info entry matters: its pg_num determines the hash range.
     /// </param>
     /// <returns>Null if no stored PG overlaps, or if the entry is not the PG's info.</returns>
     public static PgId? FindOverlap(IObjectCatalog catalog, PgId pg, SetMeta meta)
@@ -50,6 +50,7 @@ public sealed class StoredPgIndex
         }
 
         StoredPgIndex stored = Load(catalog);
+
         foreach (PgId other in stored._epochs.Keys)
         {
             // Either of the two PGs may be the ancestor of the other.

@@ -68,6 +68,8 @@ internal sealed class IntervalTracker
         PgMapping mapping = GetMapping(next, pool);
         OsdMap lastMap = Map;
         Pool lastPool = Pool;
+
+        // StartsNewInterval compares the new Map and Pool with the saved ones, so they are replaced first.
         Map = next;
         Pool = pool;
         if (!StartsNewInterval(mapping, lastMap, lastPool))
@@ -78,6 +80,8 @@ internal sealed class IntervalTracker
         Interval ended = Current;
         BeginInterval(next.Epoch, mapping);
 
+        // MaybeWentRw means "may have become writable". One proof is that lastEpochClean, the last epoch in which the
+        // PG was fully replicated, falls within the interval.
         bool mayHaveAcceptedWrites = MaybeWentRw(ended, lastMap, lastPool, lastEpochClean);
         return new PastInterval(
             First: ended.Since,
@@ -105,10 +109,14 @@ internal sealed class IntervalTracker
         }
     }
 
-    /// <summary>Whether <see cref="Map"/>, which has just replaced the last map, ends the current interval.</summary>
+    /// <summary>
+    /// Whether the new map ends the current interval, a run of epochs in which the PG's OSDs and size settings stay the
+    /// same. <c>Map</c>, <c>Pool</c> and <c>mapping</c> are already new, while <c>Current</c> is still the old
+    /// interval.
+    /// </summary>
     private bool StartsNewInterval(PgMapping mapping, OsdMap lastMap, Pool lastPool)
     {
-        // The epochs are consecutive unless the maps in between did not contain the pool.
+        // Maps that lack the pool are skipped, so a gap in the epochs means that the PG could not be served in between.
         if (Map.Epoch != lastMap.Epoch.Next)
         {
             return true;

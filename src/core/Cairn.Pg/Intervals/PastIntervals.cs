@@ -44,7 +44,10 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
         return otherReachesFurther ? other : this;
     }
 
-    /// <summary>Rebuilds the past intervals of a PG that does not exist on this OSD from the maps.</summary>
+    /// <summary>
+    /// Rebuilds from the maps the past intervals (periods with an unchanged set of OSDs) of a PG that does not exist on
+    /// this OSD.
+    /// </summary>
     /// <param name="maps">
     /// Every map in order, from the pool's creation (or the oldest retained map) to the present.
     /// </param>
@@ -63,7 +66,8 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
                 continue;
             }
 
-            // The first map that contains the pool starts the first known interval.
+            // The first map that contains the pool starts the first known interval. If the pool is older than that map,
+            // the time before it becomes one unknown interval. Otherwise past stays empty.
             if (tracker is null)
             {
                 tracker = new IntervalTracker(pg, map, mapper);
@@ -72,6 +76,7 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
                 continue;
             }
 
+            // The maps do not record when the PG was last clean (fully replicated), so no such epoch is passed.
             PastInterval? ended = tracker.Advance(map, lastEpochClean: Epoch.None);
             if (ended is not null)
             {

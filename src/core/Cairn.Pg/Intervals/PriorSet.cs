@@ -30,8 +30,9 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
     public bool IsSameAs(PriorSet other) => Probe.SetEquals(other.Probe) && BlockedBy.SetEquals(other.BlockedBy);
 
     /// <summary>
-    /// Determines which OSDs peering must query because they may have the PG's latest writes: the current members, and
-    /// those of each past interval since the last activation that may have accepted writes (MaybeWentRw).
+    /// Determines which OSDs a new primary must query because they may have the PG's latest writes: the current
+    /// members, and those of each past interval (a period with unchanged OSDs) since the last activation that may have
+    /// accepted writes (MaybeWentRw).
     /// </summary>
     /// <param name="withMissing">The OSDs that have replied and have missing objects.</param>
     /// <param name="sharded">The pool if it is erasure-coded, or null if it is replicated.</param>
@@ -51,7 +52,7 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
             PastInterval old = past.Intervals[i];
             if (old.Last < lastEpochStarted)
             {
-                // The replicas of the last activation have all writes of this interval and of the earlier ones.
+                // The PG last became active in lastEpochStarted, and its replicas of that time have all earlier writes.
                 break;
             }
 
@@ -80,8 +81,9 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
             _probe.UnionWith(interval.Acting.Concat(interval.Up).Where(static o => o.IsValid));
 
         /// <summary>
-        /// Adds every OSD that existed during an unknown interval, because any of them may have accepted the last
-        /// write. Those that are up are probed. Those that are down block peering, unless they were marked lost.
+        /// Adds every OSD that existed during an interval whose members are unknown, because any of them may have the
+        /// last write. Those that are up are probed (queried). Those that are down must be waited for, unless marked
+        /// lost.
         /// </summary>
         public void AddAllOsds(PastInterval unknown)
         {
@@ -94,9 +96,13 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
                 }
 
                 var osd = new OsdId(i);
+
+                // An administrator marks an OSD lost to give up its data. The mark is void if the OSD has started again
+                // since.
                 bool wasMarkedLostSinceUp = state.LostAt > state.UpFrom;
                 if (state.Up)
                 {
+                    // In an erasure-coded pool the OSD may have held any shard, so it is asked about each one.
                     _probe.UnionWith(ListPossibleCopies(osd));
                 }
                 else if (!wasMarkedLostSinceUp)
@@ -107,8 +113,8 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
         }
 
         /// <summary>
-        /// Adds the members of an interval that may have accepted writes. Those that are up are probed. Those that are
-        /// down block peering, unless the others are enough.
+        /// Adds the members of a past interval that may have accepted writes. Those that are up are probed (queried).
+        /// The PG must wait for those that are down, unless the others are enough to find that interval's writes.
         /// </summary>
         public void AddPastMembers(PastInterval old)
         {
@@ -120,8 +126,8 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
                 OsdState? state = map.GetOsd(member.Osd);
                 if (state is null || state.Destroyed || state.CreatedIn > old.First)
                 {
-                    // The member's disk has since been replaced, so it knows nothing about that interval and is not
-                    // worth waiting for.
+                    // The OSD was removed, destroyed, or recreated after the interval began, so it has none of its
+                    // writes.
                     continue;
                 }
 
@@ -131,6 +137,7 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
                 }
                 else if (state.LostAt > old.First)
                 {
+                    // An administrator has since given up this OSD's data, so peering does not wait for it.
                     markedLostCount++;
                 }
                 else

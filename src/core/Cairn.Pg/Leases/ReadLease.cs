@@ -183,8 +183,8 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
         long previousMs = _acknowledged.GetValueOrDefault(from, Never);
         _acknowledged[from] = Math.Max(message.SentAtMs, previousMs);
 
-        // The lease counts from the newest request that all replicas have acknowledged. Until each of them has
-        // acknowledged one, there is no lease.
+        // The lease starts at the oldest of these per-replica times, because every replica has acknowledged a request
+        // that is at least that recent. Until each replica has acknowledged one, there is no lease.
         long leaseStartMs = GetOldestAcknowledgedRequestMs();
         if (leaseStartMs == Never)
         {
@@ -207,6 +207,7 @@ internal sealed class ReadLease(PgContext pg, Func<bool> areReadsWaiting, Action
             _isRenewalPending = false;
         }
 
+        // IsReadable compares the clock with _readableUntilMs, so it already reflects the extension above.
         if (IsReadable)
         {
             ClearLaggy();

@@ -95,15 +95,14 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     /// <summary>
     /// Starts a client operation now, or adds it to the object's queue if it must wait. It never overtakes a waiting
-    /// internal write, or a waiting operation that it conflicts with. If starting it has unblocked queued operations,
-    /// they are run afterward (the queue is drained). Otherwise the object's lock state is discarded if it is unused.
+    /// internal write, or a waiting operation that it conflicts with.
     /// </summary>
     public void RunOrEnqueue(WaitingOp op, ObjectId id)
     {
         ObjectLockState lockState = GetOrCreate(id);
 
-        // tryRun may call Drain, which must not run other operations in the middle of this one. While IsDraining is
-        // set, Drain only sets NeedsRedrain and returns.
+        // tryRun starts the operation if it can. It may call Drain, which runs the queued operations, but those must
+        // not run in the middle of this one. While IsDraining is set, Drain only sets NeedsRedrain and returns.
         lockState.NeedsRedrain = false;
         lockState.IsDraining = true;
 
@@ -274,13 +273,16 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         SkippedOps skipped = default;
         while (skipped.Count < lockState.Waiting.Count)
         {
+            // No later operation can start if the skipped writes span the whole object, or its last write is not
+            // readable yet.
             bool wouldOvertake = skipped.Count > 0;
             if (wouldOvertake && IsOvertakingImpossible(lockState, skipped))
             {
                 return;
             }
 
-            // The skipped operations stay at the front of the queue, so the next one is right behind them.
+            // Started operations leave the queue and skipped ones stay at its front, so skipped.Count is the next
+            // index.
             WaitingOp op = lockState.Waiting[skipped.Count];
             bool mustWait = wouldOvertake && skipped.ConflictWith(op);
             bool hasStarted = !mustWait && tryRun(op, id, lockState);

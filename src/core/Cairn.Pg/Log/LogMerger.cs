@@ -72,8 +72,9 @@ internal static class LogMerger
     }
 
     /// <summary>
-    /// Records in the missing set and in the result what a merge means for the objects: first for the entries that it
-    /// has added to the log, and then for the divergent ones that it has removed.
+    /// Updates <c>missing</c> (the objects that this OSD must recover) and <c>result</c> after a merge with the
+    /// authoritative log: first for the added entries, and then for the divergent ones (local entries which that log
+    /// does not have).
     /// </summary>
     /// <param name="lastBackfill">The objects beyond this position are not stored here, and are not affected.</param>
     /// <param name="unapplied">The writes that this OSD has stored but not applied.</param>
@@ -84,6 +85,7 @@ internal static class LogMerger
         HashSet<Eversion> unapplied
     )
     {
+        // A divergent write that was never applied has not changed its object, so it needs no rollback.
         LogEntry[] appliedDivergent = SelectAppliedChanges(result.Divergent, unapplied);
         foreach (LogEntry entry in result.Added)
         {
@@ -261,7 +263,8 @@ internal static class LogMerger
 
         if (!missing.TryGet(id, out MissingItem item))
         {
-            // The local copy contains the divergent change.
+            // The local copy contains the change that is being undone, so it is deleted. Recovery then fetches the
+            // agreed version (Need) with no local version to build on (Have).
             result.Cases |= LogMergeCases.UndoneChange;
             missing.Set(new MissingItem(id, Need: agreed, Have: Eversion.Zero));
             result.Removed.Add(id);

@@ -148,6 +148,7 @@ internal sealed class LogSlotQueue
             return false;
         }
 
+        // If the bucket has no slot left in the queue, the index is out of range and the loop is skipped.
         uint index = GetBucketHeadIndex(request);
         while (index < (uint)Count)
         {
@@ -158,8 +159,8 @@ internal sealed class LogSlotQueue
                 return true;
             }
 
-            // Each slot holds the distance to the next older one in its bucket. The chain ends if there is none, or if
-            // that slot has been dropped.
+            // ChainDistance is how many slots earlier the next older one of this bucket is, or zero if there is none. A
+            // distance greater than the index points at a slot that has been dropped from the front of the queue.
             bool isEndOfChain = slot.ChainDistance == 0 || slot.ChainDistance > index;
             if (isEndOfChain)
             {

@@ -78,7 +78,7 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
     /// <summary>Determines what a transaction changes. The transaction must affect a single object.</summary>
     public static ObjectChanges FromTransaction(StoreTransaction changes)
     {
-        // Most transactions are a single write, which needs no builder.
+        // Most transactions are one data write followed by the object's new version, which needs no builder.
         if (changes.Ops is [WriteData onlyWrite, SetVersion])
         {
             DataRange written = DataRange.FromLength(onlyWrite.Offset, (ulong)onlyWrite.Data.Length);
@@ -108,7 +108,7 @@ public sealed class ObjectChanges(IReadOnlyList<DataRange> data, bool hasXattrs,
                 case TouchObject or SetVersion or SetSnapshotInfo or CloneObject:
                     break; // Creating a clone does not change the head.
                 default:
-                    return All; // The transaction removes and recreates the object.
+                    return All; // Any other operation, such as a removal, may change everything.
             }
         }
 

@@ -293,19 +293,21 @@ internal sealed class PgLog
     }
 
     /// <summary>
-    /// Drops the oldest dups (the records that detect resent requests) if the log tracks too many requests. What
-    /// remains of them is a floor for each client, which is the highest of its dropped sequence numbers.
+    /// Drops the oldest dups (records of trimmed log entries, kept to detect resent requests) if there are too many.
+    /// Each client keeps a floor, its highest dropped sequence number, which is stamped with <c>epoch</c>.
     /// </summary>
     /// <returns>The newest version whose dup was dropped, or null.</returns>
     private Eversion? DropExcessDups(PgOptions options, Epoch epoch)
     {
+        // _slots holds the dups first and then the full log entries. Both count toward the limit, but only dups are
+        // dropped.
         int excess = _slots.Count - options.DupsTracked;
         if (excess <= 0)
         {
             return null;
         }
 
-        // Each drop causes all floors to be stored, so the more floors there are, the more dups are dropped at once.
+        // Every batch causes all floors to be stored again, so the batch grows with their number to spread that cost.
         int minBatchSize = Floors.Count / FloorsPerDroppedDup;
         int batchSize = Math.Max(excess, minBatchSize);
         int dropCount = Math.Min(batchSize, DupCount);
@@ -330,6 +332,9 @@ internal sealed class PgLog
     public PgLog SplitOut(Func<ObjectId, bool> belongsToChild)
     {
         var child = new PgLog { Tail = Tail, Head = Head };
+
+        // A floor is a client's highest request number that the log has dropped. Without the floors, the child could
+        // mistake an old, resent request for a new one and execute it twice.
         child.Floors.Merge(Floors.ToSnapshot());
 
         List<LogEntry> childEntries = [];

@@ -53,11 +53,13 @@ public static class PgMessageCodec
         var tag = (PgMessageTag)reader.ReadByte();
         PgId pg = PgCodec.ReadPgId(ref reader);
 
-        // Only erasure-coded PGs have shards, and they add fields to every message. Those are filled in at the end.
+        // Only erasure-coded PGs have shards. Their extra fields come early in every message, but can be set only at
+        // the end, once the message object exists.
         ShardMessageCodec.Header? shardHeader = pg.Shard.IsValid ? ShardMessageCodec.ReadHeader(ref reader) : null;
         Epoch epoch = PgCodec.ReadEpoch(ref reader);
 
-        // Erasure-coded PGs have some messages of their own, and share the others with replicated PGs.
+        // TryDecode returns null for a message type that is shared with replicated PGs, which the general decoder
+        // reads.
         PgMessage? message = null;
         if (shardHeader is not null)
         {
@@ -66,6 +68,7 @@ public static class PgMessageCodec
 
         message ??= PgMessageDecoder.Decode(tag, pg, epoch, ref reader, header, payload);
 
+        // Some message types end with a protocol version, after their own fields.
         if (message is VersionedPgMessage versioned)
         {
             message = versioned with { ProtocolVersion = ReadProtocolVersion(ref reader) };

@@ -207,8 +207,9 @@ internal static class PgMessageDecoder
     }
 
     /// <summary>
-    /// Reads a push whose data is a list of extents. A <see cref="PgMessageTag.PushChanges"/> is a whole transfer in
-    /// one message. A <see cref="PgMessageTag.PushState"/> also has a position in its transfer, and clone info.
+    /// Reads a push (a recovery message) whose data is a list of extents. A <c>PushChanges</c> is a whole transfer in
+    /// one message. A <c>PushState</c> is one chunk of an object with snapshot history, so it also has a position in
+    /// its transfer and clone info.
     /// </summary>
     private static Push ReadDeltaPush(
         PgMessageTag tag,
@@ -232,6 +233,7 @@ internal static class PgMessageDecoder
             next = ReadOptionalCursor(ref reader);
         }
 
+        // Unless this is zero, the push holds only the changes since this version, which the receiver must have.
         Eversion since = PgCodec.ReadEversion(ref reader);
         List<PayloadExtent> extents = ReadList(ref reader, ReadPayloadExtent);
 
@@ -247,6 +249,8 @@ internal static class PgMessageDecoder
             Since = since,
             CloneInfo = cloneInfo,
         };
+
+        // The trailer holds the fields that every kind of push ends with, such as the removed omap keys.
         return ReadPushTrailer(push, ref reader);
     }
 

@@ -182,6 +182,9 @@ internal static class PgMessageEncoder
         }
     }
 
+    /// <summary>
+    /// Encodes a write for a replica. <c>writer</c> wraps <c>header</c>, so both append to the same buffer.
+    /// </summary>
     private static void WriteRepOp(
         ByteWriter writer,
         RepOp op,
@@ -195,6 +198,8 @@ internal static class PgMessageEncoder
         PgCodec.Write(writer, op.TrimTo);
         writer.WriteVarInt(op.ObjectCount);
         writer.WriteVarInt(op.Bytes);
+
+        // Have is set only if the object is missing on the replica, and is the version that the replica still has.
         WriteBool(writer, op.Have is not null);
         if (op.Have is not null)
         {

@@ -21,7 +21,10 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
 
     private ObjectId Id => context.Object.Id;
 
-    /// <summary>Executes a step if it concerns locks, watches or the primary's clock.</summary>
+    /// <summary>
+    /// Executes a step if it concerns the primary's clock or a lease, which is a client's expiring lock or watch
+    /// (subscription to notifications) on the object.
+    /// </summary>
     /// <param name="step">The step to execute.</param>
     /// <param name="result">Receives the step's result, if it has one.</param>
     /// <param name="error">The reason why the step failed, or null if it succeeded.</param>
@@ -47,11 +50,12 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
                 error = AssertLock(assert.Id);
                 return true;
             case ListLeasesOp or NotifyOp:
-                // A notification is delivered to the watches in this list after the operation has been executed.
+                // A notify step only lists the leases here. The notification is sent to the listed watches afterward.
                 error = ListLeases(ref result);
                 return true;
             case ReadClockOp:
-                // The clock is returned as the version of a stat.
+                // The clock's time has the same type as an object version, so it is returned in the version field of a
+                // stat.
                 result = new StepResult(OpStatus.Ok) { Stat = new ObjectStat(Size: 0, table.Now, ModifiedUnixMs: 0) };
                 return true;
             case AssertBeforeOp assert:
@@ -84,8 +88,11 @@ internal sealed class LeaseStepExecutor(OpContext context, LeaseTable table)
             return new OpError(OpStatus.Exists, "another lease has this ID");
         }
 
+        // The reply reuses the Lease type, but fills in only the version that granted the lease.
         Lease token = new() { VersionEpoch = lease.VersionEpoch, Version = lease.Version };
         result = new StepResult(OpStatus.Ok) { Data = token.ToByteArray() };
+
+        // Renew sets the time at which the lease expires, so a new lease needs it too.
         table.Renew(Id, lease);
         return null;
     }

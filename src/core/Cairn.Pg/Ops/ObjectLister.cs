@@ -54,8 +54,9 @@ public static class ObjectLister
         int scanned = 0;
         foreach ((ObjectId id, bool isMatch) in candidates)
         {
-            // The client may not be allowed to see this object's name, so the cursor that resumes the scan holds only
-            // a hash. The scan can therefore stop only where the hash changes.
+            // The scan stops here at an object that the client may not be allowed to see, so the cursor holds its hash
+            // instead of its name. A hash cannot point between objects that share it, so the scan stops only where the
+            // hash changes.
             if (scanned >= MaxScanned && id.Hash != lastHash)
             {
                 return CreatePageEndingBefore(id, found);
@@ -69,6 +70,7 @@ public static class ObjectLister
                 continue;
             }
 
+            // A full page is returned only when a further match turns up, which proves that there are more.
             if (found.Count == max)
             {
                 return new StepResult(OpStatus.Ok) { Objects = found, More = true };
@@ -179,6 +181,8 @@ public static class ObjectLister
             return false;
         }
 
+        // A snapshot is served by a clone (a preserved older copy) or by the head (the current object). The helper is
+        // FindAtSnapshot plus the case of listing the present, in which a whiteout (a deleted head) counts as absent.
         ObjectId? current = FindServingObject(catalog, pg, head, isWhiteout, op.Snapshot);
         if (changesOp is null)
         {

@@ -130,7 +130,8 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
         ReadOnlyMemory<byte> storedBytes = default;
         if (stored.Length > 0)
         {
-            // The first execution has no data, and only collects the extents to fetch.
+            // An operation that needs stored data is executed twice. The first time, _fetched is null and the extents
+            // are only collected. The second time, the steps ask for the same extents in the same order.
             if (_fetched is null)
             {
                 _requiredExtents.Add(stored);
@@ -167,7 +168,8 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
         ReserveReplyBytes(entries.Sum(static e => (long)e.Value.Length));
 
     /// <summary>
-    /// Reads the first entries of a range, in batches, so that it loads little more than the limit for a page.
+    /// Reads one page of the omap (key-value entries) in a range. The page ends at the limit on entries or on bytes.
+    /// The store is read in small batches, so that little is loaded beyond the byte limit.
     /// </summary>
     /// <returns>Whether the range has more.</returns>
     public bool ReadOmapPage(OmapRange range, int max, out List<KeyValuePair<string, ReadOnlyMemory<byte>>> page)
@@ -177,7 +179,8 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
         long bytes = 0;
         while (true)
         {
-            // Reading one entry more than fits in the page shows whether the range has more.
+            // A batch asks for at most the room left in the page plus one entry, which shows whether the range has
+            // more.
             int count = Math.Min(OmapBatchEntries, maxEntries + 1 - page.Count);
             IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> batch = Object.ListOmap(range, count);
             foreach (KeyValuePair<string, ReadOnlyMemory<byte>> entry in batch)

@@ -63,6 +63,7 @@ public sealed class OpExecutor
         IObjectCatalog? extentCatalog = null
     )
     {
+        // _context and _object are reused for every operation. These lines and Start reset them for this one.
         _context.Caller = caller;
         _context.Steps = steps;
         _context.RemovedKeyBytes = 0;
@@ -103,7 +104,8 @@ public sealed class OpExecutor
             OpError? error = RunStep(steps[i], out StepResult result);
             if (error is not null)
             {
-                // An earlier comparison that is still waiting for data may fail first, so this error is not final then.
+                // NeedsData means that an earlier step, such as a comparison, still lacks its data and may yet fail
+                // first. This error is then withheld, and the caller fetches the data and runs all steps again.
                 return _context.NeedsData ? null : error.WithStep(steps, i);
             }
 

@@ -90,6 +90,8 @@ internal static class ReadStepExecutor
     /// <returns>Null if the step succeeded or is waiting for data.</returns>
     private static OpError? Checksum(ChecksumOp step, OpContext context, ref StepResult result)
     {
+        // If the data has not been fetched yet, Read leaves result.Data empty. The checksums below are then discarded,
+        // because the whole operation is executed again once the data has arrived.
         OpError? error = Read(new ReadOp(step.Offset, step.Length), context, ref result);
         if (error is not null)
         {

@@ -20,6 +20,8 @@ internal static class RollbackStepExecutor
     public static OpError? Apply(RollbackOp step, OpContext context)
     {
         WorkingObject head = context.Object;
+
+        // FindClone returns what holds the snapshot's state: a clone (a preserved copy), or the current object itself.
         (ObjectId Id, ObjectStat Stat)? clone = head.FindClone(step.Snapshot);
         if (clone is null)
         {
@@ -38,10 +40,14 @@ internal static class RollbackStepExecutor
             return null; // The object has not changed since the snapshot.
         }
 
+        // If this needs the clone's data, it records that in the context, and the step is executed again with the data.
         return RestoreFromClone(context, step.Snapshot, cloneId, cloneSize: cloneStat.Size);
     }
 
-    /// <summary>Replaces the head's data, xattrs and omap with those of the clone that serves the snapshot.</summary>
+    /// <summary>
+    /// Replaces the data, xattrs and omap of the head (the current object) with those of the clone (the preserved copy)
+    /// that serves the snapshot. The head's <c>GetStored</c> methods read the clone when they are given its ID.
+    /// </summary>
     /// <returns>Null if the object was restored, or if the clone's data must be fetched first.</returns>
     private static OpError? RestoreFromClone(OpContext context, ulong snapshot, ObjectId cloneId, ulong cloneSize)
     {
@@ -55,7 +61,8 @@ internal static class RollbackStepExecutor
             return StripedObjectGuard.StripedError;
         }
 
-        // Only the ranges that have changed are restored, and only those where the clone has data are copied.
+        // Only the ranges that have changed since the snapshot are restored. toCopy is the part of them where the clone
+        // has data, and the rest becomes zeroes.
         IReadOnlyList<StoredRange> changed = FindChangedRanges(head, snapshot, cloneSize);
         List<StoredRange> toCopy = FindRangesToCopy(head, cloneId, changed);
 

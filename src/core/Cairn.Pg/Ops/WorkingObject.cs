@@ -145,13 +145,15 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
         _mutations.Clear();
         if (HasClones)
         {
-            // The head stays as an empty whiteout, because the clones are found through it.
+            // The object's snapshot clones are found through it, so it stays as an empty marker of deletion (a
+            // whiteout).
             _mutations.Add(new TruncateData(Id, 0));
             _mutations.Add(new ClearXattrs(Id));
             _mutations.Add(new ClearOmap(Id));
         }
         else if (Before is not null)
         {
+            // The object was in the store before this operation, so it must be removed there.
             _mutations.Add(new RemoveObject(Id));
         }
     }
@@ -219,8 +221,8 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
     }
 
     /// <summary>
-    /// Adds the mutations to a transaction. Any clone is created first in the same transaction, so that a crash cannot
-    /// apply the write without the clone.
+    /// Adds the mutations to a transaction. If a snapshot needs the object's old content, a clone (a preserved copy) is
+    /// created first in the same transaction, so that a crash cannot apply the write without the clone.
     /// </summary>
     public void AppendToTransaction(StoreTransaction transaction, Eversion version, long nowUnixMs)
     {
@@ -234,7 +236,8 @@ internal sealed class WorkingObject(IObjectCatalog catalog, PgId pg)
             transaction.Add(mutation);
         }
 
-        // If not even a whiteout remains, there is nothing to store a version with.
+        // A deleted object with clones stays as an empty marker (a whiteout) that has a version. Without clones,
+        // nothing stays.
         bool isFullyRemoved = !Exists && !HasClones;
         if (isFullyRemoved)
         {

@@ -203,7 +203,12 @@ internal static class WriteStepExecutor
     private static OpError? OmapRemoveRange(OmapRemoveRangeOp step, OpContext context)
     {
         var range = new OmapRange(step.From, step.To);
+
+        // ReadOmapPage applies the operation's limits on entries and bytes itself, so hasMore means that one was
+        // exceeded.
         bool hasMore = context.ReadOmapPage(range, max: int.MaxValue, out var entries);
+
+        // The removed keys count toward the whole operation's attribute bytes, which CountAttributeBytes totals below.
         context.RemovedKeyBytes += entries.Sum(static entry => StepValidator.GetAttributeBytes(entry.Key, 0));
 
         OpLimits limits = context.Limits;

@@ -83,10 +83,13 @@ internal sealed record ActingChoice(
     )
     {
         var known = new KnownCopies(copies, authority);
+
+        // The map's preferred primary is chosen only if it can catch up from the log and is not too far behind.
         PeerId primary = known.CanBePrimary(interval.UpPrimary, maxBehind) ? interval.UpPrimary : authority;
         List<PeerId> acting = [primary];
 
-        // Each other OSD of the up set either serves now, or is backfilled first.
+        // Each other OSD of the up set serves now if there is room and it can catch up from the log, or else is
+        // backfilled.
         var backfill = ImmutableSortedSet.CreateBuilder<PeerId>();
         foreach (PeerId osd in ListUpReplicas(interval, primary, known))
         {
@@ -100,7 +103,7 @@ internal sealed record ActingChoice(
             }
         }
 
-        // Any remaining places go to OSDs outside the up set.
+        // Any remaining places go to OSDs outside the up set that have data and can catch up from the log.
         IEnumerable<PeerId> usable = ListCandidatesOutsideUpSet(copies, interval).Where(known.IsUsable);
         PeerId[] substitutes = [.. usable.Except(acting).Take(size - acting.Count)];
         acting.AddRange(substitutes);

@@ -35,11 +35,12 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
     {
         Pg.ProcessNotify(from, message);
 
-        // The prior set lists the OSDs that must be queried. It is rebuilt because the message may reveal a later
-        // activation, which makes older intervals irrelevant, or a longer history, which adds intervals.
+        // The prior set lists the OSDs that may have the PG's latest writes. It is rebuilt because the message may show
+        // that the PG was active more recently, which rules out earlier OSDs, or reveal more history, which adds some.
         PriorSet updatedPrior = Pg.BuildPriorSet();
         if (updatedPrior.IsBlocked)
         {
+            // An OSD that may have the latest writes is down, so the PG must wait for it.
             Pg.TransitionTo(new Down(Pg, updatedPrior));
             return;
         }

@@ -21,7 +21,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
     private ActingChoice Choice => _choice!;
 
     /// <summary>
-    /// Chooses the authoritative log and the acting set, and requests that log if another OSD has it.
+    /// Chooses the authoritative log (the history of writes that all replicas will adopt) and the acting set (the OSDs
+    /// that will serve the PG), and requests that log if another OSD has it.
     /// </summary>
     public override void Enter()
     {
@@ -36,7 +37,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
         }
         else if (!_choice.MatchesActingSet(Pg.Interval))
         {
-            // The monitor must change the acting set before peering can continue.
+            // The monitor must first put the chosen OSDs in the map, as a temporary override of the placement
+            // (pg_temp).
             Pg.TransitionTo(new WaitActingChange(Pg, Prior, _choice.GetPgTemp(Pg.Interval)));
         }
         else if (_choice.Authority == Pg.Whoami)
@@ -60,7 +62,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
 
         if (message.Log.Head < Pg.Peers[from].Info.LastUpdate)
         {
-            // The authoritative OSD has lost its copy since it sent its info. Choose again without it.
+            // The log ends before the last write that this OSD reported earlier, so it has lost its copy since then.
+            // The authoritative log is chosen again without it.
             Pg.Peers.Remove(from);
             Pg.TransitionTo(new GetInfo(Pg));
             return;
@@ -68,8 +71,8 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
 
         if (!_hasRequestedFullLog && !Pg.IsCommonVersion(message.Log.Tail))
         {
-            // The reply does not reach back to where the two logs diverge, so the log is requested once more, back to
-            // the tail of ours.
+            // The reply does not reach back to where the two logs diverge. The flag makes SendRequests ask for more of
+            // the log, back to the oldest entry of ours.
             _hasRequestedFullLog = true;
             SendRequests();
             return;

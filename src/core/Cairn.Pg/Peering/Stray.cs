@@ -69,7 +69,8 @@ internal class Stray(PgCore pg) : PeeringState(pg)
         var transaction = new StoreTransaction();
         if (message.StartsBackfill)
         {
-            // This replica will be backfilled from the start, so its log is replaced instead of merged.
+            // All objects will be copied to this replica (backfill), so its log is replaced instead of merged, and its
+            // totals of objects and bytes restart at zero instead of being copied from the primary.
             Pg.ResetForBackfill(message.Log);
             PgStorage.AddLogRewrite(transaction, Pg.Log, Pg.Missing);
         }
@@ -81,6 +82,8 @@ internal class Stray(PgCore pg) : PeeringState(pg)
 
         Pg.MergeHistory(message.Info.History, message.PastIntervals);
         Pg.SetLastEpochStarted(message.Info.LastEpochStarted, message.Info.LastIntervalStarted);
+
+        // The bounds say how long earlier primaries may still serve reads, which this OSD needs if it becomes primary.
         Pg.Lease.MergeBounds(message.Leases);
 
         var active = new ReplicaActive(Pg, message.Started);

@@ -99,6 +99,8 @@ internal static class ClonePushBuilder
     {
         IEnumerable<HeadOrClone> newestFirst = ListCloneChain(pg, id.AtSnapshot(newest));
         HeadOrClone[] states = [.. newestFirst.Reverse()];
+
+        // If this OSD is itself still recovering the object, its stored copy may be partial, and must then not be sent.
         if (states.Length == 0 || !pg.Missing.IsCopyComplete(id, states[^1].Stat.Version))
         {
             callback(null, $"clone {newest:x} of {id} is not on this OSD");
@@ -107,6 +109,8 @@ internal static class ClonePushBuilder
 
         if (IsStartOfTransfer(from))
         {
+            // A new transfer is first planned as if the receiver had nothing, and then skips the states that it does
+            // have.
             var everything = new TransferPosition(id, Since: Eversion.Zero, newest, states, Index: 0, from);
             TransferPosition start = SkipWhatReceiverHas(pg, everything, since);
             ReadChunk(pg, start, callback);
@@ -243,6 +247,7 @@ internal static class ClonePushBuilder
                 continue;
             }
 
+            // A chunk is limited both in ranges and in bytes. If it is full, the next chunk begins with this range.
             bool isChunkFull = ranges.Count == DeltaPushBuilder.MaxParts || remainingBytes == 0;
             if (isChunkFull)
             {
@@ -282,7 +287,8 @@ internal static class ClonePushBuilder
         OmapBatch? omap = null;
         if (afterData.DataDone && changes.HasOmap)
         {
-            // The receiver has the previous clone by now, so only the differences from its omap are needed.
+            // The receiver has the previous clone by now, so only the differences from its omap are needed. The xattrs
+            // are passed because they count toward the batch's size limit.
             ObjectId? previousClone = position.PreviousSent?.Id;
             omap = OmapBatch.Read(pg, id, changes.OmapKeys, xattrs, afterData, previousClone);
         }
@@ -302,6 +308,9 @@ internal static class ClonePushBuilder
     )
     {
         HeadOrClone state = position.Current;
+
+        // The receiver moves from version Since (zero if everything is sent) to FinalVersion. Extents lists the parts
+        // of the data that are not holes. Newest is zero unless only clones are sent, and is then the head's version.
         return new Push(
             position.Object,
             position.FinalVersion,

@@ -21,9 +21,12 @@ internal static class DeltaPushBuilder
     /// </summary>
     private const ulong MaxGap = 128 << 10;
 
-    /// <summary>Reads what changed since a version, without blocking writes to the object.</summary>
+    /// <summary>
+    /// Starts reading what changed since a version, without blocking writes to the object. The data is meant for a
+    /// later delta, a recovery message that carries only the changes.
+    /// </summary>
     /// <param name="callback">Receives the data, or null if it cannot be read.</param>
-    /// <returns>False if the changes are unknown or too large.</returns>
+    /// <returns>False if the changes are unknown or too large. The callback is then never called.</returns>
     public static bool TryReadAhead(PgContext pg, ObjectId id, Eversion since, Action<ReadAhead?> callback)
     {
         if (!pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
@@ -37,6 +40,7 @@ internal static class DeltaPushBuilder
             return false;
         }
 
+        // Everything beyond sizeAtReadAhead counts as changed. Nothing was read ahead yet, so Unbounded turns that off.
         DataRange[]? ranges = FindChangedRanges(pg, id, stat, since, sizeAtReadAhead: DataRange.Unbounded);
         if (ranges is null)
         {
@@ -81,6 +85,7 @@ internal static class DeltaPushBuilder
             return false;
         }
 
+        // These are the changed ranges that were not read ahead, or null if they are unknown or too large for one push.
         DataRange[]? unreadRanges = FindUnreadRanges(pg, id, stat, since, ahead);
         if (unreadRanges is null)
         {
@@ -135,7 +140,10 @@ internal static class DeltaPushBuilder
         });
     }
 
-    /// <summary>Creates the push for a delta, once the data that was not read ahead has been read too.</summary>
+    /// <summary>
+    /// Creates the recovery message (push) for a delta, which holds only an object's changes. Some of its data may have
+    /// been read ahead while writes continued, and <c>laterParts</c> is the rest.
+    /// </summary>
     private static Push CreatePush(PgContext pg, Delta delta, IReadOnlyList<DataPart> laterParts)
     {
         // The receiver writes the parts in order, so the later ones overwrite those that were read ahead.
@@ -143,6 +151,9 @@ internal static class DeltaPushBuilder
         IReadOnlyList<DataPart> parts = [.. earlierParts, .. laterParts];
 
         ObjectStat stat = delta.Stat;
+
+        // A delta sends no snapshot clones, so its snapshot info describes the head (the current object) as the last
+        // state.
         PushedClone? cloneInfo = stat.HasSnapshotHistory
             ? ClonePushBuilder.GetCloneInfo(pg, (delta.Object, stat), ObjectId.Head, isLast: true)
             : null;
@@ -198,7 +209,7 @@ internal static class DeltaPushBuilder
     /// <summary>Reads sorted ranges of an object's data, and yields one part for each range.</summary>
     /// <param name="id">The object's head or one of its clones.</param>
     /// <param name="callback">
-    /// Receives the data, which is borrowed until the input ends, or null and the first error.
+    /// Receives the data, valid only during the PG's current event, and an empty error; or null and the first error.
     /// </param>
     public static void ReadRanges(
         PgContext pg,
@@ -215,6 +226,7 @@ internal static class DeltaPushBuilder
             return;
         }
 
+        // The collector calls the callback once, after the last of the reads has returned.
         var collector = new PartCollector(id, ranges, reads.Count, callback);
         foreach (CoalescedRead read in reads)
         {

@@ -34,7 +34,8 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     {
         xattrs ??= [];
 
-        // The other two ways of reading scan the omap by key. Once such a scan has begun, it must continue.
+        // There are three ways to read: look up the changed keys, scan for differences from the basis, or scan all
+        // entries. A scan that has begun must continue, even if the changed keys are known by now.
         bool isScanInProgress = start.OmapAfter is not null;
         if (changedKeys is not null && !isScanInProgress)
         {
@@ -170,6 +171,7 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
                 continue;
             }
 
+            // Both omaps have this key. If it is unchanged, the set has it by the time the caller receives the entry.
             Entry common = newerEntries.Current;
             if (HaveSameValue(common, olderEntries.Current))
             {
@@ -187,10 +189,10 @@ internal sealed record OmapBatch(IReadOnlyList<Entry> Entries, IReadOnlyList<str
     private static bool HaveSameValue(Entry left, Entry right) => left.Value.AsSpan().SequenceEqual(right.Value);
 
     /// <summary>
-    /// Takes as many entries as fit in one store transaction together with the xattrs. Without xattrs it takes at least
-    /// one, to guarantee progress.
+    /// Takes as many entries as fit in one store transaction together with the xattrs (extended attributes). A push
+    /// must carry something to make progress, so if it has no xattrs, the first entry is taken even if it is too large.
     /// </summary>
-    /// <returns>Whether all entries were taken.</returns>
+    /// <returns>False if the size or count limit ended the batch, even if no entries remain.</returns>
     private static bool TakeBatch(PgContext pg, IEnumerable<Entry> omap, IReadOnlyList<Entry> xattrs, List<Entry> taken)
     {
         long bytes = xattrs.Sum(GetBytes);

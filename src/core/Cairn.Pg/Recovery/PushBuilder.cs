@@ -11,8 +11,8 @@ namespace Cairn.Pg.Recovery;
 internal static class PushBuilder
 {
     /// <summary>
-    /// Builds the push for one chunk of an object. It is a delta if possible (<see cref="DeltaPushBuilder"/>), and
-    /// includes the clones if there are any (<see cref="ClonePushBuilder"/>).
+    /// Builds a push, the message that carries one chunk of an object to an OSD that lacks it. If possible, it has only
+    /// the changes (<see cref="DeltaPushBuilder"/>). Snapshot clones are added by <see cref="ClonePushBuilder"/>.
     /// </summary>
     /// <param name="since">The version that the receiver has; zero if it has none.</param>
     /// <param name="ahead">The part of the changes since that version that was read ahead.</param>
@@ -109,8 +109,9 @@ internal static class PushBuilder
     }
 
     /// <summary>
-    /// Creates the push for a chunk whose data has been read, with the cursor of the next chunk. Only the first chunk
-    /// carries the xattrs.
+    /// Creates the push for a chunk whose data has been read, with the cursor of the next chunk, or null after the
+    /// last. A transfer sends the data first and then the omap (key-value entries). Only its first chunk carries the
+    /// xattrs.
     /// </summary>
     private static Push CreatePush(
         PgContext pg,
@@ -130,6 +131,7 @@ internal static class PushBuilder
         TransferCursor? next;
         if (isDataDone)
         {
+            // The xattrs are passed because they count toward the size limit of the omap batch.
             var omapStart = new TransferCursor(end, DataDone: true, from.OmapAfter);
             OmapBatch batch = OmapBatch.Read(pg, id, changedKeys: null, xattrs, omapStart);
             omap = batch.Entries;

@@ -208,6 +208,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         tempCopies.Discard(push.Object, transaction);
         _discarded.Remove(push.Object);
 
+        // If the old copy must stay intact until the last chunk arrives, the chunks are collected in a temporary copy.
         if (NeedsTempCopy(push))
         {
             tempCopies.Begin(push.Object, transaction);
@@ -215,6 +216,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
             return;
         }
 
+        // Since is the version on which a delta (only the changes) is based, and zero if the push is not a delta.
         bool isEntireObject = push.Since == Eversion.Zero;
         if (isEntireObject)
         {
@@ -296,7 +298,8 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 
         if (overwritesOlderContents)
         {
-            // The size is set after the data, because some parts may have been read before a truncation.
+            // The sender may have read some parts before the object shrank. Setting the size last cuts off their
+            // excess.
             transaction.Add(new TruncateData(push.Object, push.Size));
         }
 

@@ -190,6 +190,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// <returns>False if nothing was started, and the clones are to be sent together with the head.</returns>
     public bool TryStartClonePush(ObjectId id, Eversion since, SortedSet<PeerId> targets, Action<Eversion> onComplete)
     {
+        // The result is null if the targets lack only a few clones, or if the clones cannot be sent ahead.
         (ObjectId Id, ObjectStat Stat)? newestClone = ChooseLastClone(id, since, targets);
         if (newestClone is null)
         {
@@ -253,7 +254,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// <summary>Answers the primary's request for a chunk of an object that this OSD has.</summary>
     public void OnPull(PeerId from, Pull pull)
     {
-        // Only the primary may pull. An active replica is a Stray too, so it also serves pulls.
+        // Only the primary may pull. The state of an active replica derives from Stray, so it passes this check too.
         if (from != pg.Interval.Primary || pg.State is not Stray)
         {
             return;
@@ -266,6 +267,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
+        // pull.From is the chunk's position in the object. No data has been read ahead for a pull.
         pg.Backend.BuildPush(pull.Object, pull.Version, pull.Since, ahead: null, pull.From, (chunk, error) =>
         {
             _pullsInProgress.Remove((pull.Object, pull.From));
@@ -376,12 +378,13 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         // The transfers are copied, because a step may end one or start another.
         foreach (RecoveryOp recovery in _active.Values.ToArray())
         {
-            // The earlier writes that a push waits for may have been committed by now.
+            // A push waits until the object's earlier writes are committed. This call checks again, and sends it if so.
             if (recovery.IsWaitingForQuiesce)
             {
                 BlockWritesAndPush(recovery);
             }
 
+            // A check of the local copy sets this flag to have its next chunk read at the next tick.
             if (recovery.IsLocalReadDue)
             {
                 ReadLocalChunk(recovery);
@@ -480,8 +483,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     /// </summary>
     private void ApplyPulledChunk(RecoveryOp pull, Push chunk)
     {
-        // The local copy may have to stay intact in case the peer fails midway. A delta of several chunks is
-        // written over it, whereas an entire object is collected in a temporary copy.
+        // A delta of several chunks is written over the local copy. If that copy must survive a failure of the peer,
+        // the pull restarts and asks for the entire object, which is collected in a temporary copy.
         if (pull.WouldOverwriteKeptCopy(chunk))
         {
             pull.RestartWithEntireObject();
@@ -489,10 +492,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
-        // The peer may have sent the entire object instead of a delta, so further requests follow its choice.
+        // Since is zero if the peer has sent the entire object instead of a delta. Further requests follow its choice.
         pull.Since = chunk.Since;
         RecoveredBytes += chunk.DataBytes;
 
+        // The chunk is marked with whether the old copy must stay intact until the transfer is complete.
         bool isLast = chunk.Next is null;
         Push chunkToApply = pull.WithKeepsOlderCopy(chunk);
         bool isApplied = receiver.TryApply(chunkToApply, onDurable: () => OnPullChunkDurable(pull, isLast));
@@ -673,8 +677,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
-        // The targets' copies may have to stay intact in case this OSD fails midway. A delta of several chunks is
-        // written over them, whereas an entire object is collected in a temporary copy.
+        // A delta of several chunks is written over the targets' copies. If those must survive a failure of this OSD,
+        // the transfer restarts with the entire object, which the targets collect in a temporary copy.
         if (transfer.WouldOverwriteKeptCopy(chunk))
         {
             transfer.RestartWithEntireObject();

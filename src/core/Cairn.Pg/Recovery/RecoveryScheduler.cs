@@ -312,6 +312,8 @@ internal sealed class RecoveryScheduler(
             pg.Peers[osd].Missing!.Remove(id);
         }
 
+        // An urgent object is recovered ahead of all others, and its next transfer starts at once if it needs one. The
+        // requests that wait for the object are retried only if no such transfer has started.
         if (!TryContinueUrgent(id))
         {
             _urgent.Remove(id);

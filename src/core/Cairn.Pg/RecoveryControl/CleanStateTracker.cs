@@ -62,8 +62,8 @@ internal sealed class CleanStateTracker(
     }
 
     /// <summary>
-    /// Records that the PG is clean, and discards what only an unclean PG needs: its past intervals, a redundant
-    /// <c>pg_temp</c>, and the copies on strays.
+    /// Records that the PG is clean (fully replicated), and discards what only an unclean PG needs: the record of its
+    /// earlier members, a redundant <c>pg_temp</c> (a temporary choice of OSDs), and the copies on former members.
     /// </summary>
     private void MarkClean()
     {
@@ -76,9 +76,11 @@ internal sealed class CleanStateTracker(
 
         if (HasRedundantPgTemp())
         {
+            // An empty list asks the monitors to remove the pg_temp.
             pg.RequestPgTemp([]);
         }
 
+        // RemoveStray skips the peers that are members of the PG.
         foreach (Peer peer in pg.Peers.All.ToArray())
         {
             RemoveStray(peer.Id);

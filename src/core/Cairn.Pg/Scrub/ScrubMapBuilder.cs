@@ -77,11 +77,10 @@ internal sealed class ScrubMapBuilder
     }
 
     /// <summary>
-    /// Adds a scrub entry for each object of the chunk. This is a coroutine: it yields to end a step, so that a large
-    /// chunk does not hold up other work. A write between two steps may make an entry wrong, but it also preempts the
-    /// chunk.
+    /// Adds a scrub entry for each object of the chunk, pausing regularly so that a large chunk does not hold up other
+    /// work. A write during a pause may make an entry wrong, but the primary then scrubs the chunk again.
     /// </summary>
-    /// <returns>The object at the end of each step but the last.</returns>
+    /// <returns>The object reached at each pause. The scrub entries are collected in <c>_entries</c>.</returns>
     private IEnumerable<ObjectId> ListChunk(ObjectId? after, ObjectId? upTo)
     {
         foreach ((ObjectId id, ObjectStat stat) in ListObjectsAfter(after))
@@ -157,7 +156,8 @@ internal sealed class ScrubMapBuilder
                 }
             }
 
-            // With snapshots, the digests of the head (the current contents) and of all clones are merged.
+            // An object has only one entry, so the digests of its head (the current contents) and of its snapshot
+            // clones are merged. Without snapshots, this loop runs once, for the head.
             entry = headStat.HasSnapshotHistory
                 ? MergeDigests(entry, id, stat, xattrDigest, omapDigest)
                 : entry with

@@ -422,13 +422,15 @@ internal sealed class Scrubber(
             return;
         }
 
-        // Writes that began before the chunk was chosen must be on every replica, and in every catalog.
+        // The scrub maps are comparable only if every replica has the writes that began before the chunk was chosen.
         bool isSettled = writeReplicator.InFlightCount == 0 || writeReplicator.Committed >= chunk.Head;
         if (!isSettled)
         {
             return;
         }
 
+        // An input is one event that the PG handles. Its writes become readable only in the next input, and it may
+        // request only one chunk. Waking at the current time causes another input immediately.
         if (MustWaitForNextInput())
         {
             pg.WakeAt(pg.NowMs);
@@ -486,6 +488,8 @@ internal sealed class Scrubber(
             return;
         }
 
+        // A deep scrub may first read snapshot clones in a separate pass (the clone pass). Objects whose clones failed
+        // in that pass are marked as unreadable here.
         chunk.Maps = chunk.Maps.SetItem(from, MarkBadClones(from, entries));
         bool hasAllMaps = chunk.Maps.Count >= pg.Replicas.Length + 1;
         if (!hasAllMaps)
@@ -566,8 +570,8 @@ internal sealed class Scrubber(
     /// </summary>
     private void CompleteChunk(ScrubChunk chunk)
     {
-        // After a write, the maps may show different versions, so they cannot be compared. Each preemption halves the
-        // size of the next attempt.
+        // After a write, the maps may show different versions, so they cannot be compared. StartChunk halves the size
+        // of the chunk for each such interruption (preemption).
         if (WasWritten(chunk))
         {
             _chunk = null;
@@ -582,7 +586,8 @@ internal sealed class Scrubber(
             ContinueAfter(chunk);
         }
 
-        // The waiting writes resume last, so that they cannot change what needs repair before the scrub has finished.
+        // After the last chunk, ContinueAfter ends the scrub and starts the repairs. The waiting writes resume only
+        // now, so that they cannot change a damaged object before that.
         foreach (ObjectId id in chunk.BlockedObjects)
         {
             locks.RetryWaiting(id);
@@ -622,12 +627,13 @@ internal sealed class Scrubber(
         ScrubCommand finished = _running;
         _running = null;
 
-        // A command that arrived during the scrub is still to be executed.
+        // The request is cleared, unless a newer command has replaced it during the scrub and has yet to run.
         if (ReferenceEquals(_requested, finished))
         {
             _requested = null;
         }
 
+        // Repairs that have to copy objects are carried out by ordinary recovery, which ReevaluateRecovery starts.
         ReleaseReservation();
         _errors.CompleteScrub(finished);
         pg.ReevaluateRecovery();

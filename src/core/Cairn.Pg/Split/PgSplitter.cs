@@ -41,7 +41,8 @@ internal static class PgSplitter
         long bytesPerChild = parent.Bytes / (children.Count + 1);
         parent.History = parent.History with { LastEpochSplit = parent.Map.Epoch };
 
-        // Step 1 stores the children, and meanwhile collects the parent's transaction for step 2.
+        // From here on, the parent's transactions are held back until onChildStored has run once for each child. The
+        // loop performs step 1, and meanwhile fills parentTransaction for step 2.
         Action onChildStored = HoldParentUntilChildrenAreStored(parent, children.Count);
         var cores = ImmutableArray.CreateBuilder<PgCore>();
         var parentTransaction = new StoreTransaction();
@@ -58,7 +59,7 @@ internal static class PgSplitter
             parentTransaction.Add(new SplitCollection(child, pgNum));
         }
 
-        // Step 2 is submitted now, but is held until onChildStored has run for every child.
+        // Step 2 is submitted now, but reaches the store only when the hold ends.
         ShrinkParent(parent, pgNum, objectsPerChild * children.Count, bytesPerChild * children.Count);
         SaveParent(parent, parentTransaction, children);
         return cores.ToImmutable();
@@ -100,7 +101,10 @@ internal static class PgSplitter
     private static bool BelongsTo(ObjectId id, PgId pg, uint pgNum) =>
         ObjectHash.StableMod(id.Hash, pgNum, ObjectHash.GetPgNumMask(pgNum)) == pg.Seed;
 
-    /// <summary>Creates a child in memory, and moves its entries out of the parent's log.</summary>
+    /// <summary>
+    /// Creates, in memory, one of the PGs into which a parent PG is being split. The child takes its own entries out of
+    /// the parent's log, and inherits the parent's history and read lease (the time-limited right to serve reads).
+    /// </summary>
     private static PgCore CreateChild(
         PgCore parent,
         PgId child,
@@ -124,7 +128,7 @@ internal static class PgSplitter
         var core = new PgCore(child, parent.Environment, tracker, stored);
         core.Lease.CopyFrom(parent.Lease);
 
-        // The child must not store anything until the split is durable.
+        // The child's transactions are held back until the SplitDurable input reports that the split is stored.
         core.Durability.Hold();
         return core;
     }

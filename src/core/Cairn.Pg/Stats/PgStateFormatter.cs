@@ -14,7 +14,8 @@ namespace Cairn.Pg.Stats;
 internal static class PgStateFormatter
 {
     /// <summary>
-    /// Joins the names of all states that apply with plus signs. The order of the checks is the order of the names.
+    /// Formats a PG's state for status output, such as "active+clean". The names are Ceph's, and appear in the order of
+    /// the checks.
     /// </summary>
     public static string Format(
         PgContext pg,
@@ -57,6 +58,7 @@ internal static class PgStateFormatter
         AppendIf(text, pg.State is Incomplete, "incomplete");
         if (isActive)
         {
+            // "peered" replaces "active" if the PG has too few copies to serve I/O.
             AppendIf(text, !pg.HasMinSize, "peered");
             AppendIf(text, !lease.CanServe, "wait");
             AppendIf(text, lease.IsLaggy, "laggy");

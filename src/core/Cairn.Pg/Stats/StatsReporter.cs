@@ -59,7 +59,9 @@ internal sealed class StatsReporter(
         }
     }
 
-    /// <summary>Builds the next report, which takes the next sequence number.</summary>
+    /// <summary>
+    /// Builds the PG's next statistics report for the monitors, which takes the next sequence number.
+    /// </summary>
     public PgStats Build()
     {
         // A split only estimates the counts, so later removals can make them negative.
@@ -73,11 +75,13 @@ internal sealed class StatsReporter(
         int scrubErrors = scrub.ErrorCount;
         string state = FormatState(copies, scrubErrors);
 
-        // The other shards are assumed to hold as many bytes of clones as this one.
+        // With erasure coding, the other data shards are assumed to hold as many bytes of clones as this one.
         long snapshotBytes = pg.Catalog.GetCloneBytes(pg.Id) * pg.Backend.DataShards;
         bool mayHaveUnfound = pg.IsActive && copies.Missing > 0;
         long unfound = mayHaveUnfound ? missingLocator.Unfound.Count() : 0;
 
+        // A clean PG reports the epoch at which it was last saved, because its history has only the epoch at which it
+        // became clean.
         return new PgStats
         {
             Pg = pg.Id.WithoutShard,

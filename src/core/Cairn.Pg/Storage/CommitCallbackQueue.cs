@@ -94,6 +94,8 @@ internal sealed class CommitCallbackQueue(PgContext pg, Action<Eversion> onWritt
         {
             _waiting.Dequeue();
 
+            // An interval is a period in which the PG's OSDs stay the same. Work from an earlier one is obsolete,
+            // except for callbacks that are marked with AnyInterval.
             bool hasIntervalEnded = next.Interval != _interval && next.Interval != AnyInterval;
             if (hasIntervalEnded)
             {

@@ -174,12 +174,15 @@ internal static class PgStorage
             transaction.Add(new RemoveLog(entry.Version));
         }
 
+        // Both of these serve to detect resent requests: a dup records a request whose log entry has been trimmed, and
+        // the floors summarize the requests that are no longer recorded at all.
         AddRequestFloors(transaction, log);
         foreach (DupEntry dup in outcome.Dups)
         {
             AddDup(transaction, dup);
         }
 
+        // The merge may have lengthened the log at its old end (Extended) and at its new end (Added).
         foreach (LogEntry entry in outcome.Extended.Concat(outcome.Added))
         {
             AddLogEntry(transaction, entry);
@@ -282,7 +285,8 @@ internal static class PgStorage
         var intervalReader = new ByteReader(intervalBytes);
         PastIntervals past = PgCodec.ReadPastIntervals(ref intervalReader);
 
-        // Writes do not update the complete info, so the fields that they change are taken from the log.
+        // Writes do not update the complete info. The fields that they change are stored with each log entry of a
+        // write, and in a small record (the fast info). ReadLog takes the newer of the two.
         StoredLogBuilder storedLog = ReadLog(catalog, pg, fastInfoBytes);
         info = info with
         {
@@ -292,6 +296,7 @@ internal static class PgStorage
             Bytes = storedLog.Info.Bytes,
         };
 
+        // The request floors summarize the client requests that the log has dropped and can no longer recognize.
         MissingSet missing = ReadMissingSet(catalog, pg);
         LogSegment segment = storedLog.ToSegment() with { Dropped = ReadRequestFloors(catalog, pg) };
         PgLog log = PgLog.From(segment);

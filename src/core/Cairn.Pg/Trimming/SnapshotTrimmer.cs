@@ -140,6 +140,7 @@ internal sealed class SnapshotTrimmer(
             return;
         }
 
+        // A write made during the current event is not visible in the object catalog until the next event.
         if (IsCatalogStale)
         {
             RequestTick();
@@ -261,10 +262,13 @@ internal sealed class SnapshotTrimmer(
         return pg.Missing.Items.Any(item => IsBeingPurged(item.Object));
     }
 
-    /// <summary>Moves the scan to a head or clone, and purges its object or trims its clones if necessary.</summary>
+    /// <summary>
+    /// Advances the scan to a listed head (an object's current contents) or snapshot clone. The whole object is purged
+    /// if its namespace is being deleted. Otherwise it is trimmed if no snapshot needs the listed clone any more.
+    /// </summary>
     private NextAction VisitObject(ObjectId listed, BatchProgress batch)
     {
-        // The scan returns to the previous position if it cannot trim all of the object's clones at once.
+        // TrimObject moves the cursor back to this position if it cannot remove all obsolete clones at once.
         ObjectId? previousCursor = _cursor;
         _cursor = listed;
 
@@ -316,7 +320,8 @@ internal sealed class SnapshotTrimmer(
             return NextAction.ContinueBatch;
         }
 
-        // Clones are found through a link in the head. A head that predates snapshot support has no such link.
+        // FindObsoleteClones follows links from the object to its clones, so it finds none for an object that predates
+        // snapshot support.
         ObjectId[] obsolete = FindObsoleteClones(id, out int examinedCount);
         batch.ExaminedClones += examinedCount;
         if (obsolete.Length == 0)
@@ -324,7 +329,7 @@ internal sealed class SnapshotTrimmer(
             return NextAction.ContinueBatch;
         }
 
-        // The trim queues behind a conflicting operation. Skipping the object would not do, as some are never idle.
+        // If a conflicting operation is running, the trim queues behind it. Skipping could starve a busy object.
         if (!locks.CanStartInternalWrite(id))
         {
             QueueTrim(id, previousCursor);
@@ -376,12 +381,16 @@ internal sealed class SnapshotTrimmer(
         });
     }
 
-    /// <summary>Trims an object whose turn has come. It may have changed while the trim was queued.</summary>
+    /// <summary>
+    /// Removes the clones of an object that no snapshot needs any more, after this work has waited for a conflicting
+    /// operation. The object may have changed in the meantime, so it is examined again.
+    /// </summary>
     /// <param name="previousCursor">The position of the scan before this object.</param>
     private void TrimQueued(ObjectId id, ObjectId? previousCursor)
     {
         if (!CanChange(id))
         {
+            // This flag leaves the object to a later scan.
             _hasSkippedObjects = true;
             return;
         }
@@ -495,8 +504,8 @@ internal sealed class SnapshotTrimmer(
             return;
         }
 
-        // Removing clones gives the head a new version, but clients must still see the old one. An xattr preserves it,
-        // and is the only part of the head that changes. A whiteout needs none.
+        // Like any write, this one gives the object a new version. Its contents stay the same, so the version that
+        // clients see must not change, and is saved in an xattr. Clients cannot see a whiteout, so it needs none.
         var changedParts = new ObjectChanges([], hasXattrs: !stat.IsWhiteout, hasOmap: false);
         LogEntry entry = CreateLogEntry(LogEntryKind.Modify, id, stat) with { Changes = changedParts };
 

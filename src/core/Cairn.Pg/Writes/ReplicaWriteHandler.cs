@@ -98,7 +98,10 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
         }
     }
 
-    /// <summary>Appends the next write to the log, and submits it to the store.</summary>
+    /// <summary>
+    /// Applies a write from the primary on this replica: appends it to the log, and submits it to the store. A log-only
+    /// write has no changes to the object, because recovery or backfill will bring the object here later.
+    /// </summary>
     private void Apply(RepOp message)
     {
         LogEntry entry = GetEntryWithOmapKeys(message);
@@ -122,6 +125,7 @@ internal sealed class ReplicaWriteHandler(PgContext pg)
             pg.Bytes = message.Bytes;
         }
 
+        // Trimming the log may drop old records for duplicate detection (dups), which the store must then drop too.
         Eversion? newestDroppedDup = pg.Log.TrimTo(message.TrimTo, pg.Options, pg.Map.Epoch);
         pg.Log.Append(entry);
         UpdateMissing(entry, message, transaction);

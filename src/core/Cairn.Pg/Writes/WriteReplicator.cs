@@ -103,6 +103,7 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         StoreTransaction[]? shards = null
     )
     {
+        // The local object catalog shows this write only from the PG's next event on, so it is marked as stale.
         RequireValidNextWrite(entry, shards);
         MarkCatalogStale();
         UpdateUsage(entry.Object, objectDelta, byteDelta);
@@ -358,8 +359,8 @@ internal sealed class WriteReplicator(PgContext pg, ObjectLockTable locks, IWrit
         Eversion durable = GetVersionDurableEverywhere();
         Invariant.Require(durable <= pg.Log.Head, $"pg {pg.Id} must not commit writes that it has not logged");
 
-        // An erasure-coded backend applies writes only now, and reads do not see them at once. The replies must wait
-        // for that, so OnTick calls this method again.
+        // An erasure-coded backend applies writes only now, and the object catalog is stale until the PG's next event.
+        // The replies must wait until reads see the writes, so _isCommitPostponed makes OnTick call this method again.
         bool areWritesReadable = pg.Backend.TryCommit(durable);
         _isCommitPostponed = !areWritesReadable;
         if (_isCommitPostponed)

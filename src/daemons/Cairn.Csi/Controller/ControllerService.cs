@@ -76,9 +76,11 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
             volume = await ProvisionAsync(request, pool, name, settings, minBytes, headerBytes, token);
         }
 
+        // The label holds a hash of the parameters and the source, to distinguish a retry from a reuse of the name.
         RequireCreatedByRequest(volume, request, labels[RequestLabel]);
 
-        // If this call times out while it flattens a clone at the end of a long chain, its retry resumes that.
+        // A clone with too many ancestors is flattened, which copies their data into it. If the call times out during
+        // that, its retry resumes the work.
         volume = await pool.Clones.LimitDepthAsync(volume, token);
         return new() { Volume = ToWire(volume) };
     }
@@ -298,6 +300,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         CancellationToken token = GetToken(context);
         CsiId? id = CsiId.Parse(Require(request.SnapshotId, "snapshot_id"), isSnapshot: true);
 
+        // A malformed ID is null, for which the list is empty. A valid ID matches at most one snapshot.
         VolumeSnapshot[] found = await snapshots.ListAsync(id, token);
         if (id is null || found.Length != 1)
         {
@@ -322,6 +325,9 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
     )
     {
         IEnumerable<VolumeSnapshot> all = await FindSnapshotsAsync(request, GetToken(context));
+
+        // A paging token is the ID of the last snapshot returned. GetPage derives each ID from snapshot.Volume, and
+        // isSnapshot makes it validate the starting token as a snapshot ID.
         (VolumeSnapshot[] page, string nextToken) = GetPage(
             all,
             request.StartingToken,
@@ -519,6 +525,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         VolumePool pool = await cluster.OpenPoolAsync(id, token);
         VolumeInfo sourceInfo = await GetVolumeOrSnapshotAsync(pool, id, snapshotId, token);
 
+        // Only an encrypted volume has a header, so cloneHeaderBytes is 0 exactly if the clone is not encrypted.
         RequireSameEncryption(sourceInfo, cloneHeaderBytes);
         return (new VolumeSource(pool, id.Reference, snapshotId), GetCapacity(sourceInfo));
     }
@@ -581,6 +588,8 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         bool hasSourceFilter = request.SourceVolumeId.Length > 0;
         CsiId? sourceId = CsiId.Parse(request.SourceVolumeId);
 
+        // A malformed ID is parsed as null. ListAsync accepts the ID of a snapshot or a volume, and finds nothing for
+        // null.
         VolumeSnapshot[] found;
         if (request.SnapshotId.Length > 0)
         {
@@ -597,7 +606,7 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
             found = await snapshots.FindAsync(name: "", token);
         }
 
-        // A snapshot that was found by its ID may belong to another volume. A malformed source ID matches nothing.
+        // If both filters are given, the lookup has used only the snapshot ID, so the source is checked here.
         return hasSourceFilter ? found.Where(snapshot => snapshot.Volume.Id == sourceId?.Volume) : found;
     }
 

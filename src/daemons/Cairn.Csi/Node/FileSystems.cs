@@ -30,6 +30,8 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
         CancellationToken token
     )
     {
+        // The type is null if nothing is recognized, or if the volume is flagged and has a half-created XFS. Before it
+        // overwrites a volume that is not flagged, FormatAsync verifies that it is empty.
         string? type = await FindCompleteFileSystemAsync(volume, device, token);
         if (type is null)
         {
@@ -151,8 +153,8 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
     }
 
     /// <summary>
-    /// Runs mkfs on a volume that is empty, or that is still flagged by an interrupted mkfs. Only the cluster can prove
-    /// that it is empty: a probe also finds nothing if a read fails or the superblock is damaged.
+    /// Runs mkfs on a volume that is empty, or that is still flagged by an interrupted mkfs. The cluster is asked
+    /// whether it is empty, because a device with a damaged or unreadable superblock would look empty too.
     /// </summary>
     private async Task FormatAsync(
         VolumePool pool,
@@ -177,7 +179,8 @@ internal sealed class FileSystems(string defaultType, ILogger logger)
 
         logger.Formatting(type, $"{volume}");
 
-        // These options overwrite the remains of an earlier mkfs, and skip discarding the device.
+        // -f and -F overwrite the remains of an earlier mkfs, -K and -Enodiscard skip discarding the device, and -m0
+        // reserves no blocks for root.
         string[] options = type == "xfs" ? ["-f", "-K"] : ["-F", "-m0", "-Enodiscard"];
         await Tool.RunAsync([$"mkfs.{type}", "-q", .. options, device.Device], token);
 

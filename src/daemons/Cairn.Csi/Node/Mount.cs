@@ -38,7 +38,8 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
         string fileSystemOptions = columns[^1];
         bool isReadOnly = HasReadOnlyOption(mountOptions);
 
-        // A bind mount of a device node shows the file system of /dev, so the device is read from the node itself.
+        // A bind mount of a device node shows the file system of /dev, which has one of these types. Any such mount is
+        // taken to be a device node, and the device number is read from the node itself.
         if (type is "devtmpfs" or "tmpfs")
         {
             string boundDevice = await GetDeviceNumberAsync(path, token);
@@ -52,6 +53,7 @@ internal sealed record Mount(string Device, string? FileSystem, bool IsReadOnly,
     /// <param name="node">The path of the device node, such as /dev/nbd0.</param>
     public static async Task<int> CountAsync(string node, CancellationToken token)
     {
+        // The first number identifies the device itself, and the second the file system (/dev) that holds its node.
         string deviceNumber = await GetDeviceNumberAsync(node, token);
         string devFileSystemNumber = await GetContainingDeviceNumberAsync(node, token);
         string mountTable = await Tool.RunAsync(

@@ -41,6 +41,7 @@ internal sealed class NodeDevices(string client, ClusterVolumes cluster, VolumeA
     {
         VolumeAttachment? existing = await KeepOrDetachExistingAsync(id, publication, request.StagingTargetPath, token);
 
+        // The attacher returns an existing device unchanged, so one that is already unlocked needs no passphrase.
         bool isAlreadyUnlocked = existing?.Encrypted is not null;
         byte[]? passphrase = null;
         if (IsEncrypted(request, volume) && !isAlreadyUnlocked)

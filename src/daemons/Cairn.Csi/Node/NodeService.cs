@@ -58,7 +58,8 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
         VolumeAttachment device = await devices.AttachAsync(id, pool, volume, publication, request, token);
         if (mode.IsRawBlock)
         {
-            // An interrupted mkfs leaves a flag that allows formatting again, which would destroy the pod's raw data.
+            // An earlier use as a file system may have been interrupted during mkfs, and left the flag that permits
+            // formatting again. It is cleared, or else a later mount could format over the pod's raw data.
             if (volume.IsFormatting && !device.IsReadOnly)
             {
                 await pool.Provisioning.SetFormattingAsync(volume, isFormatting: false, token);
@@ -111,14 +112,15 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
             throw Refused("staging_target_path is missing");
         }
 
-        // The volume is staged again, because the kubelet considers it staged even if it has been on another node
-        // since. The page cache would then be stale.
+        // The kubelet (Kubernetes' node agent) skips staging if it has staged the volume before, even if another node
+        // has used it since. Staging again here replaces such an outdated device and its cached data.
         await NodeStageVolume(ToStageRequest(request), context);
         (VolumeAttachment device, Mount? stagedMount) = await FindStagedAsync(id, mode, stagingPath, token);
 
         bool isReadOnly = request.Readonly || mode.IsReadOnly || stagedMount?.IsReadOnly == true;
         if (mode.IsRawBlock && isReadOnly)
         {
+            // A read-only mount does not prevent writes through a device node, so the device itself must be read-only.
             RequireReadOnlyDevice(device);
         }
 
@@ -438,7 +440,7 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
 
     /// <summary>
     /// Mounts the file system at the staging path unless it is already mounted, and creates it first if the volume is
-    /// empty. If a new mount fails, the volume is detached again.
+    /// empty. A writable clone's file system is grown to fit its device. If a new mount fails, the volume is detached.
     /// </summary>
     private async Task StageFileSystemAsync(
         CsiId id,
@@ -461,13 +463,14 @@ internal sealed class NodeService(string client, ClusterVolumes cluster, NodeDev
                 await FileSystems.MountAsync(device, type, path, mountFlags, token);
             }
 
+            // This throws if the path has a mount of another device or of another type.
             Mount mount = await GetStagedMountAsync(device, path, wantedType, token);
             await GrowIfCloneAsync(volume, device, mount, path, token);
         }
         catch (Exception) when (!wasMounted && !token.IsCancellationRequested)
         {
-            // The kubelet does not unstage a volume after a definite failure. If the cleanup fails too, the original
-            // error is the more useful one.
+            // The kubelet does not unstage a volume after a definite failure (as opposed to a timeout), so that is done
+            // here. If the cleanup fails too, the original error is the more useful one.
             await devices.UnstageAsync(id, path, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }

@@ -155,8 +155,8 @@ internal sealed class CertificateIssuer(
         EntityIdentity own
     )
     {
-        // The state machine checks the version again, so the list that is checked here is the one that will be
-        // replaced.
+        // The list may change between this validation and the commit. The state machine then rejects the command,
+        // because it repeats this version check.
         Maps.Wire.TrustedCaList requested = command.TrustedCas;
         Maps.Wire.TrustedCaList? existing = map.Revocations.TrustedCas;
         bool isNextVersion = requested.Version == (existing?.Version ?? 0) + 1;
@@ -272,6 +272,8 @@ internal sealed class CertificateIssuer(
             Epoch tokenEpoch = new(Math.Max(request.Epoch, 1));
             MonitorState state = await feed.WaitForEpochAsync(tokenEpoch, mapWait.Token);
 
+            // The token is identified by the hash of its encoded claim. The command ID depends only on that and the
+            // key, so a caller that retries after a lost reply finds the result of its first attempt.
             ByteString tokenHash = ByteString.CopyFrom(SHA256.HashData(request.Claim.Span));
             ByteString commandId = GetRedeemCommandId(tokenHash, request.PublicKey);
             ChangeResult? earlier = state.Sessions.FindResult(CommandSessionTable.Monitors, new() { Id = commandId });
@@ -354,8 +356,8 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
-    /// Updates the list of certificates, at most once a day for each certificate and CA, because anyone who has seen
-    /// one can renew it.
+    /// Records a renewal in the cluster's list, at most once a day for each certificate unless its CA has changed.
+    /// Anyone who has seen a certificate can request its renewal, and must not be able to flood the log that way.
     /// </summary>
     private async Task TryRecordRenewalAsync(CertificateRecord renewed, CancellationToken cancellationToken)
     {

@@ -102,6 +102,10 @@ internal sealed class MonitorDaemon(
         return new CoreComponents(node, clock, gateway, featureLevels, historyGuard, proposer, bootstrap);
     }
 
+    /// <summary>
+    /// Creates the components that do the leader's work. The volume directory task pauses while the monitors have lost
+    /// map history that the OSDs still have.
+    /// </summary>
     private LeaderComponents CreateLeaderComponents(CoreComponents core)
     {
         VolumeDirectoryTask directories = new(
@@ -128,7 +132,7 @@ internal sealed class MonitorDaemon(
             _logger
         );
 
-        // A new leader reports no status until it has started its tasks.
+        // A new leader reports no status until its tasks have started, so they are woken as soon as the leader changes.
         core.Node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake();
 
         BalancerTask balancer = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, time, _logger);
@@ -136,6 +140,9 @@ internal sealed class MonitorDaemon(
         return new LeaderComponents(directories, volumes, operations, leaderTasks, balancer, autoscaler);
     }
 
+    /// <summary>
+    /// Creates the components that observe the monitors and report on them, and the task that admits new ones.
+    /// </summary>
     private ObserverComponents CreateObserverComponents(CoreComponents core)
     {
         LeaderTracker leaders = new(core.Node, events, time, _logger);
@@ -542,7 +549,8 @@ internal sealed class MonitorDaemon(
     /// <summary>Publishes the state and the events that a committed log entry has produced.</summary>
     private void OnApplied(AppliedEntry applied)
     {
-        // The feed still has the state from before this entry.
+        // The feed still has the state from before this entry. If that has no map, the entry creates the cluster, which
+        // is not an upgrade. _isRaftStarted is false while old entries are replayed at startup.
         uint previousLevel = Math.Max(feed.State.ActiveFeatureLevel, FeatureLevel.Oldest);
         bool isUpgrade = feed.State.Map is not null && applied.State.ActiveFeatureLevel > previousLevel;
         if (_isRaftStarted && isUpgrade)
@@ -551,6 +559,8 @@ internal sealed class MonitorDaemon(
         }
 
         feed.Publish(applied.State);
+
+        // The cluster clock takes the entry's time immediately, because it would lag if it did so later.
         _clock?.OnEntryApplied();
 
         foreach (StateEvent stateEvent in applied.Events)

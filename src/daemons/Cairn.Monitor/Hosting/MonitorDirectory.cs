@@ -33,7 +33,8 @@ internal static class MonitorDirectory
     {
         try
         {
-            // An existing monitor that has no state yet can still be declared to belong to a new cluster.
+            // There are two valid cases. Either the directory is empty and gets all files, or it belongs to a monitor
+            // that has no state yet and only gets the marker for a new cluster.
             bool onlyAddsClusterMarker =
                 isNewCluster && IsNewMonitor(path) && File.Exists(Path.Combine(path, FsidFile));
             bool isEmpty = IsEmptyExceptForLeftovers(path);

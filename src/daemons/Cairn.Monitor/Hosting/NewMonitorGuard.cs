@@ -59,7 +59,8 @@ internal sealed class NewMonitorGuard(
     /// <summary>Polls until this monitor is a member and has the entries that the cluster had committed.</summary>
     private async Task WaitUntilCaughtUpAsync(CancellationToken stop)
     {
-        // This is the log index that the monitor must reach, or null while that is unknown.
+        // This is the log index that the monitor must reach: 0 if there is nothing to fetch, and null while it is
+        // unknown. Each poll passes it back to the query, which keeps a known index while there is a leader.
         long? targetIndex;
         if (members.Members.Count == 1 && node.IsMember)
         {
@@ -104,6 +105,7 @@ internal sealed class NewMonitorGuard(
         if (leader is null)
         {
             // Without a leader, the index is known only if all monitors confirm that the cluster does not exist yet.
+            // Their replies also determine which candidates this monitor may vote for.
             bool isNewCluster = await ProbePeersAndRestrictVotesAsync(stop);
             return isNewCluster ? 0 : null;
         }
@@ -114,6 +116,7 @@ internal sealed class NewMonitorGuard(
             return knownIndex;
         }
 
+        // The leader first confirms that it still leads. If it knows of no committed entry yet, the caller asks again.
         ProbeReply? reply = await gateway.TryProbeAsync(leader, confirm: true, stop);
         if (reply is null || reply.Committed == 0)
         {
@@ -123,10 +126,14 @@ internal sealed class NewMonitorGuard(
         return (long)reply.Committed;
     }
 
-    /// <summary>Queries the other monitors while there is no leader, and decides which of them to vote for.</summary>
+    /// <summary>
+    /// Queries the other monitors while there is no leader. Their replies decide two things: which candidates this new
+    /// monitor may vote for, and whether the cluster may be created.
+    /// </summary>
     /// <returns>Whether all monitors confirm that the cluster is yet to be created.</returns>
     private async Task<bool> ProbePeersAndRestrictVotesAsync(CancellationToken stop)
     {
+        // The probes ask for no confirmation of leadership, so any monitor can answer them.
         MonitorPeer[] others = [.. members.Others];
         ProbeReply?[] replies = await Task.WhenAll(others.Select(o => gateway.TryProbeAsync(o, confirm: false, stop)));
         ProbeReply[] received = [.. replies.OfType<ProbeReply>()];
@@ -167,8 +174,9 @@ internal sealed class NewMonitorGuard(
         int establishedCount = received.Count(static reply => !reply.IsNew);
         int memberCount = members.Members.Count;
 
-        // The reported logs must include every committed entry that survives. That is so if all have replied,
-        // or if the members that are silent or new are too few to have committed an entry on their own.
+        // A decision needs replies that cover every surviving committed entry. Committing takes a majority, so that
+        // holds unless the silent and new members (including this one) form a majority. It also holds if all have
+        // replied, because then no other log exists.
         bool haveAllReplied = received.Length == others.Length;
         int silentOrNewCount = memberCount - establishedCount;
         bool hasEnoughReplies = haveAllReplied || !IsMajority(silentOrNewCount, memberCount);

@@ -219,14 +219,15 @@ internal sealed class LeaderTaskRunner(
     /// <summary>Adds the changes that record the cluster time, the feature level, and the initial monitors.</summary>
     private void AddMonitorChanges(List<Change> changes, MonitorState state, OsdMap map, long nowMs)
     {
-        // Every entry carries the time and the feature level, so an otherwise empty change is enough to record them.
+        // Every log entry records the time and the feature level. Expire has no content, and only causes an entry.
         if (NeedsClockUpdate(state, map, nowMs) || featureLevels.NegotiatedLevel > state.ActiveFeatureLevel)
         {
             Change emptyChange = new() { Expire = new Expire() };
             changes.Add(emptyChange);
         }
 
-        // The monitors are recorded in the map once, as soon as all configuration files list the same ones.
+        // The monitors are recorded in the map only once. InitialMonitors is null until the negotiation of feature
+        // levels has found that all configuration files list the same ones.
         bool mapHasMonitors = map.Monitors.Version != 0;
         if (mapHasMonitors)
         {
@@ -355,8 +356,8 @@ internal sealed class LeaderTaskRunner(
             }
         }
 
-        // Released snapshots have no expiry time, but any log entry removes those that are no longer needed. An expiry
-        // that is never reached makes the leader write an entry periodically.
+        // Released snapshots have no expiry time, but any log entry removes those that are no longer needed. The caller
+        // writes an entry periodically while this list is not empty, so a placeholder is added to it.
         if (!state.Volumes.Released.IsEmpty)
         {
             const long Never = long.MaxValue;

@@ -56,6 +56,8 @@ internal sealed class DivergentLogHandler(
             node.DenyVotesTo(leader);
             leaders.DisconnectSubscribers();
 
+            // The leader confirms that it still leads before it replies. The OSDs keep copies of the maps, so they show
+            // which of the two histories the cluster has actually used.
             ProbeReply? reply = await gateway.TryProbeAsync(leader, confirm: true, stop);
             if (OsdsConfirmLeaderHistory(leader, reply))
             {

@@ -79,6 +79,8 @@ internal sealed class MembershipProber(
         CancellationToken stop
     )
     {
+        // A monitor is listed as joining between being added and becoming a member. If it is still new, such an entry
+        // in its own older map proves that it was added, even if the newest map has dropped the entry.
         bool isJoiningInOwnState = node.IsNew && members.Local.FindJoining(settings.Name) == self;
         bool isJoiningInNewestMap = newest.FindJoining(settings.Name) == self;
         if (isJoiningInOwnState || isJoiningInNewestMap)
@@ -188,7 +190,10 @@ internal sealed class MembershipProber(
         );
     }
 
-    /// <summary>Waits to be added if this monitor has never been listed, and otherwise exits.</summary>
+    /// <summary>
+    /// Handles a map that does not list this monitor. A new monitor that was never added keeps waiting. The process
+    /// exits if the monitor's join was canceled, or if it was a member and has been removed.
+    /// </summary>
     private void HandleNotListed(MonitorMap newest, MonitorEntry self)
     {
         bool wasNeverListed = node.IsNew && !_wasJoining;

@@ -112,7 +112,7 @@ internal sealed class MonitorMembership(MonitorSettings settings, StateFeed feed
             string? missingOrDestroyedReason = CertificateValidator.GetRefusalReason(peer.Name, map);
             if (missingOrDestroyedReason is not null)
             {
-                // Such an OSD is rejected only if it is revoked too. The reason then names its state instead.
+                // Only revocation rejects such an OSD. This branch merely gives it a more helpful message.
                 bool isRevoked = peer.GetRevocationReason(map) is not null;
                 return isRevoked ? missingOrDestroyedReason : null;
             }

@@ -39,6 +39,7 @@ internal sealed class RaftMembershipUpdater(
             }
             else if (node.Unresolved.Any())
             {
+                // Raft has the right members, but the host names of some of them do not resolve yet.
                 await RetryUnresolvedMembersAsync(stop);
             }
             else if (node.IsNew)

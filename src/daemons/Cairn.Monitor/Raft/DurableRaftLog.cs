@@ -419,10 +419,10 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     }
 
     /// <summary>
-    /// Rejects entries from a leader that lacks entries which were acknowledged here. The outcome is also recorded in
-    /// <see cref="HasDiverged"/>.
+    /// Rejects entries from a leader if they conflict with entries that are committed here, and sets
+    /// <see cref="HasDiverged"/>. Any call that finds no conflict clears it, even if there was nothing to compare.
     /// </summary>
-    /// <exception cref="IOException">The leader lacks such entries.</exception>
+    /// <exception cref="IOException">The entries conflict.</exception>
     private async Task ValidateAgainstCommittedAsync(
         List<BufferedLogEntry> entries,
         long startIndex,
@@ -473,11 +473,12 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         CancellationToken token
     )
     {
-        // The committed entries were already compared by ValidateAgainstCommittedAsync.
+        // The list starts at log index startIndex. Its committed part was compared by ValidateAgainstCommittedAsync, so
+        // it counts as matching. The count is also the list position of the next entry to compare.
         long firstUncommitted = LastCommittedEntryIndex + 1;
         int matching = (int)Math.Clamp(firstUncommitted - startIndex, 0, entries.Count);
 
-        // The rest are compared by term, as far as both logs have them.
+        // In Raft, entries with the same index and term are identical, so comparing the terms is enough for the rest.
         long firstToCompare = startIndex + matching;
         long lastToCompare = Math.Min(LastEntryIndex, startIndex + entries.Count - 1);
         if (firstToCompare > lastToCompare)
@@ -526,7 +527,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
             long last = LastEntryIndex;
             await FlushAsync(token);
 
-            // Any entries that were being overwritten are on disk now, so a restart must no longer truncate them.
+            // The marker holds the first index being overwritten (0 if none), so that a restart can truncate a partly
+            // overwritten log. The new entries are on disk now, so that must no longer happen.
             bool wasOverwriting = _overwriteMarker.First > 0;
             if (wasOverwriting)
             {
@@ -564,6 +566,8 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
             where TEntry : IRaftLogEntry
             where TList : IReadOnlyList<TEntry>
         {
+            // DotNext models a follower as a reader of the log, so this call sends the entries. TResult is generic in
+            // its interface, which is why the reply needs a type test and a cast.
             TResult result = await follower.ReadAsync<TEntry, TList>(entries, snapshotIndex, token);
             if (snapshotIndex is null || result is not Result<ReplicationStatus> reply)
             {

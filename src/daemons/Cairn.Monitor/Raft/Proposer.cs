@@ -349,6 +349,7 @@ internal sealed class Proposer(
     /// </summary>
     private async Task ReplicateAsync(LogEntry entry, ProposalBatch proposals, CancellationToken stop)
     {
+        // A batch has the Raft term in which this monitor leads, or 0 if it does not lead.
         bool isLeader = proposals.Term != 0;
         if (!isLeader)
         {

@@ -142,8 +142,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         bool isOnlyMonitor = peers.Count == 1 && peers.ContainsKey(self);
         if (isOnlyMonitor)
         {
-            // A single monitor becomes the leader without an election. It needs a new term, or its entries could be
-            // mistaken for an earlier leader's.
+            // An election normally starts a new term (a numbered period of leadership), but a single monitor leads
+            // without one. It advances the term here, or its entries could be mistaken for an earlier leader's.
             await log.SkipTermsOnceAsync(cancellationToken);
         }
 
@@ -160,6 +160,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             storage,
             logs
         );
+
+        // AuditTrail is the Raft library's name for the persistent log.
         RaftCluster cluster = new(configuration) { AuditTrail = log };
         return new RaftNode(log, cluster, machine, storage, peers, identity.Time) { Tls = tls };
     }
@@ -342,8 +344,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     }
 
     /// <summary>
-    /// Steps down, and waits until another monitor is the leader. A leader that is being removed could not notify the
-    /// others that they can continue without it.
+    /// Steps down, and waits until another monitor is the leader. This precedes the removal of the leader, which could
+    /// not notify the others of the commit once it had removed itself.
     /// </summary>
     public async Task TransferLeadershipAsync(CancellationToken cancellationToken)
     {

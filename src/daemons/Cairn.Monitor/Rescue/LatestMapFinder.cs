@@ -81,6 +81,7 @@ internal sealed class LatestMapFinder(CairnConfig config, EntityIdentity identit
                 continue;
             }
 
+            // This is the best set of maps so far, which AddMaps below may replace. Its own Newest is its last map.
             RecoveredMaps? fetchedMaps = Newest;
             uint newestFetchedEpoch = fetchedMaps?.Newest.Epoch.Value ?? 0;
             if (reply.Epoch <= newestFetchedEpoch)

@@ -41,7 +41,8 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
     {
         RequireSameCluster(saved);
 
-        // A data directory may exist, but it must not contain a map.
+        // A data directory may exist, but it must not contain a map. It is locked here if it exists, and otherwise when
+        // it is created below.
         using DataDirectoryLock? existingDirectoryLock = LockDirectoryIfExists();
         OfflineMonitorStore existing = OfflineMonitorStore.Empty;
         if (existingDirectoryLock is not null)
@@ -103,10 +104,12 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
         MonitorRecoveryPlan plan = await CreatePlanAsync(existing.State, cancellationToken);
         if (existing.State.Secrets.GetOsdsWithOldKeys(plan.Map).Any())
         {
-            // This monitor has missed the creation or rotation of a disk key.
+            // This monitor has missed the creation or rotation of an OSD's disk encryption key, so that OSD may need
+            // the cluster's recovery key to unlock its disk.
             RequireRecoveryKey(plan.Map);
         }
 
+        // This throws if clients have stored secrets that this monitor lacks, unless their loss has been allowed.
         RequireClientSecrets(plan);
         if (!isConfirmed)
         {
@@ -155,6 +158,7 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             names += " and others";
         }
 
+        // ReportLostSecrets throws, unless --allow-lost-secrets was given. In that case it only prints the problem.
         uint lastUpdateEpoch = plan.Map.Encryption.SecretUpdates.Values.Max();
         ReportLostSecrets(
             ErrorCode.ConfirmationRequired,
@@ -273,6 +277,9 @@ internal sealed class MonitorRecovery(CairnConfig config, RecoverySources source
             _settings.DataDirectory,
             time
         );
+
+        // The search stores its results in mapFinder. With AllowWithoutOsds, there is no search, and the saved map is
+        // used instead.
         LatestMapFinder mapFinder = new(config, identity, sources.Skipped);
         if (!sources.AllowWithoutOsds)
         {

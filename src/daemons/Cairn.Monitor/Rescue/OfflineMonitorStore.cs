@@ -61,6 +61,7 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
         CancellationToken cancellationToken
     )
     {
+        // The properties State, Index and Term describe the old contents.
         Maps.OsdMap map = state.Map ?? throw new ArgumentException("the state has no map", nameof(state));
         string staged = DataDirectoryReplacer.GetScratchPath(directory, "made");
 
@@ -73,7 +74,7 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
         await WriteSnapshotAndEmptyLogAsync(staged, state, index, term, cancellationToken);
         MonitorDirectory.WriteIdentity(staged, map.Fsid, name);
 
-        // The old contents are kept only if they include a map.
+        // The old contents are kept only if they include a map. A null time means that no backup is made.
         DateTimeOffset? backupTime = State.Map is null ? null : now;
         return DataDirectoryReplacer.Replace(directory, staged, backupTime);
     }

@@ -148,6 +148,7 @@ internal sealed class CommandRpcHandler(
 
         if (command.EncryptionSet is { HasRecoveryKey: true })
         {
+            // The key is valid if it can be parsed (otherwise it is null) and encodes back to exactly the same bytes.
             ByteString publicKey = command.EncryptionSet.RecoveryKey;
             using RecoveryKey? key = RecoveryKey.FromPublicKey(publicKey);
             bool isCanonicalKey = key?.PublicKey == publicKey;
@@ -161,8 +162,9 @@ internal sealed class CommandRpcHandler(
     }
 
     /// <summary>
-    /// Checks commands that mute a health check, change the monitors, or change the trusted CAs. A change of the
-    /// monitors is also completed with the leader's observations.
+    /// Checks commands that mute a health check, change the monitors, or change the trusted CAs. This may modify the
+    /// command: a monitor's removal gets the version of the member list, and a host's revocation gets the reachable
+    /// monitors.
     /// </summary>
     /// <returns>The refusal, or null if the command can proceed.</returns>
     private async Task<ChangeResult?> CheckPreconditionsAsync(Command command, CancellationToken cancellationToken)
@@ -239,6 +241,7 @@ internal sealed class CommandRpcHandler(
     )
     {
         // A client may send copies of a command through several monitors, and each is checked at a different moment.
+        // One copy must not be refused while another takes effect, because a refusal claims that nothing has changed.
         bool mustAgreeWithCopies = MayCopiesBeJudgedDifferently(command);
 
         // The refusal is null if the command is safe or has no check.
@@ -287,7 +290,8 @@ internal sealed class CommandRpcHandler(
 
             if (refusal is not null)
             {
-                // The check may have failed only because another copy has been applied in the meantime.
+                // If another copy has already been applied, that may be why the check failed, so its stored reply is
+                // used.
                 ChangeResult? reply = feed.State.Sessions.FindReply(change.Sender.Entity, change.Command.Session);
                 return Task.FromResult(reply ?? refusal);
             }

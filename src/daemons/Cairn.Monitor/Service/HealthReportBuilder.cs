@@ -44,6 +44,8 @@ internal sealed class HealthReportBuilder(
     {
         long now = time.GetUtcNow().ToUnixTimeMilliseconds();
         bool hasCertificateExpiry = caller.EndsUnixMs > 0;
+
+        // The callback runs under the statistics' lock. They have their own clock, whose time is statsNowMs.
         HealthReport report = leaderState.ReadStats(
             (stats, statsNowMs) =>
             {

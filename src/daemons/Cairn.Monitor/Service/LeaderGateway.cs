@@ -134,20 +134,21 @@ internal sealed class LeaderGateway(
         }
         catch (TimeoutException e)
         {
-            // This monitor is the leader, but no quorum has confirmed the change in time.
+            // The local handler threw this: this monitor is the leader, but no quorum has confirmed the change in time.
             throw CreateUnavailableException(e.Message);
         }
         catch (Exception e) when (!context.CancellationToken.IsCancellationRequested && IsCanceledOrTimedOut(e))
         {
-            // The time limit has expired, and the caller is still waiting.
+            // The deadline has passed, and the caller is still waiting. Advice returns what an administrator must do
+            // before there can be a leader, if that is known.
             throw CreateUnavailableException(Advice() ?? FormatNoQuorumError(lastProblem));
         }
     }
 
     /// <summary>
-    /// Forwards a query that the leader can answer more accurately, and waits for as long as the caller does and a
-    /// leader is known. Returns null if this monitor is the leader, there is no leader, or the leader rejects the
-    /// query.
+    /// Forwards a query that the leader can answer more accurately, and retries until it answers or the caller gives
+    /// up. Returns null if this monitor must answer itself: it is the leader, there is no leader, the query has already
+    /// been forwarded once, or the leader rejects it.
     /// </summary>
     public async Task<TReply?> TryQueryLeaderAsync<TReply>(
         ServerCallContext context,
@@ -242,6 +243,8 @@ internal sealed class LeaderGateway(
                 return new RouteAttempt<TReply>(IsAnswered: true, localReply);
             }
 
+            // A request is forwarded at most once, to prevent loops. The monitor that sent it looks for the leader
+            // again.
             if (IsForwarded(context))
             {
                 return Unanswered<TReply>(problem: null);

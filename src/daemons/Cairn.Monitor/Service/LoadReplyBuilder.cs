@@ -25,6 +25,8 @@ internal static class LoadReplyBuilder
         int rowLimit = (int)Math.Clamp(rows, 1, MaxRows);
         IEnumerable<ClientLoad> loadsInExistingPools = osds.SelectMany(static osd => osd.Load)
             .Where(load => map.Pools.ContainsKey(load.Pool));
+
+        // The busiest clients come first, followed by one entry per pool for all others, so the pool totals are exact.
         IReadOnlyList<ClientLoad> clients = ClientLoadAggregator.GetTopClients(loadsInExistingPools, rowLimit);
         ILookup<long, ClientLoad> clientsByPool = clients.ToLookup(static load => load.Pool);
 

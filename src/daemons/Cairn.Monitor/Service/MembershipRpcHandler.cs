@@ -110,6 +110,7 @@ internal sealed class MembershipRpcHandler(
             return null;
         }
 
+        // The member list may change while the leadership is being confirmed, so it is read again.
         await node.ConfirmLeadershipAsync(cancellationToken);
         MonitorMap monitors = members.Local;
         string[] reachable = await WaitForReachableMonitorsAsync(remove.Name, cancellationToken);

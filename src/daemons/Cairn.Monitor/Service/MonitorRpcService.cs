@@ -63,8 +63,8 @@ internal sealed class MonitorRpcService(
 
         RpcCaller caller = LeaderGateway.GetCaller(context);
 
-        // A volume heartbeat goes to the leader even if it is denied, because the leader must learn that the client
-        // still has its volumes open.
+        // Even a denied heartbeat shows that the client still has its volumes open. RejectHeartbeatAsync therefore
+        // sends it to the leader, which records that and then throws the denial.
         if (request.Volume?.Heartbeat is not null)
         {
             string? denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, CanReadMaps);

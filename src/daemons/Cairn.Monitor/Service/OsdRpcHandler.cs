@@ -229,8 +229,8 @@ internal sealed class OsdRpcHandler(
             ?? throw new RpcException(new Status(StatusCode.InvalidArgument, "the statistics report has no OSD ID"));
         await historyGuard.RecordOsdMapAsync(new OsdId(osd.Osd), request.Newest.ToMapVersion(), cancellationToken);
 
-        // The map is read only now, so that it is at least as new as the OSD's. PG statistics from a newer map than the
-        // leader's would be dropped.
+        // If the OSD's map was unknown here, the call above has waited for this monitor to catch up. The map is
+        // therefore read again, because PG statistics from a newer map than the leader's would be dropped.
         OsdMap map = RequireLeaderReady();
 
         // A starting OSD sends no statistics. It only asks whether it can trust these monitors' maps.

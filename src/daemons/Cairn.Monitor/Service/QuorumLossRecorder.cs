@@ -82,13 +82,16 @@ internal sealed class QuorumLossRecorder(
 
         IEnumerable<LeaderlessPeriod> others = await ProbeOtherPeriodsAsync(stop);
 
-        // The period is read after the probes, so that its times refer to about the same moment as theirs.
+        // The first read only avoided needless probes. The period is read again, so that its times refer to about the
+        // same moment as the others'.
         LeaderlessPeriod? own = GetLatestPeriod();
         if (own is null || IsOngoing(own))
         {
             return;
         }
 
+        // NowMs is the cluster's own time, and WallMs is the time to display. The result is null if there is nothing to
+        // log.
         HealthUpdate? update = QuorumLossPolicy.Evaluate(
             own,
             others,

@@ -184,8 +184,8 @@ internal sealed class SafetyRpcHandler(
     }
 
     /// <summary>
-    /// Returns the state and what the leader has observed. Daemons report to a new leader within seconds. Until then,
-    /// it gives no verdict that depends on them.
+    /// Returns the state and the leader's observations, from which the caller decides whether an action is safe (the
+    /// verdict). A new leader may still lack the reports that the verdict needs, and then throws.
     /// </summary>
     /// <param name="needsPgs">Whether the verdict depends on the statistics of all PGs.</param>
     /// <param name="needsHosts">Whether the verdict depends on the hosts on which the monitors run.</param>
@@ -208,6 +208,7 @@ internal sealed class SafetyRpcHandler(
         bool isNewLeader = status.IsProvisional;
         if (isNewLeader && (lacksPgStats || lacksHosts))
         {
+            // This exception makes the request be retried. Daemons report to a new leader within seconds.
             throw new NotRaftLeaderException("the new leader has not received reports from all daemons yet");
         }
 

@@ -19,7 +19,7 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
 
     /// <summary>
     /// Returns the caller's secret with the requested name, or all of its secrets if the name is empty. An OSD can also
-    /// send sealed secrets that it owns, and gets them back unsealed.
+    /// send sealed (encrypted) secrets that it owns, and gets them back decrypted.
     /// </summary>
     public async Task<GetSecretsReply> GetAsync(
         GetSecretsRequest request,
@@ -27,8 +27,8 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         CancellationToken cancellationToken
     )
     {
-        // Access is checked again on the confirmed leader, because a deposed one would not know that a stolen host has
-        // been locked out.
+        // Leadership is confirmed before access is checked, because a deposed leader might not know that the caller has
+        // been revoked, for example after its host was stolen.
         await node.ConfirmLeadershipAsync(cancellationToken);
         MonitorState state = feed.State;
         RequireSecretAccess(caller, state);

@@ -23,7 +23,10 @@ internal sealed class VersionRpcHandler(
     /// <summary>The feature level that is reported for a daemon that did not respond.</summary>
     private const uint NoResponse = 0;
 
-    /// <summary>Lists each daemon's release and feature level, and explains what is waiting for an upgrade.</summary>
+    /// <summary>
+    /// Lists each daemon's release and feature level (a number for the set of features that it supports), and explains
+    /// what is waiting for an upgrade.
+    /// </summary>
     /// <param name="osds">The OSDs as the leader knows them, or null without a leader.</param>
     public async Task<VersionsReply> GetVersionsAsync(DfReply? osds, CancellationToken cancellationToken)
     {
@@ -54,8 +57,8 @@ internal sealed class VersionRpcHandler(
 
         ReportPendingFeatureLevels(reply);
 
-        // The map lists the monitors only after all configuration files have agreed on them, so any difference is
-        // reported until then.
+        // At first, each monitor takes the list of monitors from its configuration file. The map records that list only
+        // when all files agree, so differences between them are reported until then.
         bool mapDefinesMembership = state.Map is not null && state.Map.Monitors.Version > 0;
         if (!mapDefinesMembership)
         {
@@ -103,6 +106,7 @@ internal sealed class VersionRpcHandler(
         string[] monitorsBehind = [.. behind.Where(static name => name.StartsWith("mon.", StringComparison.Ordinal))];
         string[] osdsBehind = [.. behind.Except(monitorsBehind)];
 
+        // reply.FeatureLevel is the level in effect among the monitors. It can lag even when all of them are upgraded.
         if (reply.FeatureLevel < newest)
         {
             string blockers =

@@ -52,8 +52,8 @@ internal sealed class VolumeDirectorySynchronizer(
         MonitorState state = feed.State;
         await client.ConnectAsync(stop);
 
-        // The reads below carry at least this epoch, so an OSD rejects clients' writes to a frozen directory before it
-        // serves those reads.
+        // LoadAsync may read a directory that an earlier step has frozen. Reading with a map at least this new ensures
+        // that the OSD knows of the freeze, so no client can write to the directory after the read.
         await client.WaitForEpochAsync(state.Epoch.Value, stop);
         PoolContext context = client.OpenPool(pool);
         try
@@ -122,10 +122,11 @@ internal sealed class VolumeDirectorySynchronizer(
         }
 
         // If the catalog is marked as untrusted, a client may have forged a clone's link to a parent in another pool.
-        // Such links are then edited out of the volumes.
+        // This call removes such links by modifying the volumes in place.
         PoolCatalog? knownCatalog = state.Volumes.Pools.GetValueOrDefault(pool);
         CatalogLoader.DropUntrustedParents(map, pool, knownCatalog, volumes);
 
+        // If the monitors' own catalog is newer than the directory's version, the changes keep that catalog instead.
         byte[]? storedVersion = entries.GetValueOrDefault(VolumeDirectory.VersionKey);
         foreach (Change change in CatalogLoader.CreateChanges(pool, knownCatalog, volumes, storedVersion))
         {

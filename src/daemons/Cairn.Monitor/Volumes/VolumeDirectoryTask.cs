@@ -199,7 +199,10 @@ internal sealed class VolumeDirectoryTask(
         return pool is not null && pool.Flags.HasFlag(PoolFlags.VolumeCatalog);
     }
 
-    /// <summary>Whether this monitor should load or save a pool's directory now.</summary>
+    /// <summary>
+    /// Whether this monitor should load or save a pool's volume directory now. The directory is an object in the pool
+    /// that holds a copy of the catalog, which is the monitors' own list of the pool's volumes.
+    /// </summary>
     private bool HasWork(MonitorState state, long pool, VolumeDirectorySynchronizer? directory)
     {
         if (!node.IsLeader || hasLostHistory() || _stopping.IsCancellationRequested)
@@ -219,11 +222,14 @@ internal sealed class VolumeDirectoryTask(
             return true; // The catalog must be loaded from the directory.
         }
 
-        // A directory that the monitors have taken over is saved whenever it is not known to match the catalog.
+        // A claimed directory is one that only the monitors may write. It is saved unless it is known to match the
+        // catalog, so also if it has no synchronizer yet.
         return IsClaimed(state, pool) && directory?.SavedVersion != catalog.Version;
     }
 
-    /// <summary>Runs a pool's worker until it has no more work.</summary>
+    /// <summary>
+    /// Runs a pool's worker until it has no more work. HasWork also returns false when the monitor is stopping.
+    /// </summary>
     private async Task SynchronizeAsync(long pool, Worker worker)
     {
         while (HasWork(feed.State, pool, worker.Directory))
@@ -233,7 +239,8 @@ internal sealed class VolumeDirectoryTask(
                 await worker.Directory.RunOnceAsync(_stopping.Token);
                 worker.RecordProgress(time.GetTimestamp());
 
-                // This wakes the commands that wait in WaitUntilSavedAsync.
+                // This wakes the commands that wait in WaitUntilSavedAsync, and installs a new signal for the next
+                // step.
                 TaskCompletionSource signal = Interlocked.Exchange(ref _progress, CreateSignal());
                 signal.SetResult();
             }

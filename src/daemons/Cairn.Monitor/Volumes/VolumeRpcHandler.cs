@@ -39,8 +39,9 @@ internal sealed class VolumeRpcHandler(
         bool isQuery = VolumeService.IsQuery(command);
         bool needsReadBarrier = isQuery && VolumeService.NeedsReadBarrier(command);
 
-        // If the client's map is missing from the history, this monitor may only be behind, so it confirms that it is
-        // the leader and checks again before it refuses the command.
+        // Confirming the leadership brings this monitor's state up to date, which some queries need (a read barrier).
+        // It is also done if CheckHistory would refuse the command because the client's map is unknown here. This
+        // monitor may only be behind, so the check is then repeated.
         if (needsReadBarrier || VolumeService.CheckHistory(feed.State, command) is not null)
         {
             await node.ConfirmLeadershipAsync(cancellationToken);

@@ -113,6 +113,8 @@ internal static class ServeCommand
         // The devices have been waiting for volumeProvider, and can now open their volumes.
         if (attachServer is not null)
         {
+            // These are the client IDs of this host's attach processes. Locks left by the earlier ones can be taken
+            // over.
             LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id);
             volumeProvider.SetResult(new DeviceVolumeProvider(exportManager, ids));
         }

@@ -187,7 +187,8 @@ internal sealed class AttachedDevice
         CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, _context.Stopping);
 
     /// <summary>
-    /// Offers the kernel a new socket whenever the current one closes, until the device is stopped or removed.
+    /// Keeps the device connected. The kernel sends the device's I/O to this process over a socket, so whenever that
+    /// closes, it is offered one end of a new socket pair, until the device is stopped or removed.
     /// </summary>
     /// <param name="serving">Completes when the current socket has closed.</param>
     private async Task RunReconnectLoopAsync(Task serving)
@@ -220,8 +221,8 @@ internal sealed class AttachedDevice
             }
             catch (IOException e)
             {
-                // The kernel rejected the request, or this process has too many open files. That is temporary, and I/O
-                // on the device blocks in the meantime.
+                // The kernel rejected the request, or this process has too many open files. That is temporary, so the
+                // next iteration tries again. I/O on the device blocks in the meantime.
                 _context.Logger.DeviceError(Number, Volume, e.Message);
                 reconnectDelay = ReconnectDelayAfterError;
             }
@@ -245,7 +246,8 @@ internal sealed class AttachedDevice
         ReplySender sender = new(channel, loop, budgetShare.Release);
         using CancellationTokenSource linked = CreateLinkedStopSource();
 
-        // During a migration, writes wait for the handover of the lock. Any other device may write immediately.
+        // If a virtual machine is migrating to this host, writes wait until the old host hands over the volume's lock.
+        // The wait is canceled if the device or the process stops. Any other device may write immediately.
         Func<Task>? admitWriter = Handover is null ? null : () => Handover.AdmitAsync(linked.Token);
 
         // Reads also fail once the lock is lost. Otherwise a file system would mix its cached state with the volume's

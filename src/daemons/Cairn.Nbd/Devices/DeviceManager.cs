@@ -92,6 +92,8 @@ internal sealed class DeviceManager(
         try
         {
             await RequireAttachableAsync(volume, backend, guest, cancellationToken).ConfigureAwait(false);
+
+            // An exclusive device registers as the volume's writer, which keeps this host's NBD clients from writing.
             RegisterWriter(volume, backend);
 
             // If the guest is migrating here, its old host (the source) hands the lock over later.
@@ -105,7 +107,8 @@ internal sealed class DeviceManager(
                 )
                 .ConfigureAwait(false);
 
-            // Another call may have attached the volume meanwhile, so the check is repeated while no other can.
+            // Another call may have attached the volume meanwhile, so the check for a conflicting device is repeated
+            // inside the gate, which admits one call at a time.
             using GateScope gate = await EnterAttachGateAsync(cancellationToken).ConfigureAwait(false);
             AttachedDevice? device = FindServed(backend);
             RequireCompatible(device, backend, guest);
@@ -125,7 +128,8 @@ internal sealed class DeviceManager(
         {
             if (!deviceOwnsExport)
             {
-                // This undoes only what this call did. An existing device has its own registration and reference.
+                // This removes only this call's registration, if it made one. An existing device has its own
+                // registration and its own reference to the export.
                 UnregisterWriter(backend);
                 await volumes.CloseAsync(export).ConfigureAwait(false);
             }
@@ -167,7 +171,8 @@ internal sealed class DeviceManager(
 
         List<Task> volumesClosed = await RemoveGuestFromDevicesAsync(guest, volume).ConfigureAwait(false);
 
-        // Closing a volume may wait for the cluster, so it is awaited outside the gate.
+        // The devices are disconnected by now, but their volumes close in the background, which may wait for the
+        // cluster. Waiting here instead of in the helper keeps other attach and release calls from being blocked.
         await Task.WhenAll(volumesClosed).ConfigureAwait(false);
     }
 
@@ -220,7 +225,8 @@ internal sealed class DeviceManager(
 
         if (force)
         {
-            // The task that DisconnectAsync returns waits for the cluster, so it is dropped.
+            // The await ends when the device is disconnected. Its result is a second task, for closing the volume,
+            // which is discarded because it may wait for the cluster.
             cancellationToken.ThrowIfCancellationRequested();
             _ = await DisconnectAsync(device.Number, device.Backend).ConfigureAwait(false);
             return;
@@ -298,7 +304,10 @@ internal sealed class DeviceManager(
     /// Acquires the volume's lock for a writable device. If the device's guest (virtual machine) is migrating to this
     /// host, the old host keeps the lock for now, and hands it over later.
     /// </summary>
-    /// <returns>The endpoints from which the lock is taken over later, or none without a new handover.</returns>
+    /// <returns>
+    /// The old host's endpoints if a handover is now planned. Empty if the lock has been acquired, is not needed, or
+    /// already has a handover.
+    /// </returns>
     private async Task<string[]> LockOrPlanHandoverAsync(
         IDeviceVolumeProvider volumes,
         Export export,
@@ -314,6 +323,7 @@ internal sealed class DeviceManager(
             return [];
         }
 
+        // Unless a takeover is forced, a guest's exclusive device may have to leave the lock with the old host.
         if (guest is not null && backend.IsExclusive && !takeOver)
         {
             return await LockOrPlanHandoverForGuestAsync(volumes, export, backend, guest, token).ConfigureAwait(false);
@@ -333,12 +343,13 @@ internal sealed class DeviceManager(
         CancellationToken token
     )
     {
-        // The volume is already open here, so of two hosts that start the same guest at once, at least one sees the
-        // other.
+        // Each host opens the volume before it lists the other writers (processes that have it open for writing, with
+        // or without the lock). So if two hosts start the same guest at once, at least one sees the other.
         VolumeHandle[] otherWriters = await volumes.ListOtherWritersAsync(export, token).ConfigureAwait(false);
         string[] ownerEndpoints = [.. export.Volume.Objects.GetLock().Owners.Select(static owner => owner.Endpoint)];
         if (guest.IsIncoming)
         {
+            // The guest still runs on its old host, which keeps the lock until the migration ends.
             RequireMigrationSource(guest, backend, otherWriters, ownerEndpoints);
             return ownerEndpoints;
         }
@@ -554,7 +565,10 @@ internal sealed class DeviceManager(
         return null;
     }
 
-    /// <summary>Checks whether the device that a volume already has can also serve a new attach request.</summary>
+    /// <summary>
+    /// Checks whether the device that a volume already has can also serve a new attach request. The guest is the
+    /// virtual machine that will use the device, or null if the device is for the host itself.
+    /// </summary>
     /// <returns>Why the volume's existing device cannot serve this request, or null if it can.</returns>
     private string? FindDeviceConflict(AttachedDevice device, DeviceBackendId wanted, Guest? guest)
     {
@@ -574,7 +588,8 @@ internal sealed class DeviceManager(
             return $"is already attached {mode}; detach it first";
         }
 
-        // A virtual machine needs exactly the device that it asked for, including its path.
+        // The host and virtual machines cannot use each other's devices. A virtual machine also needs exactly the
+        // device that it asked for, including its path.
         bool hasOtherPurpose = attached.IsForGuests != wanted.IsForGuests;
         bool differsForGuest = guest is not null && attached != wanted;
         if (hasOtherPurpose || differsForGuest)
@@ -590,7 +605,8 @@ internal sealed class DeviceManager(
         _served.GetValueOrDefault(number)?.Export.Volume.Info.Id ?? backend.Id;
 
     /// <summary>
-    /// Throws unless the volume has a valid path, is the one that the guest expects, and has no conflicting device.
+    /// Throws unless the volume has a valid path, is the one that the guest (virtual machine) expects, and has no
+    /// conflicting device. The backend identifies the volume and the mode of the requested device.
     /// </summary>
     private async Task RequireAttachableAsync(
         string volume,
@@ -601,7 +617,7 @@ internal sealed class DeviceManager(
     {
         RequireValidAndExpectedVolume(volume, backend, guest);
 
-        // The volume may have a device from the previous process, which is not served until it has been resumed.
+        // A device outlives a restart of this daemon, but FindServed sees it only once this process has resumed it.
         Task resuming = _resuming.GetValueOrDefault(backend.Key, Task.CompletedTask);
         await resuming.WaitAsync(cancellationToken).ConfigureAwait(false);
 
@@ -767,15 +783,14 @@ internal sealed class DeviceManager(
         links.Remove(number, backend);
     }
 
-    /// <summary>
-    /// Opens the volume of a device from the previous process, and starts serving the device. That process's markers
-    /// record whether the volume's lock was lost, or is to be handed over by a migrating virtual machine's old host.
-    /// </summary>
+    /// <summary>Resumes serving a kernel device that was attached before this daemon restarted.</summary>
     private async Task ServeInheritedDeviceAsync(int number, DeviceBackendId backend)
     {
         IDeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
         Export export = await volumes.OpenAsync(backend, context.Stopping).ConfigureAwait(false);
 
+        // The previous process left marker files that record whether the volume's lock was lost, and which endpoints
+        // have yet to hand it over because a virtual machine is migrating here.
         bool wasLockLost = markers.Lost.Contains(number);
         string[] handoverSources = wasLockLost ? [] : markers.Incoming.Get(number);
 
@@ -834,11 +849,12 @@ internal sealed class DeviceManager(
     }
 
     /// <summary>
-    /// Follows a device's lock on its volume until the device stops: acquires it if a migration has yet to hand it
-    /// over, and records its loss for the next process.
+    /// Watches a device's lock on its volume until the device stops. If the lock is lost, a marker file records that,
+    /// so that the device still fails its requests after this daemon restarts.
     /// </summary>
     private async Task WatchLockAsync(AttachedDevice device)
     {
+        // A handover acquires the lock from the old host of a virtual machine that is migrating here.
         if (device.Handover is not null)
         {
             await device
@@ -846,6 +862,7 @@ internal sealed class DeviceManager(
                 .ConfigureAwait(false);
         }
 
+        // The wait ends either way, on a lost lock or a stopped device, so the check below finds out which it was.
         if (!device.IsLockLost)
         {
             await Task.WhenAny(device.Export.Volume.Lost, device.Stopped).ConfigureAwait(false);

@@ -108,7 +108,8 @@ internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalCli
         CancellationToken cancellationToken
     )
     {
-        // A refusal surfaces as an exception. The conflict is remembered to distinguish it from other lock errors.
+        // AcquireLockAsync throws the same exception type for a conflict as for other lock errors. This wrapper
+        // remembers the conflict, so that the catch block can recognize that case and return it.
         string? lastConflict = null;
         string? FindAndRememberConflict(NamespaceLock state)
         {

@@ -50,6 +50,8 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
     /// <param name="hasGuestWritten">Whether the virtual machine has tried to write on this host.</param>
     private async Task<HandoverOutcome> AttemptAsync(bool hasGuestWritten, Action onAcquired)
     {
+        // The observer's properties describe the last lock state that it was shown. The migration is in progress while
+        // the old host (the sources) owns the lock and the virtual machine has not tried to write here.
         MigrationObserver migration = new(volume, sources, hasGuestWritten);
         try
         {
@@ -59,7 +61,7 @@ internal sealed class LockHandover(Volume volume, string[] sources, TimeProvider
                 return HandoverOutcome.Pending;
             }
 
-            // That state may be outdated, so this call checks again. It throws if the lock must not be taken.
+            // That state may be outdated, so this call shows the observer the current one, and throws if it refuses.
             await volume.AcquireLockAsync(migration.ObserveAndGetRefusalReason).ConfigureAwait(false);
             onAcquired();
             _acquired.SetResult();

@@ -17,8 +17,9 @@ internal static class ReclaimDeadlockGuard
     private const int FlagSet = 1;
 
     /// <summary>
-    /// Marks this process as an I/O flusher, and locks its memory. Call this at startup. It re-executes the process,
-    /// because threads inherit the flag only from the thread that creates them.
+    /// Marks this process as an I/O flusher, whose memory allocations Linux does not make wait for disk writes that the
+    /// process itself may have to serve, and locks its memory. Call this at startup, because it re-executes the
+    /// process.
     /// </summary>
     /// <returns>A warning if the protection could not be enabled, and otherwise null.</returns>
     public static string? Enable()
@@ -28,6 +29,8 @@ internal static class ReclaimDeadlockGuard
             bool wasSet = Libc.prctl(SetIoFlusher, FlagSet, 0, 0, 0) == 0;
             if (wasSet)
             {
+                // Existing threads do not get the flag, so the process restarts with it and runs this method again.
+                // This call returns only if it fails.
                 CurrentProcess.Reexecute();
             }
         }

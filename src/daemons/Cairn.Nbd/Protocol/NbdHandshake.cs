@@ -254,11 +254,12 @@ internal sealed class NbdHandshake(bool requiresTls)
     }
 
     /// <summary>
-    /// Parses a request to list or select metadata contexts, which consists of an export name and a list of queries.
-    /// The queries are answered once the export has been looked up.
+    /// Parses a request to list or select metadata contexts, which are the kinds of block status that a client can ask
+    /// for. Its queries (the context names to match) are answered once the export has been looked up.
     /// </summary>
     private HandshakeStep HandleMetaContextOption(OptionReader data)
     {
+        // The reader does not throw on truncated data. IsComplete reports that below.
         string name = data.ReadString();
         List<string> queries = ReadQueries(ref data);
 
@@ -277,6 +278,8 @@ internal sealed class NbdHandshake(bool requiresTls)
             );
         }
 
+        // Each snapshot has a dirty bitmap context (the blocks changed since then), so those queries need the
+        // snapshots.
         FindExportStep lookup = BeginExportLookup(name, isForTransmission: false);
         return lookup with { IncludeSnapshots = MayMatchDirtyBitmaps(queries) };
     }
@@ -353,8 +356,9 @@ internal sealed class NbdHandshake(bool requiresTls)
     }
 
     /// <summary>
-    /// Replies with the metadata contexts that match the queries, and selects them unless the client only wants a
-    /// listing. The contexts are block allocation and, for backup software, the changes since each snapshot.
+    /// Replies with the metadata contexts (kinds of block status) that match the queries saved from the client's
+    /// request. The contexts are block allocation and one dirty bitmap for each snapshot, which shows the changes since
+    /// then.
     /// </summary>
     private ContinueStep ReplyToMetaContextQueries(ExportInfo export)
     {
@@ -368,6 +372,7 @@ internal sealed class NbdHandshake(bool requiresTls)
 
         List<DirtyBitmapContext> dirtyBitmaps = AddMatchingDirtyBitmaps(replies, export);
 
+        // Unless the client only wants a listing, the matches are saved for its later block status requests.
         bool selectsContexts = _option != OptionCode.ListMetaContext;
         if (selectsContexts)
         {

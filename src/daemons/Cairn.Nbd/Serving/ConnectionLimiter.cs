@@ -80,11 +80,15 @@ internal sealed class ConnectionLimiter(
         return busiest.First();
     }
 
-    /// <summary>Admits a connection now if it is within the limit. Otherwise it waits until another one ends.</summary>
+    /// <summary>
+    /// Admits a connection by completing its ticket's Admission task, if it is within the limit. Otherwise the task
+    /// stays pending, and admission is tried again when another connection ends.
+    /// </summary>
     private void RequestAdmission(Ticket ticket)
     {
         lock (_lock)
         {
+            // The flag matters only while the ticket is in _handshakes, which admitted and displaced tickets have left.
             ticket.IsWaiting = true;
 
             // A handshake that a newer one has displaced is being canceled, so it is not admitted.

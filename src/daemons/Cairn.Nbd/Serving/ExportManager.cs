@@ -105,10 +105,12 @@ internal sealed class ExportManager(
         CancellationToken cancellationToken
     )
     {
+        // For a client that is reconnecting, resumed is what it had open under this name. Otherwise it is null.
         ResolvedExport found = await _resolver
             .FindAsync(name, caller, resumed, cancellationToken)
             .ConfigureAwait(false);
 
+        // This is the name that the client is expected to ask for if it reconnects later.
         string path = GetReconnectName(name, found.Info, isResuming: resumed is not null);
         VolumeMode mode = GetMode(_resolver.IsReadOnly(found.Info, caller), found.IsShared);
         OpenRequest request = new(found.Pool, found.Info, path, mode, isNewClient);
@@ -126,6 +128,7 @@ internal sealed class ExportManager(
             throw ExportResolver.CreateAccessDeniedException($"the parent of '{name}'", caller);
         }
 
+        // A reconnecting client is refused if the volume has changed in a way that invalidates what it had open.
         string? invalidationReason = GetInvalidationReason(export, resumed);
         if (invalidationReason is not null)
         {
@@ -169,12 +172,15 @@ internal sealed class ExportManager(
             .ConfigureAwait(false);
         try
         {
+            // A device does not have a client: it uses this server's capabilities (a null caller), has no name to
+            // reconnect under (an empty path), and never counts as a new client.
             VolumeMode mode = GetMode(_resolver.IsReadOnly(info, caller: null), shares);
             OpenRequest request = new(pool, info, Path: "", mode, IsNewClient: null);
             return await ReuseOrCreateExportAsync(request, cancellationToken).ConfigureAwait(false);
         }
         catch (VolumeException e) when (PreventsResume(e.Reason))
         {
+            // The device can no longer use the volume, which the caller treats like a deleted one.
             throw new VolumeNotFoundException(e.Message, e.Reason);
         }
     }
@@ -196,8 +202,8 @@ internal sealed class ExportManager(
             }
         }
 
-        // Closing the volume releases its lock. If a writer may still reconnect, the monitors have to record whether
-        // another writer uses the volume in the meantime.
+        // Closing the volume releases its lock. A client that wrote to it may reconnect with cached data, so the flag
+        // has the monitors record whether another writer makes that data stale in the meantime.
         Volume volume = export.Volume;
         volume.ClientsMayReconnect =
             mayReconnect || (OwnsLock(volume) && WriterAdmissionPolicy.HasRecordedWriter(volume));
@@ -344,7 +350,8 @@ internal sealed class ExportManager(
     /// <returns>False if the export's handle has become invalid, so that the volume has to be opened again.</returns>
     private async Task<bool> TryReuseExportAsync(Export export, OpenRequest request)
     {
-        // If the volume's content has been replaced, only a client that cannot have seen the old content may use it.
+        // ResumeRefusal is set if the volume's content was replaced while clients of an earlier server may have had it
+        // open. Only a new client, which cannot have seen the old content, may then use the export.
         VolumeException? refusal = export.ResumeRefusal;
         if (refusal is not null && !request.IsFromNewClient())
         {
@@ -433,6 +440,8 @@ internal sealed class ExportManager(
                 _open.Remove(key);
             }
 
+            // The volume's shared and exclusive exports use the same lock, so one in the other mode must finish closing
+            // too.
             closing = FindClosingExportInOtherMode(key);
             return false;
         }

@@ -69,13 +69,15 @@ internal sealed class ExportResolver(
                 throw CreateAccessDeniedException($"'{name}'", caller);
             }
 
+            // Sharing can be enabled for the whole server, by the client's export name, or by the list of exports.
             bool allowsOtherWriters =
                 isShared || wanted.IsShared || matchingExports.Any(static export => export.IsShared);
             return new ResolvedExport(pool, info, allowsOtherWriters);
         }
         catch (CairnException) when (!MayReadAllVolumes(caller, wanted.Pool))
         {
-            // The real error could reveal whether the volume exists.
+            // A lookup error could reveal whether the volume exists, so a caller with limited access gets the same
+            // denial as for an existing volume that it may not read.
             throw CreateAccessDeniedException($"'{name}'", caller);
         }
     }
@@ -215,6 +217,7 @@ internal sealed class ExportResolver(
 
             if (resumed is not null && !IsSameVolume(info, resumed))
             {
+                // The catch block below does not handle this error, so it reaches the client.
                 throw new VolumeException(
                     ErrorCode.VolumeInvalidated,
                     $"'{name}' no longer refers to the volume or snapshot that this client opened; restart this client"
@@ -268,10 +271,7 @@ internal sealed class ExportResolver(
         }
     }
 
-    /// <summary>
-    /// Lists one page of a pool's exported volumes that the caller may read. Only one page is fetched at a time for all
-    /// clients, and only its names are kept, because a client may never read them.
-    /// </summary>
+    /// <summary>Lists one page of a pool's exported volumes that the caller may read.</summary>
     /// <returns>The names, and the ID after which the next page starts. The ID is empty on the last page.</returns>
     private async Task<(string[] Names, string NextId)> ListPageAsync(
         string pool,
@@ -280,6 +280,8 @@ internal sealed class ExportResolver(
         CancellationToken cancellationToken
     )
     {
+        // To limit memory use, only one page is fetched at a time for all clients. Only its names are kept, because a
+        // client may never read them.
         await _listGate.WaitAsync(cancellationToken).ConfigureAwait(false);
         try
         {

@@ -38,6 +38,8 @@ internal sealed class IdleClientProxy(
         {
             try
             {
+                // This call signals _ready once the volume is open, and returns only when the proxy is no longer
+                // needed.
                 await KeepVolumeOpenAsync(stopping).ConfigureAwait(false);
                 break;
             }
@@ -48,7 +50,7 @@ internal sealed class IdleClientProxy(
                     break; // The client gets the same error when it reconnects.
                 }
 
-                // New clients wait only for the first attempt.
+                // New clients wait for _ready, which is also set on failure so that they wait for only one attempt.
                 _ready.TrySetResult();
                 await Task.Delay(PollInterval, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }

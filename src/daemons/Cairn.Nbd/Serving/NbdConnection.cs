@@ -83,10 +83,13 @@ internal sealed class NbdConnection(
                 or AuthenticationException
                 or OperationCanceledException;
 
-    /// <summary>Releases the socket, the connection's place within the limits, and its volume (export).</summary>
+    /// <summary>
+    /// Releases the socket, the ticket that counts against the connection limit, and the export (volume).
+    /// </summary>
     private async Task CloseAsync(CancellationToken stopping)
     {
-        // The clients are recorded in a file, which may already belong to the next server if this one is stopping.
+        // A file lists the local clients, so that a restarted server can resume them. During shutdown it is left alone,
+        // because the next server may already be using it.
         if (!stopping.IsCancellationRequested)
         {
             RecordDisconnect();
@@ -102,6 +105,8 @@ internal sealed class NbdConnection(
         }
 
         logger.ClientDisconnected(_client, export.Volume.Info.ToString());
+
+        // Closing the export would release its lock, and a strict lock must exclude other writers during a restart.
         if (!MustStayOpenForNextServer(export, stopping))
         {
             await exportManager.CloseAsync(export, _mayReconnect).ConfigureAwait(false);
@@ -138,13 +143,18 @@ internal sealed class NbdConnection(
         logger.ClientConnected(_client, export.Volume.Info.ToString());
         _channel.MarkEstablished();
 
+        // Each request is charged to this connection's share of the server's memory until its reply is sent.
         RequestBudget.Share budgetShare = budget.CreateShare(_usage);
         ReplySender sender = new(_channel, loop, budgetShare.Release);
+
+        // If the volume's lock is lost, the client becomes displaced: its cache may be stale, so it may not write
+        // again.
         VolumeClient client = RegisterVolumeClient(export.Volume);
         using CancellationTokenRegistration displaceOnLockLoss = export.Volume.ExclusiveLock.LostToken.Register(() =>
             client.AdvanceRole(ClientRole.Displaced)
         );
 
+        // The admit callback acquires the volume's lock before the client's first write.
         TransmissionLoop transmission = new(
             input,
             sender,

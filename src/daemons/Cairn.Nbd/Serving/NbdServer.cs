@@ -79,7 +79,8 @@ internal sealed class NbdServer(
         string address = $"{listening.LocalEndPoint}";
         logger.Listening(address);
 
-        // Only a Unix socket has a record of the previous server's clients. Their volumes are reopened first.
+        // The registry is a file beside a Unix socket that lists its clients, so that they can reconnect after a
+        // restart. The volumes that they had open in the previous server are reopened before any client is accepted.
         ReconnectRegistry? reconnects = null;
         if (listening.AddressFamily == AddressFamily.Unix)
         {
@@ -143,7 +144,7 @@ internal sealed class NbdServer(
         ConnectionLimiter.Ticket ticket = _limiter.BeginHandshake(PeerName.Of(socket), stopping);
         if (!requiresTls)
         {
-            // Without TLS, the name derived from the socket is the only identity that the client has.
+            // Without TLS there is nothing to verify, so the peer name from the socket counts as the client's identity.
             ticket.SetAuthenticated(ticket.Client);
         }
 
@@ -158,8 +159,8 @@ internal sealed class NbdServer(
             logger
         );
 
-        // Aborting also ends a send to a peer that does not read, and frees the descriptor before the next connection
-        // is accepted.
+        // The limiter cancels a handshake that times out or must make room for a newer one. Aborting then ends even a
+        // send to a peer that does not read, and frees the descriptor before the next connection is accepted.
         ticket.HandshakeCanceled.Register(connection.Abort);
         Track(Task.Run(() => connection.RunAsync(stopping), CancellationToken.None));
     }

@@ -241,6 +241,7 @@ internal sealed class ReconnectRegistry
         TaskCompletionSource thisChange = Interlocked.Exchange(ref _changed, nextChange);
         thisChange.SetResult();
 
+        // Each entry is a client whose connection broke, and which may reconnect for as long as its process runs.
         _interrupted.RemoveAll(static b => !b.Process.IsRunning);
         try
         {
@@ -249,7 +250,8 @@ internal sealed class ReconnectRegistry
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The monitors' less exact check still applies, so this is not a reason to refuse service.
+            // Service continues without the file, because the lock state in the monitors also reveals stale clients,
+            // although less precisely.
             if (!_isSaveFailing)
             {
                 _logger.CannotRecordClients(e.Message);

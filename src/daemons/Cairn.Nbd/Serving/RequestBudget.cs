@@ -66,7 +66,8 @@ internal sealed class RequestBudget(long maxBytes)
         {
             long fromReserve = Math.Min(bytes, share.ReserveBytes);
 
-            // A negative charge is a refund.
+            // Negative amounts refund the request count, the bytes, and the part of those bytes that came from the
+            // reserve.
             Charge(share, -requests, -bytes, -fromReserve);
             granted = AcquireForWaiters();
         }

@@ -81,7 +81,8 @@ internal sealed class RequestExecutor(
                     await SendBlockStatusAsync(request, reservedBytes).ConfigureAwait(false);
                     return;
                 case CommandCode.WriteZeroes when request.Flags.HasFlag(CommandFlags.NoHole | CommandFlags.FastZero):
-                    // Zeros that must stay allocated are written like data, so zeroing is not faster than writing.
+                    // The client wants zeros that stay allocated (NoHole), but only if that is faster than writing them
+                    // (FastZero). It is not, because such zeros are written like data.
                     SendStatusReply(request, reservedBytes, NbdError.NotSupported, reason: "");
                     return;
             }
@@ -111,7 +112,8 @@ internal sealed class RequestExecutor(
         }
         finally
         {
-            // The buffer of a failed write may still be in use, so it is not returned to its pool.
+            // After a failure, the buffer may still be in use, so it is left to the garbage collector instead of being
+            // returned to its pool. After a success, the payload is empty and this does nothing.
             writePayload.Abandon();
             DecrementInFlight();
         }
@@ -384,6 +386,8 @@ internal sealed class RequestExecutor(
             ulong offset = Request.Offset;
             for (int i = 0; i < Chunks.Length; i++)
             {
+                // Length is the size of the range that was read from this object. Data is the part that the object
+                // stores.
                 ObjectChunk chunk = Chunks[i];
                 int storedLength = chunk.Data.Length;
                 bool isHole = storedLength == 0 && chunk.Length > 0;
@@ -394,7 +398,7 @@ internal sealed class RequestExecutor(
                     : ReplyEncoder.WriteDataHeader(header, Request.Cookie, offset, chunk.Length, isLast);
                 batch.Add(header[..headerLength]);
 
-                // The range may extend beyond what the object stores, and that part reads as zeros.
+                // The rest of the range is padded with zeros. For a hole, neither call adds anything.
                 AddStoredData(batch, chunk);
                 batch.AddZeroes(isHole ? 0 : chunk.Length - storedLength);
                 offset += (ulong)chunk.Length;

@@ -80,7 +80,7 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
     /// <exception cref="VolumeLockException">The client is not allowed to write.</exception>
     public async Task AdmitAsync(VolumeClient client)
     {
-        // Clients must not write to a volume that a block device of this host writes to.
+        // Registering the client keeps this host's block devices from writing to the volume, and fails if one does.
         if (!writers.TryAddClient(client))
         {
             throw new VolumeLockException(
@@ -91,11 +91,13 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
 
         try
         {
+            // The callback refuses this client if another writer may have changed the volume since it cached its data.
+            // Otherwise it bars the other clients whose caches are stale from writing.
             await client.Volume.AcquireLockAsync(state => RefuseOrDisplaceOthers(client, state)).ConfigureAwait(false);
         }
         catch (VolumeLockException e) when (IsFormerWriterFenced(client, e))
         {
-            // The client's cached data may be stale, so it is barred from writing again.
+            // The client wrote earlier and has lost the lock since. Its cache may be stale, so it may not write again.
             client.AdvanceRole(ClientRole.Displaced);
             throw;
         }
@@ -150,6 +152,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
         {
             _clients.Remove(client);
             _admitted.Remove(client);
+
+            // Either the stale processes need no change, or the client's process could not be identified.
             if (processStart is null)
             {
                 return;
@@ -208,9 +212,11 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
                 RequireNoRivalWriter(client);
             }
 
+            // This set holds the connected writers, so that they count as rivals for a strict lock and not as absent.
             _admitted.Add(client);
 
-            // Clients that wrote side by side before a restart may return in any order, and do not displace each other.
+            // A new writer displaces the absent ones. A client that reconnects after a restart already has the Writer
+            // role, and spares those that wrote alongside it, unless the volume allows only one writer.
             bool isFirstWrite = client.Role != ClientRole.Writer;
             if (isFirstWrite || allowsOnlyOneWriter)
             {
@@ -268,6 +274,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
             return DisplacedReason;
         }
 
+        // The lock's state shows whether another writer took over from this server, not whether this client was
+        // affected.
         ClientRole role = client.Role;
         bool mayHaveMissedAnotherWriter = IsStale(role, endpointId, state);
         if (!mayHaveMissedAnotherWriter)
@@ -281,8 +289,8 @@ internal sealed class WriterAdmissionPolicy(string endpointId, LocalWriterRegist
             return DisplacedReason;
         }
 
-        // Without a record, the client can have old data only from the server that ran here before this one. A client
-        // that started later never used that server.
+        // The Unknown role means that the client may have written through an earlier server that kept no record of it.
+        // That is impossible if its process started after this server.
         if (StartedAfterThisServer(client))
         {
             return null;

@@ -369,6 +369,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     /// <returns>The name of the caller, for the log.</returns>
     private string AuthorizeStop(ServerCallContext context)
     {
+        // Unlike Maps.Newest, NewestMap falls back to the stored map while the OSD still waits for the monitors.
         Credential peer = context.GetPeerCredential();
         string? refusal = daemon.AccessPolicy.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap);
         if (refusal is not null)
@@ -382,7 +383,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             return caller.ToString();
         }
 
-        // Other OSDs pass the capability check, because they may do anything else, so they are rejected separately.
+        // The caller needs full access to all objects, and no role can substitute for that. Other OSDs have such
+        // access, so they are rejected separately.
         string requester = AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
         if (caller.IsOsd)
         {

@@ -202,6 +202,7 @@ internal static class RunCommand
             await ExitImmediatelyAsync(reason, daemon, crashes, reportExitReason);
         }
 
+        // Only a normal shutdown gets here, because ExitImmediatelyAsync ends the process.
         await serving;
     }
 

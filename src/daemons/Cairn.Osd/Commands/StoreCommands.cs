@@ -116,6 +116,7 @@ internal static class StoreCommands
 
         return store;
 
+        // This inner layer converts cancellation and corrupt data to errors that runWithErrorHandling then reports.
         Task<int> RunAsync(Subcommand selected, ParseResult parsed, CancellationToken stopping) =>
             TranslateErrorsAsync(selected.Command, () => selected.Run(config(parsed), parsed, stopping));
     }
@@ -404,6 +405,8 @@ internal static class StoreCommands
             throw CreatePgNotFoundError(pg, directory);
         }
 
+        // This also removes the pool's incomplete PGs, which an interrupted split or import has left behind. Those of a
+        // split are recognized only by their parent, so they must not outlive it.
         bool wasRemoved = await StoreTool.RemovePgAsync(directory, pg, IsIncomplete, stopping);
         if (!wasRemoved)
         {

@@ -104,9 +104,9 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
     }
 
     /// <summary>
-    /// Makes one step of a key rotation, which ends when the key of the policy's epoch (its key generation) is the only
-    /// one on the disks and in the monitors. The step follows from their current state, so an interrupted rotation
-    /// resumes.
+    /// Makes one step of a disk key rotation, toward the policy's epoch (key generation). A rotation stores a new key
+    /// in the monitors, switches each disk's encryption header to it, and removes the old keys. The step follows from
+    /// the current state, so an interrupted rotation resumes.
     /// </summary>
     /// <returns>True if a change was made, or false if nothing is left to do for this policy.</returns>
     public async Task<bool> AdvanceRotationAsync(EncryptionPolicy policy, CancellationToken token)
@@ -117,8 +117,8 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
             return false; // The caller's map is outdated.
         }
 
-        // The goal is the newest stored key, even if the policy already asks for a later one. A rotation is finished
-        // before the next one starts, because a header has room for only 14 tokens.
+        // A rotation in progress is finished first, even if the policy already asks for a later key, because a header
+        // has room for only 14 tokens (sealed copies of keys). That is why the step that starts one comes last.
         Secret newestKey = keys.MaxBy(GetEpoch)!;
         bool hasChangedHeader = await AdvanceFirstUnfinishedHeaderAsync(keys, newestKey, policy, token);
         if (hasChangedHeader)
@@ -150,7 +150,10 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
         await store.ApplyAsync(new Command { SecretRemove = removal }, token);
     }
 
-    /// <summary>Makes one change to the first header that does not have only the wanted key yet.</summary>
+    /// <summary>
+    /// Makes one change to the first disk encryption header that does not have only the wanted key yet: adds the wanted
+    /// key, or removes another one.
+    /// </summary>
     /// <returns>False if no header needs a change.</returns>
     private async Task<bool> AdvanceFirstUnfinishedHeaderAsync(
         Secret[] keys,
@@ -159,8 +162,8 @@ internal sealed class DiskKeyManager(StoreIdentity owner, IReadOnlyList<LuksDevi
         CancellationToken token
     )
     {
-        // If no key unlocks a device, the rotation must fail before it stores a new key. The monitors would otherwise
-        // take an OSD that cannot be unlocked for a healthy one.
+        // FindKeyAsync throws if no key unlocks a device, which stops the rotation before it stores a new key. A new
+        // key would make the monitors take an OSD that cannot be unlocked for a healthy one.
         Secret[] workingKeys = await Task.WhenAll(devices.Select(device => FindKeyAsync(device, keys, token)));
 
         foreach ((LuksDevice device, Secret workingKey) in devices.Zip(workingKeys))

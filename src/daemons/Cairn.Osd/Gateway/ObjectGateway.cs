@@ -88,6 +88,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
             throw new RpcException(new Status(StatusCode.InvalidArgument, "the cursor or the slice is invalid"));
         }
 
+        // The operation needs a client ID, but a list request does not carry one, so a random ID is used.
         PgId pg = position.GetPg(GetPool(daemon.Maps.Newest, request.Pool));
         OsdOpRequest op = new()
         {
@@ -98,6 +99,8 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         };
 
         OperateReply reply = await Operate(new OperateRequest { Op = op }, context);
+
+        // Without a result for its one step, the operation was redirected to another OSD or has failed.
         if (reply.Reply is null || reply.Reply.Results.Count != 1)
         {
             return CreateReplyWithoutPage(reply);
@@ -200,7 +203,8 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         ObjectId? after = position.GetCursor(request.Pool);
         if (after is not null)
         {
-            // A cursor without a name stands for the position before a hash, and only then is the hash sent.
+            // Objects are listed in the order of their hashes. A cursor without a name means "just before this hash",
+            // so it must send the hash. Otherwise the name identifies the position.
             step.After = new ObjectName
             {
                 Namespace = after.Namespace,
@@ -211,6 +215,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
 
         if (request.HasNamespace)
         {
+            // In a list step, Name holds the namespace to which the listing is restricted.
             step.Name = request.Namespace;
         }
 
@@ -268,6 +273,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
         OsdOp op = DecodeOrDisposePayload(request.Op, payload);
         payload.ReserveForReply(ReplySizeEstimator.Estimate(op.Steps));
 
+        // The shard (the worker that runs this PG) takes ownership of the payload, and answers through the sink.
         GrpcReplySink replySink = CreateReplySink(context);
         Shard shard = daemon.Shards.GetShard(pg);
         var clientRequest = new ClientRequest(op, replySink, payload, daemon.Clock.MonotonicUs);
@@ -287,8 +293,8 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
 
         if (result.Reply is not null)
         {
-            // The client has no map, so every reply carries the snapshot epoch. This OSD may know a newer one by now,
-            // which is harmless.
+            // The client does not have a cluster map, so each reply reports the epoch in which the newest snapshot
+            // was created. It is harmless if that epoch is newer than the operation.
             result.Reply.SnapshotEpoch = daemon.Maps.Newest.LastSnapshotEpoch.Value;
         }
 

@@ -54,6 +54,7 @@ internal sealed class MapDistributor(
     {
         lock (_lock)
         {
+            // The null ancestor means that only the two maps' own digests are checked for a divergent history.
             OsdMap current = mapCache.Newest;
             if (map.Epoch <= current.Epoch || !MapLineage.IsDescendant(current, map, ancestor: null))
             {
@@ -69,7 +70,8 @@ internal sealed class MapDistributor(
 
             mapStore.Save(map);
 
-            // The cache may evict old maps only if no shard is still working through them.
+            // areDelivered says whether every shard has processed all earlier maps, which the cache may only then
+            // evict.
             mapCache.Add(map, areDelivered: shards.Progress.HaveAllShardsReached(current.Epoch));
 
             // The OSD's other components receive the map before the PGs do.

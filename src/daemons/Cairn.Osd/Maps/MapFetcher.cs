@@ -78,6 +78,8 @@ internal sealed class MapFetcher(MonitorSession monitors)
         CancellationToken stopping
     )
     {
+        // The request identifies this OSD's newest map to the monitors. ToWire is an extension method that accepts
+        // null.
         request.Newest = local.ToWire();
         MapUpdate update = await monitors.CallAsync(
             (client, options) => client.GetMapsAsync(request, options),

@@ -41,6 +41,8 @@ internal sealed class PeerLink(OsdId whoami, OsdId peer, HostPort address, DataC
     {
         lock (_lock)
         {
+            // If the cluster has changed its connection mode, this moves _connection to _retired, so a new one is
+            // opened.
             RetireIfOutdated();
             if (_connection is { IsClosed: false } connection)
             {

@@ -57,6 +57,7 @@ internal sealed class CommitDelayPolicy
     /// </summary>
     public bool ShouldDelay()
     {
+        // The counters cover one iteration, which is eligible if it had several small client writes and nothing else.
         bool hasTransactions = _transactionCount > 0;
         bool isEligible = HasOnlySeveralSmallWrites();
         _transactionCount = 0;
@@ -75,6 +76,7 @@ internal sealed class CommitDelayPolicy
             return false;
         }
 
+        // Each useless delay halves how often an eligible iteration is delayed, down to once in MaxInterval.
         return TryBeginDelay();
     }
 

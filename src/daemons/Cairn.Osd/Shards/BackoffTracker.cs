@@ -28,8 +28,9 @@ internal sealed class BackoffTracker
     private uint _newest;
 
     /// <summary>
-    /// Rejects a request that the client sent before it received a backoff. If the client had received it, the request
-    /// is a retry and the backoff is cleared.
+    /// Checks a request against its client's backoffs, which are notices to hold requests and resend them later. If the
+    /// request was sent before the client received a backoff for its PG or object, it gets a new one. Otherwise it
+    /// clears that backoff.
     /// </summary>
     /// <returns>The backoff that rejects the request, or null if the request is admitted.</returns>
     public BackoffNotice? CheckRequest(OsdOp op)

@@ -133,7 +133,7 @@ internal sealed class DiskScheduler(
 
         long nowUs = services.Clock.MonotonicUs;
 
-        // Recovery gets less of its limit while it slows down clients.
+        // While recovery slows down clients, its rate limit is scaled down.
         if (_scheduler.GetCount(WorkClass.Recovery) > 0)
         {
             _scheduler.SetLimitFactor(WorkClass.Recovery, _recoveryThrottle.GetShare(nowUs));

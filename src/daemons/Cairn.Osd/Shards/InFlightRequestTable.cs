@@ -78,6 +78,7 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
             return true;
         }
 
+        // Older reservations expire after a timeout, so that a stuck request cannot block this one indefinitely.
         EndTimedOutReservationsBefore(request);
 
         // The oldest reservation may exceed the limit, so that one request can always finish.

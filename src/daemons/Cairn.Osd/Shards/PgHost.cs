@@ -29,6 +29,7 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     /// <returns>The backoff, or null if the request is admitted.</returns>
     public BackoffNotice? MaybeIssueBackoff(ClientRequest request, ReceiveBudget budget)
     {
+        // A request must not overtake those of its client that were rejected earlier, so it gets a backoff too.
         OsdOp op = request.Op;
         BackoffNotice? earlierBackoff = CheckEarlierBackoffs(request);
         if (earlierBackoff is not null)
@@ -36,6 +37,7 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
             return earlierBackoff;
         }
 
+        // A client that supports backoff always sends a nonzero backoff number, even before its first backoff.
         bool supportsBackoff = op.Backoff != 0;
         if (!supportsBackoff || !budget.IsHalfUsed)
         {
@@ -47,6 +49,7 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
             return GetBackoffTracker(request).Issue(op, isPerObject: false);
         }
 
+        // Group is the PG. An object is unfound if no known OSD has its newest version, so only its requests block.
         if (Group.IsUnfound(op.Object))
         {
             return GetBackoffTracker(request).Issue(op, isPerObject: true);

@@ -70,7 +70,9 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     /// </summary>
     /// <param name="services">The services shared by all shards of the OSD.</param>
     /// <param name="number">The index of this shard.</param>
-    /// <param name="loop">The shard's home loop. It runs the work that the posting loop does not run inline.</param>
+    /// <param name="loop">
+    /// The event loop that runs the shard when the thread that posts work cannot run it itself.
+    /// </param>
     /// <param name="onFatalError">Called with unexpected exceptions, after which the daemon must stop.</param>
     public Shard(ShardServices services, int number, EventLoop loop, Action<Exception> onFatalError)
     {

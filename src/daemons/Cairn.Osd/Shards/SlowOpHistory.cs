@@ -31,6 +31,7 @@ internal sealed class SlowOpHistory
             return;
         }
 
+        // nowUs and the request's times are monotonic microseconds. The record uses milliseconds and the wall clock.
         Op op = request.Describe(status.ToString(), nowUs / 1000);
         op.ArrivedUnixMs = clock.Now.UnixMs - (long)op.AgeMs;
         op.QueuedMs = (ulong)Math.Max(0, request.StartedUs - request.ArrivedUs) / 1000;

@@ -125,12 +125,13 @@ internal static class AttributeApi
     /// <summary>Serves GetObjectAttributes, which returns the attributes that x-amz-object-attributes lists.</summary>
     public static async Task GetAttributesAsync(S3Call call)
     {
-        // The caller needs the right to read the object. The operation's own action only must not be denied.
+        // GetAsync requires permission to read the object. The GetObjectAttributes action needs no permission of its
+        // own, but a policy can still deny it.
         ObjectRecord version = await GetAsync(call, "GetObject", AccessControlList.Read);
         string action = call.VersionId is null ? "GetObjectAttributes" : "GetObjectVersionAttributes";
         S3Authorizer.RequireNotDenied(call, action);
 
-        // The key is not used here, but the caller must have the right one.
+        // This call only verifies that the caller has the right encryption key, if the object needs one.
         await ObjectEncryption.GetKeyAsync(call, version.Encryption);
         Preconditions.Parse(call.Request).CheckExisting(version);
 

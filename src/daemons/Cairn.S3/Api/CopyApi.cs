@@ -13,7 +13,7 @@ internal static class CopyApi
         CopySource.Name sourceName = CopySource.Identify(call);
         CopySource source = await CopySource.OpenAsync(call, sourceName);
 
-        // What the copy inherits must be known before the write is authorized, because policies can depend on it.
+        // Policies can test the inherited tags and metadata, so they get them before the write is authorized.
         if (inheritsTags)
         {
             call.Request.Headers.Remove("x-amz-tagging");
@@ -25,6 +25,8 @@ internal static class CopyApi
             SupplyMetadataToPolicies(call, source.Version);
         }
 
+        // This authorizes the write. The result takes its tags from NewTags, and its metadata from the request's
+        // headers.
         ObjectRecord attributes = await ObjectAttributes.FromRequestAsync(call);
         string? checksumAlgorithm = S3Checksum.ParseAlgorithm(call.Request["x-amz-checksum-algorithm"]);
 
@@ -47,6 +49,7 @@ internal static class CopyApi
     /// <summary>Serves UploadPartCopy, which stores a range of an existing object as a part of an upload.</summary>
     public static async Task CopyPartAsync(S3Call call)
     {
+        // Policies can test the source's name, so it is identified before OpenPartAsync authorizes the write.
         CopySource.Name sourceName = CopySource.Identify(call);
         MultipartApi.PartTarget target = await MultipartApi.OpenPartAsync(call);
         CopySource source = await CopySource.OpenAsync(call, sourceName);
@@ -70,6 +73,7 @@ internal static class CopyApi
         );
         await call.Response.WriteAsync(result);
 
+        // CopyAsync calls this with the source's data. getDigests can be called once all of that data has been read.
         Task<PartRecord> StoreAsync(Payload payload, Func<(string ETag, ChecksumRecord Checksum)> getDigests) =>
             call.Bucket.Uploads.PutPartAsync(call.Key, template.Id, target.Number, payload, getDigests, call.Token);
     }

@@ -43,6 +43,8 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
     {
         (string bucketName, string key, string? versionId) = name;
         (Bucket bucket, BucketConfig config) = await call.OpenAsync(bucketName, "x-amz-source-expected-bucket-owner");
+
+        // If nothing is found, AuthorizeObject throws an error that reveals only what the caller may know.
         ObjectRecord? found = await bucket.FindAsync(key, versionId, call.Token);
         ObjectRecord version = S3Authorizer.AuthorizeObject(
             call,
@@ -54,13 +56,13 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
             permission: AccessControlList.Read
         );
 
-        // If the copy inherits tags, the caller must be allowed to read those too.
+        // If the copy inherits tags, the caller must be allowed to read those too. No ACL permission grants that.
         if (CopiesTags(call.Request) && version.Tags.Count > 0)
         {
             S3Authorizer.AuthorizeObject(call, config, key, versionId, version, "GetObjectTagging", permission: null);
         }
 
-        // If data turns out to be missing during the copy, the call checks whether this version has been deleted.
+        // The version is recorded so that missing data can later be recognized as a concurrent deletion.
         call.Source = new S3Call.SourceVersion(bucket, key, version.Id);
 
         Preconditions.Parse(call.Request, prefix: "x-amz-copy-source-").CheckExisting(version);
@@ -102,6 +104,8 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
         // A copy that would exceed a quota is refused before any data is read.
         await call.Bucket.LimitLengthAsync(call.Key, minLength: length, maxLength: length, call.Token);
 
+        // The members bucket and cipherKey belong to the source, whereas call.Bucket and targetKey belong to the
+        // target.
         using S3Checksum md5 = new("MD5");
         using S3Checksum checksum = new(algorithm ?? S3Checksum.Default);
         IReadOnlyList<Blob> blobs = await bucket.GetBlobsAsync(version.Content, call.Token);
@@ -109,7 +113,8 @@ internal sealed class CopySource(S3Call call, Bucket bucket, string key, ObjectR
             .ReadAsync(blobs, offset, length, cipherKey, call.Token)
             .GetAsyncEnumerator();
 
-        // The bucket may ask for the digests several times, but a hash can be finished only once.
+        // The stream feeds the hashes as it is read. The target may then ask for the digests several times, but a hash
+        // can be finished only once.
         Lazy<(string ETag, ChecksumRecord Checksum)> digests = new(() =>
             FinishDigests(md5, checksum, encryption, targetKey)
         );

@@ -21,11 +21,12 @@ internal static class FormApi
     /// </summary>
     public static async Task PostAsync(S3Call call)
     {
-        // A signature of the headers would not cover the fields.
+        // The request must be anonymous so far, because a signature in its headers would not cover the fields.
         Require(call.User is null, InvalidArgument, "A form must be signed with its policy.");
         (Dictionary<string, string> fields, FileMultipartSection file) = await ReadFieldsAsync(call);
         ResolveTarget(call.Request, fields, file);
 
+        // The form contains a policy that restricts its fields. The policy's signature identifies call.User.
         await call.Authenticator.AuthenticateAsync(PostPolicy.GetSignature(fields));
         (long minLength, long maxLength) = CheckPolicyAndGetLengthLimits(call, fields);
 

@@ -45,6 +45,7 @@ internal static class MultipartApi
         long maxLength = await ObjectApi.GetMaxLengthAsync(call, body);
         Payload payload = new(body, maxLength, target.CipherKey);
 
+        // The connection of a client that waits for "100 Continue" is reused only if it was asked for its body.
         call.Body.MarkRead();
         PartRecord part = await call.Bucket.Uploads.PutPartAsync(
             call.Key,
@@ -163,6 +164,7 @@ internal static class MultipartApi
 
         ObjectRecord created = await CompleteOrFindResultAsync(call, listed);
 
+        // These two calls set response headers, whereas the Describe calls inside the result return XML.
         ObjectAttributes.DescribeVersion(call, created);
         ObjectEncryption.Describe(call, created.Encryption);
         XElement result = Element(
@@ -233,8 +235,8 @@ internal static class MultipartApi
         string? algorithm = S3Checksum.ParseAlgorithm(request["x-amz-checksum-algorithm"]);
         string? type = request["x-amz-checksum-type"];
 
-        // A composite checksum is a hash of the parts' checksums, which the default algorithm does not support. Only
-        // CRCs can be combined into a checksum of the full object.
+        // The type COMPOSITE is a hash of the parts' checksums, which the default algorithm (CRC64NVME) does not
+        // support. FULL_OBJECT is a checksum of all the data, which only CRCs can derive from those of the parts.
         bool canBeComposite = algorithm is not null && algorithm != S3Checksum.Default;
         bool canBeFullObject = algorithm is not null && S3Checksum.IsCrc(algorithm);
         bool isValidType = type switch
@@ -427,7 +429,7 @@ internal static class MultipartApi
             string mismatch = $"The object does not match its {algorithm}.";
             Require(checksum is not null && checksum.Algorithm == algorithm, BadDigest, mismatch);
 
-            // A composite checksum is accepted with or without the number of parts.
+            // FormatChecksum appends "-N", the number of parts, to a composite checksum. The client may omit that.
             bool isSameValue = value == ObjectAttributes.FormatChecksum(result) || value == checksum.Value.ToBase64();
             Require(isSameValue, BadDigest, mismatch);
         }

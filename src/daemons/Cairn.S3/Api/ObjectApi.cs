@@ -24,7 +24,7 @@ internal static class ObjectApi
         S3Request request = call.Request;
         ObjectRecord version = await call.GetObjectAsync("GetObject", AccessControlList.Read);
 
-        // If data turns out to be missing, the call checks whether this version has been deleted meanwhile.
+        // The version is recorded so that missing data can later be recognized as a concurrent deletion.
         call.Source = new S3Call.SourceVersion(call.Bucket, call.Key, version.Id);
 
         Require(
@@ -70,6 +70,8 @@ internal static class ObjectApi
         Preconditions conditions = Preconditions.Parse(call.Request);
         byte[]? cipherKey = await ObjectEncryption.GetKeyAsync(call, attributes.Encryption);
 
+        // The connection of a client that waits for "100 Continue" is reused only if it was asked for its body. The
+        // bucket calls CompleteAttributes once it has read the body, because the digests are known only then.
         call.Body.MarkRead();
         Payload payload = new(body, maxLength, cipherKey);
         ObjectRecord created = await call.Bucket.PutAsync(
@@ -110,6 +112,7 @@ internal static class ObjectApi
             return length.Value;
         }
 
+        // This throws unless the quotas leave room for minLength, so with equal bounds it returns the length unchanged.
         return await call.Bucket.LimitLengthAsync(
             call.Key,
             minLength: length.Value,
@@ -134,7 +137,8 @@ internal static class ObjectApi
     /// <summary>Serves DeleteObjects. Each entry of the request succeeds or fails on its own.</summary>
     public static async Task DeleteManyAsync(S3Call call)
     {
-        // Only a policy can decide key by key. Otherwise the request is refused before the document takes memory.
+        // Only a bucket policy can grant access key by key. Without one, a caller that may not write to the bucket is
+        // refused before the document takes memory.
         if (call.Config.Policy is null)
         {
             S3Authorizer.Authorize(call, "DeleteObject", AccessControlList.Write);

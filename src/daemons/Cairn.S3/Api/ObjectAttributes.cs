@@ -47,6 +47,7 @@ internal static class ObjectAttributes
             $"The only storage class is {StorageClass}."
         );
 
+        // An ACL (access control list) is optional. Without one, the object is private to its owner.
         string owner = ChooseOwner(call);
         List<Pair>? requestedAcl = AccessControlList.FromHeaders(request, owner, call.Config.Record.Owner);
         if (requestedAcl is not null)
@@ -54,6 +55,8 @@ internal static class ObjectAttributes
             RequireAclSupported(call);
         }
 
+        // A caller that may write the object may also set its ACL and tags, unless a policy denies that. A public ACL
+        // is authorized separately.
         S3Authorizer.AuthorizeAclAndTags(call, requestedAcl);
 
         ObjectRecord result = new() { Owner = owner };

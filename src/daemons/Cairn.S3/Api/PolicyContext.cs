@@ -52,7 +52,8 @@ internal sealed class PolicyContext(S3Call call)
         bool readsCopySource = IsCopy && action is ("GetObject" or "GetObjectVersion");
         if (readsCopySource)
         {
-            // A copy reads with the SSE-C headers for its source. The ordinary ones describe its target.
+            // Keys supplied by the customer (SSE-C) come in two sets of headers, for the source and for the target.
+            // When the source is read, a condition on the ordinary headers is redirected to those of the source.
             name = name.Replace(
                 ObjectEncryption.CustomerPrefix,
                 ObjectEncryption.SourcePrefix,
@@ -75,6 +76,7 @@ internal sealed class PolicyContext(S3Call call)
         };
         return value is null ? [] : [value];
 
+        // The two tag keys are supported only with a slash and a tag name, so the second part exists.
         bool IsNamedInKey(Pair tag) => tag.Name == parts[1];
     }
 

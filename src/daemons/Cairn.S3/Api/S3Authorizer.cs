@@ -130,6 +130,8 @@ internal static class S3Authorizer
         PolicyRequest asked = call.PolicyContext.CreateRequest(config, action, key, version, versionId);
         if (version is null || version.IsDeleteMarker)
         {
+            // The first call throws if the caller may not learn that the object is missing, and the second sets
+            // headers. Here the version is either null or a delete marker, which stands for a deleted object.
             AuthorizeReportOfAbsence(call, config, key, asked);
             DescribeMissingObject(call, config, key, deleteMarker: version);
             throw CreateMissingObject(versionId, deleteMarker: version);

@@ -38,6 +38,8 @@ internal sealed class S3RequestBody(S3Call call)
         using VerifiedBody body = Open(algorithm: null, hasChecksum);
         using MemoryStream document = new();
         byte[] buffer = new byte[ReadBufferBytes];
+
+        // The connection of a client that waits for "100 Continue" is reused only if it was asked for its body.
         MarkRead();
 
         // Only a few requests may hold a large document at once, so a slow client must not take hours to send one.
@@ -52,6 +54,7 @@ internal sealed class S3RequestBody(S3Call call)
                     break;
                 }
 
+                // This enforces maxBytes, and waits for a memory reservation once the document is large.
                 await AccountForDocumentBytesAsync(length, maxBytes);
                 document.Write(buffer, 0, length);
             }
@@ -61,6 +64,7 @@ internal sealed class S3RequestBody(S3Call call)
             throw new S3Exception(RequestTimeout, "The document was not received in time.");
         }
 
+        // The caller's rights may have been revoked while the body was being received.
         await S3Authorizer.RevalidateAsync(call, document.Length);
         return document.ToArray();
     }

@@ -36,6 +36,7 @@ internal sealed class LifecycleRule
     {
         RequireSupportedChildren(xml);
 
+        // FindText, FindNumber and IsTrue are extension methods that accept null, for an element that is missing.
         XElement? filter = FindFilter(xml);
         XElement? expiration = xml.Find("Expiration")?.Allow("Days", "Date", "ExpiredObjectDeleteMarker");
         XElement? noncurrent = xml.Find("NoncurrentVersionExpiration");
@@ -101,7 +102,10 @@ internal sealed class LifecycleRule
     public long? GetAbortTime(string key, long initiatedMs, long dayMs) =>
         key.HasPrefix(Prefix) ? AddDays(initiatedMs, _abortUploadDays, dayMs) : null;
 
-    /// <summary>Whether this rule expires a version by now.</summary>
+    /// <summary>
+    /// Whether this rule expires a version by now. The version may be a delete marker, which hides the older
+    /// (noncurrent) versions of its key. <c>dayMs</c> is the configured length of a day.
+    /// </summary>
     /// <param name="newerNoncurrentCount">The number of noncurrent versions that are newer than this one.</param>
     public bool IsDue(string key, VersionState state, int newerNoncurrentCount, long nowMs, long dayMs)
     {
@@ -126,6 +130,7 @@ internal sealed class LifecycleRule
             }
         }
 
+        // A current object expires by age or date, and so does a lone marker that was not handled above.
         long? expiryMs = GetExpiry(key, version, dayMs);
         return expiryMs is not null && expiryMs <= nowMs;
     }

@@ -39,10 +39,12 @@ internal sealed class PolicyCondition
         string comparison = _ifExists ? operatorName[..^"IfExists".Length] : operatorName;
         _operator = comparison.Replace("Not", "", StringComparison.Ordinal);
 
-        // A key that is never set would silently disable a Deny.
+        // _actions lists the S3 actions whose requests have this key. An unknown key is refused, because it would never
+        // have a value, and a Deny statement that depends on it could silently fail to apply.
         _actions = ConditionKeys.FindActions(key)
             ?? throw new S3Exception(MalformedPolicy, $"The condition key {key} is not supported.");
 
+        // IsValidValue also validates the operator, because no value is valid for an unknown one.
         bool isKnownQuantifier = _quantifier is "" or "ForAnyValue" or "ForAllValues";
         Require(
             isKnownQuantifier && values.Length > 0 && values.All(IsValidValue),
@@ -211,7 +213,8 @@ internal sealed class PolicyCondition
     }
 
     /// <summary>
-    /// Whether a value from the request matches one from the policy, regardless of the operator's negation.
+    /// Whether a value from the request matches one from the policy. The constructor has removed "Not" from the
+    /// operator, so the caller applies any negation.
     /// </summary>
     /// <returns>Null if the operator or the expected value is invalid.</returns>
     private bool? Compare(string actual, string expected, string? user)
@@ -227,6 +230,8 @@ internal sealed class PolicyCondition
             return CompareOrdered(_operator["Date".Length..], ParseDate(actual), ParseDate(expected));
         }
 
+        // Expand replaces variables such as ${aws:username} with the user. For the Null operator, the actual value is
+        // "true" or "false", which says whether the key is absent.
         return _operator switch
         {
             "StringEquals" => actual == Expand(expected, user),

@@ -117,7 +117,8 @@ internal sealed class MasterKeys(Func<ServiceClient> connect, S3Catalog catalog)
     }
 
     /// <summary>
-    /// Stores a new key, and makes it current unless another gateway has replaced the missing one first.
+    /// Creates the master key for new objects, when there is none yet or the monitors have lost it. The catalog holds
+    /// only the current key's name, which is changed unless another gateway has changed it first.
     /// </summary>
     /// <param name="missingName">The name that the catalog has for the current key, which is not stored.</param>
     /// <param name="storedNames">The names of the secrets that are stored.</param>
@@ -129,7 +130,7 @@ internal sealed class MasterKeys(Func<ServiceClient> connect, S3Catalog catalog)
         CancellationToken token
     )
     {
-        // If an earlier attempt has already stored a key, that one is reused.
+        // An earlier call may have stored a key and then failed to update the catalog. That key is reused.
         if (_createdName is null || !storedNames.Contains(_createdName))
         {
             // Each gateway uses a name of its own, so none can overwrite a key that is in use.

@@ -132,8 +132,8 @@ internal static class S3CommandLine
         HttpServerSettings serverSettings = await LoadServerSettingsAsync(parsed, service, stopping);
         CairnClientOptions cluster = CreateClientOptions(service.Config);
 
-        // Calls to the monitors are rare, so each gets a new connection. It starts from the keys, CAs and monitors
-        // that the long-lived client below follows and records.
+        // Calls to the monitors are rare, so each gets a new connection. The long-lived client below keeps the recorded
+        // keys, CAs and monitor addresses up to date for those connections.
         ServiceClient Connect() => new(cluster);
 
         TimeSpan garbageDelay = parsed.GetValue(GarbageDelay);
@@ -141,6 +141,8 @@ internal static class S3CommandLine
         // This is the length of a day for lifecycle rules and for the timeout of pending work.
         TimeSpan day = parsed.GetValue(Day);
         S3Metrics metrics = new();
+
+        // Expiry cannot be undone, so it uses the time on which most monitors and this host agree.
         MajorityClock clock = new(time);
         TimeSpan maintenanceInterval = S3MaintenanceLoop.GetInterval(garbageDelay, day);
         ProblemReporter problems = new(Connect, maintenanceInterval, time, logger);
@@ -163,6 +165,8 @@ internal static class S3CommandLine
 
         string[] domains = parsed.GetValue(Domains) ?? [];
         bool logsAccess = !parsed.GetValue(Quiet);
+
+        // Master keys protect encrypted objects, whereas the keyring protects the secrets of access keys.
         using MasterKeys masterKeys = new(Connect, store.Catalog);
         using S3Gateway gateway = new(store, masterKeys, keyring, metrics, problems, domains, logsAccess, time, logger);
 

@@ -70,6 +70,7 @@ internal sealed class S3Gateway(
         S3Exception? failure = null;
         string operationName = "-";
 
+        // The OnStarting callback runs just before the headers are sent, and sees the value that call has by then.
         metrics.Start();
         http.Response.Headers["x-amz-request-id"] = requestId;
         http.Response.OnStarting(() => SetConnectionHeader(http, call));
@@ -94,6 +95,8 @@ internal sealed class S3Gateway(
             failure = Translate(e);
             ReportFailure(e, failure, requestId);
 
+            // A slow operation sends white space to keep the connection alive, and an error document can still follow
+            // that.
             await WriteErrorAsync(http, failure, requestId, HasSentOnlyWhiteSpace(call, operationName));
         }
         finally
@@ -188,6 +191,8 @@ internal sealed class S3Gateway(
         bool hasSentOnlyWhiteSpace
     )
     {
+        // A slow operation sends white space to keep the connection alive. The error can follow that under the status
+        // that was already sent, unless the response has announced a fixed length.
         bool canAppendDocument = hasSentOnlyWhiteSpace && http.Response.ContentLength is null;
         if (!http.Response.HasStarted)
         {

@@ -196,7 +196,8 @@ internal sealed class S3MaintenanceLoop(
         CancellationToken token
     )
     {
-        // The oldest version is expired first, so that a delete marker is alone by the time it is examined.
+        // Versions are listed newest first, but expired oldest first. A delete marker (which hides the older versions
+        // of a deleted key) can be removed only once those have been removed.
         long removedCount = 0;
         foreach (Candidate candidate in candidates.Reverse())
         {
@@ -224,8 +225,9 @@ internal sealed class S3MaintenanceLoop(
         CancellationToken token
     )
     {
-        // The listing does not show whether a delete marker is alone, so this first check assumes that it is. The
-        // bucket repeats the check on the actual state of the key.
+        // A current delete marker expires only if it is its key's only version, which the listing does not show. This
+        // first check assumes so, to skip what cannot be due. ExpireAsync calls IsDue again with the key's actual
+        // state.
         ListedItem item = candidate.Item;
         ObjectRecord version = GetRecord(item);
         if (!IsDue(new VersionState(version, item.IsLatest, IsOnly: true)))

@@ -33,10 +33,13 @@ internal sealed class PayloadVerifier : IDisposable
         _expectedSha256 = isChunked ? null : ParseExpectedSha256(contentSha256);
 
         Require(!hasSignedChunks || signer is not null, InvalidRequest, "Signed chunks need Signature Version 4.");
+
+        // A chunked body can end with a trailer, which is a checksum header that is sent after the data.
         string? trailer = ParseTrailerName(request, contentSha256);
         Length = isChunked ? ParseDecodedLength(request) : ParsePlainLength(request);
         _expectedMd5 = ParseContentMd5(request);
 
+        // Besides the SHA-256 and the MD5, S3 has a third checksum, which is stored with the object.
         ChecksumChoice checksum = ChooseChecksum(request, trailer, algorithm, hasChecksum);
         IsChecksumRequested = checksum.Algorithm is not null;
         _checksumAlgorithm = checksum.Algorithm ?? S3Checksum.Default;

@@ -43,6 +43,8 @@ internal static class PostPolicy
     {
         try
         {
+            // Invalid Base64 becomes empty input, which fails to parse. Like an invalid expiration, it thereby reaches
+            // the catch block, which reports every malformed policy with the same error.
             byte[] json = TryParseBase64(fields["policy"]) ?? [];
             using JsonDocument policy = JsonDocument.Parse(json);
 

@@ -175,7 +175,8 @@ internal sealed class S3Checksum(string algorithm) : IDisposable
     {
         ulong polynomial = GetReflectedPolynomial(algorithm);
 
-        // In the reflected representation, the highest bit is x^0, and each shift to the right multiplies by x.
+        // In the reflected representation, the highest bit is x^0, and each shift to the right multiplies by x. So
+        // "one" is the polynomial 1, which also shows Multiply the width of the CRC, and one >> 8 is x^8.
         ulong one = 1UL << (bits - 1);
 
         // This is exponentiation by squaring: the power is x^8 for one byte, then x^16 for two, and so on. Each bit

@@ -172,6 +172,7 @@ internal static class S3Xml
     /// <returns>An artificial element whose child is the root of the document.</returns>
     private static XElement ReadDocument(XmlReader reader)
     {
+        // The artificial element gives the root a parent. TakeText returns the collected text and clears the buffer.
         Stack<XElement> openElements = new([new XElement("document")]);
         StringBuilder textSinceLastTag = new();
         int elementCount = 0;
@@ -186,7 +187,8 @@ internal static class S3Xml
                 OpenChild(openElements, reader.LocalName);
             }
 
-            // A text can arrive as several nodes, for example around a comment. The value of a tag is empty.
+            // Text can arrive as several nodes, for example around a comment. Tags get here too, but their value is
+            // empty.
             bool isInsideRoot = openElements.Count > 1;
             bool isIgnored = reader.NodeType is XmlNodeType.Comment or XmlNodeType.ProcessingInstruction;
             if (isInsideRoot && !isIgnored)

@@ -38,7 +38,8 @@ internal sealed class SignatureV4 : RequestSignature
     private readonly Func<string, IEnumerable<string>> _getSignedTexts;
 
     /// <summary>
-    /// Creates a signature from the parts of its credential, which are the access key followed by the scope.
+    /// Creates a signature from the parts of its credential, ACCESS-KEY/DATE/REGION/s3/aws4_request. The parts after
+    /// the access key are called the scope.
     /// </summary>
     private SignatureV4(
         string[] credential,
@@ -55,6 +56,7 @@ internal sealed class SignatureV4 : RequestSignature
         _signature = signature;
         _getSignedTexts = getSignedTexts;
 
+        // The scope's date must be the date part of the request's time. Any region is accepted.
         string date = _time[.."yyyyMMdd".Length];
         Require(
             _scope is [var scopeDate, _, "s3", "aws4_request"] && scopeDate == date,
@@ -211,7 +213,8 @@ internal sealed class SignatureV4 : RequestSignature
         string query = GetCanonicalQuery(request);
         string headers = string.Concat(names.Select(name => GetCanonicalHeader(request, name)));
 
-        // Some clients sign the path as they have sent it, although it is not in the canonical form.
+        // Some clients sign the path as they have sent it instead of its canonical form, so there are up to two
+        // candidate texts. Verification gets them from the callback, and accepts a signature of either.
         string[] paths = [EscapePath(request.Path), request.RawPath];
         IEnumerable<string> canonicalRequests = paths
             .Distinct()

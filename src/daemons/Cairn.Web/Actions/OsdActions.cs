@@ -173,8 +173,10 @@ internal static class OsdActions
         return WithPreview(plan, preview);
     }
 
+    /// <summary>Plans the permanent removal of OSDs. Nothing changes until the plan's callback is run.</summary>
     private static async Task<ActionPlan> PlanRetirementAsync(PlanContext context)
     {
+        // This resolves the user's arguments (GetOsds) to OSDs. Their identity reveals if a name is reused later.
         SelectedOsds osds = await SelectOsdsAsync(context);
         ActionPlan plan = new(
             job => ReportStartAsync(context.Admin.Operations.RetireAsync(osds, job.Token)),
@@ -186,6 +188,7 @@ internal static class OsdActions
         };
         plan = plan.WithConfirmation(string.Join(' ', GetOsds(context)));
 
+        // This only previews the effects of starting the operation.
         ChangePreview preview = await context.Admin.Previews.StartAsync(
             OperationType.Retire,
             osds,

@@ -342,7 +342,8 @@ internal sealed class ApiHandler(
     {
         await Task.WhenAny(job.Result, Task.Delay(wait, time));
 
-        // The job can end at any moment, so its state is read only once. A result must not bypass the checks below.
+        // The state is read only once. Otherwise a job that ends just after the check below could have its result sent
+        // unchecked. For a finished job, info includes the result.
         JobInfo info = job.Describe();
         if (!info.IsRunning)
         {

@@ -63,6 +63,7 @@ internal sealed class UserAccount(CairnAdmin admin, TimeProvider time) : IAsyncD
 
             MakeRoomForJob();
 
+            // The job uses IsAdmitted to check that the user still has the rights with which the session began.
             Job started = new(command, time.GetUtcNow(), session.IsAdmitted, RunAsUserAsync);
             _jobs.Add(started);
             return started;

@@ -152,8 +152,8 @@ internal sealed class QueryCache(TimeProvider time)
     }
 
     /// <summary>
-    /// Returns the last answer, with the reason why it is stale if it is. Without any answer, it throws the reason
-    /// instead. The caller holds the lock.
+    /// Returns the cached answer and, if it is stale, the reason: a cluster outage, or else the last query's error, or
+    /// else its age. If nothing is cached, the reason is thrown instead. The caller holds the lock.
     /// </summary>
     private CachedResult GetResult(Entry entry, string? outage)
     {
@@ -162,7 +162,8 @@ internal sealed class QueryCache(TimeProvider time)
         {
             string? problem = outage ?? entry.Error?.Message;
 
-            // A query is sent at most once in each time slot, so an answer is overdue after a few slots.
+            // Unless it is invalidated, an answer is refreshed at most once per time slot, so it is overdue only after
+            // several slots.
             bool isOverdue = age.TotalSeconds > MaxFreshSlots * entry.SlotSeconds;
             if (problem is null && isOverdue)
             {

@@ -208,8 +208,8 @@ public sealed class ClusterCa : IDisposable
     public void Dispose() => Certificate.Dispose();
 
     /// <summary>
-    /// Issues an entity's certificate. It is backdated to allow for clock skew, and further if that is needed to be
-    /// valid at <paramref name="latestStart"/>. It expires after its lifetime or with the CA, whichever is earlier.
+    /// Issues an entity's certificate, which is backdated to allow for clock skew. It expires after its lifetime or
+    /// with the CA's own certificate (<c>Certificate</c>), whichever is earlier.
     /// </summary>
     private X509Certificate2 Sign(
         X500DistinguishedName subject,
@@ -231,6 +231,8 @@ public sealed class ClusterCa : IDisposable
             );
         }
 
+        // A renewal passes latestStart to backdate further, so that it stays valid if a clock that is ahead is
+        // corrected.
         DateTimeOffset start = now - ClockSkew;
         if (latestStart is not null && latestStart.Value < start)
         {

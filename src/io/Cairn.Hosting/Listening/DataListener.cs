@@ -385,8 +385,9 @@ public sealed class DataListener : IAsyncDisposable
     {
         using TimeoutSource timeout = new(_options.ConnectTimeout, _options.Time, _stopping.Token);
 
-        // When connections run out, the tracker closes the oldest handshake. Its callback runs under the tracker's
-        // lock, so it only makes the timeout expire, and the timer thread does the cancellation.
+        // When connections run out, the tracker closes the oldest handshake by calling this callback under its lock.
+        // Canceling there would run other code under that lock, so the callback makes the timeout expire at once
+        // instead.
         using IDisposable registration = _handshakeTracker.Begin(close: () => timeout.Restart(TimeSpan.Zero));
 
         ConfigureSocket(socket);

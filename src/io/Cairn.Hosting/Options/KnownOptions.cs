@@ -164,7 +164,7 @@ public static partial class KnownOptions
             return null;
         }
 
-        // A section is named TYPE or TYPE.ID, where the type is written as in the name of an entity, such as "osd".
+        // A section is named TYPE or TYPE.ID. The EntityName is created only to get the type's spelling, such as "osd".
         string readerType = new EntityName(option.UsedBy.Value, "").TypeName;
         string sectionType = section.Split('.')[0];
         if (sectionType == readerType)
@@ -172,6 +172,7 @@ public static partial class KnownOptions
             return null;
         }
 
+        // A client's option has no effect in the central configuration, even in its global section.
         if (option.UsedBy == EntityType.Client)
         {
             return "set it in the [client] section of the configuration file on the client's host";

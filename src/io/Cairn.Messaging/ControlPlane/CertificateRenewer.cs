@@ -37,7 +37,8 @@ public sealed class CertificateRenewer(EntityIdentity identity, Func<Cancellatio
             bool wasFromCurrentCa = identity.IsIssuedByCurrentCa;
             await renew(cancellationToken).ConfigureAwait(false);
 
-            // A certificate cannot outlive its CA, so a renewal may achieve nothing. That is not logged.
+            // The renewal has updated the identity in place. It is logged only if it changed the expiry or replaced a
+            // certificate from an old CA. It may do neither, because a certificate cannot outlive its CA.
             bool hasChanged = identity.ExpiresUnixMs != previousExpiry || !wasFromCurrentCa;
             if (hasChanged)
             {

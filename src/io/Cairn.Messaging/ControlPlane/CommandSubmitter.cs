@@ -58,6 +58,7 @@ internal sealed class CommandSubmitter(TimeProvider time, Func<ByteString> creat
             long sentAtMs = time.GetMonotonicMs();
             CommandResult reply = await send(command).NoContext();
 
+            // OnReply asks for a retry only if the command had no stamp, so the second pass always returns.
             Command? retryWithStamp;
             lock (_lock)
             {

@@ -56,8 +56,8 @@ internal sealed class MapHistoryVerifier(MonitorCaller caller, TimeProvider time
     /// <exception cref="DivergentMapException">The monitors have lost maps.</exception>
     public async Task VerifyMonitorsAsync(Task<bool> firstUpdate, OsdMap map, bool isOsd, CancellationToken stopping)
     {
-        // Monitors that are behind the subscriber send no update, so a client could wait forever. An OSD needs no such
-        // check, because it reports its map to the monitors, and finds out that way.
+        // Monitors that are behind the subscriber send no update, so a client could wait forever. A storage daemon
+        // (OSD) skips this check, because it reports its map to the monitors and learns of a loss that way.
         if (!isOsd)
         {
             await ThrowIfSilentAndBehindAsync(firstUpdate, map, stopping).ConfigureAwait(false);
@@ -131,8 +131,9 @@ internal sealed class MapHistoryVerifier(MonitorCaller caller, TimeProvider time
     private static bool HasLostHistory(ProbeReply leader) => leader.HistoryLoss.Length > 0;
 
     /// <summary>
-    /// Waits for a stream's first update. If that is overdue, it asks the leader instead, and throws if the leader's
-    /// latest map is older than the subscriber's.
+    /// Detects monitors that have lost maps, which send no update because they have nothing newer than the subscriber.
+    /// If the first update is overdue, it asks their leader, and throws if the leader's map is older than the
+    /// subscriber's. Otherwise it returns, even if the update has not arrived.
     /// </summary>
     private async Task ThrowIfSilentAndBehindAsync(Task<bool> firstUpdate, OsdMap map, CancellationToken stopping)
     {

@@ -134,7 +134,8 @@ internal sealed class MapSubscription(
                 .ConfigureAwait(false);
         }
 
-        // A subscriber that has abandoned its map accepts only the history that the OSDs have confirmed.
+        // A subscriber that found its history lost has dropped its map. It starts over only from the history of
+        // ConfirmedMap, a map that the storage daemons (OSDs) have confirmed.
         bool hasUpdate = await firstUpdate.ConfigureAwait(false);
         if (hasUpdate && subscriber.Map is null && subscriber.ConfirmedMap is not null)
         {
@@ -177,6 +178,7 @@ internal sealed class MapSubscription(
             return true;
         }
 
+        // The monitors have rejected the subscriber. Only a new key or earlier access makes a retry worthwhile.
         bool mayGetAccess = hasNewKey || subscriber.WasAuthorized;
         if (!mayGetAccess)
         {

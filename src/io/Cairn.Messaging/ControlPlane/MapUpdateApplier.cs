@@ -68,6 +68,7 @@ public static class MapUpdateApplier
         OsdMap full = OsdMap.Decode(update.Full.Span);
         if (current is not null)
         {
+            // This throws unless the full map continues the same sequence of maps as ours.
             MapLineage.RequireDescendant(current, full, update.Ancestor.ToMapVersion());
         }
 

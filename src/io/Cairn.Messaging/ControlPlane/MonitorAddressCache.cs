@@ -102,10 +102,10 @@ public sealed class MonitorAddressCache(
     private string GetPath(string directory) => Path.Combine(directory, $"mon_addrs.{fsid}");
 
     /// <summary>
-    /// Reads the file in a directory. Its first line is the <c>mon_host</c> that it extends, and its second line lists
-    /// the remembered addresses.
+    /// Reads the monitor addresses that an earlier session saved. The file's first line is the <c>mon_host</c> setting
+    /// (the configured addresses) of that session, and its second line lists the saved addresses.
     /// </summary>
-    /// <returns>The addresses, or none if the file is missing or invalid, or extends another <c>mon_host</c>.</returns>
+    /// <returns>The addresses, or none if the file is missing or invalid, or is for another <c>mon_host</c>.</returns>
     private IReadOnlyList<HostPort> Read(string directory)
     {
         try
@@ -116,6 +116,7 @@ public sealed class MonitorAddressCache(
                 return [];
             }
 
+            // The header is the current mon_host. Addresses saved under another one may no longer be trusted.
             string[] lines = File.ReadAllLines(path);
             if (lines.Length != 2 || lines[0] != _header)
             {

@@ -99,6 +99,7 @@ internal sealed class MonitorCaller(
         using HedgedCalls<T> calls = new(startCall, callOptions, time);
         for (int attempt = 1; ; attempt++)
         {
+            // The current monitor is shared with other calls, and SwitchToNextMonitor advances it.
             Monitor askedLast = monitors.Current;
             calls.StartUnlessPending(askedLast);
 
@@ -149,9 +150,9 @@ internal sealed class MonitorCaller(
     }
 
     /// <summary>
-    /// Detects that this host missed the end of a CA rotation. It then still trusts the monitors, but they reject its
-    /// certificate during the TLS handshake, which looks as if they were down. Only a renewal, which needs no client
-    /// certificate, returns the reason.
+    /// Throws if this host missed the end of a CA rotation, in which the cluster replaces its certificate authority.
+    /// The monitors then reject its certificate in the TLS handshake, which looks as if they were down. A renewal needs
+    /// no client certificate, so it is used as a probe that returns the real reason.
     /// </summary>
     private async Task ThrowIfCertificateIsUntrustedAsync(CancellationToken cancellationToken)
     {
@@ -168,7 +169,7 @@ internal sealed class MonitorCaller(
             return;
         }
 
-        // If the monitors no longer trust the certificate, the renewal throws CertificateUntrusted to the caller.
+        // CertificateUntrusted is the error that this probe looks for, so the filter lets it reach the caller.
         try
         {
             await identityMaintainer.RenewCertificateAsync(cancellationToken).ConfigureAwait(false);

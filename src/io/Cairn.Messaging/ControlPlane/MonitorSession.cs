@@ -236,7 +236,7 @@ public sealed class MonitorSession : IMonitorSession
     /// </summary>
     public void SwitchMonitor() => _monitors.SwitchToNextMonitor(_monitors.Current);
 
-    /// <summary>Asks for the current monitors, and saves their addresses for later sessions.</summary>
+    /// <summary>Saves the current monitors' addresses for later sessions. It runs when this session closes.</summary>
     private async Task RememberMonitorsAsync()
     {
         if (_addressCache is null || !_addressCache.IsEnabled)
@@ -259,6 +259,7 @@ public sealed class MonitorSession : IMonitorSession
 
         try
         {
+            // The hedge delay serves only as a short timeout here.
             DateTime deadline = Time.GetDeadline(MonitorCaller.HedgeDelay);
             AsyncUnaryCall<ProbeReply> probe = monitor.Client.ProbeAsync(new ProbeRequest(), deadline: deadline);
             ProbeReply reply = await probe.ConfigureAwait(false);

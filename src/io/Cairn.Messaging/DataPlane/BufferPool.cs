@@ -119,10 +119,7 @@ internal sealed class BufferPool
 
     public void Return(byte[] array) => Return(array, array.Length);
 
-    /// <summary>
-    /// Returns an array, which is kept for reuse if the pool has room. As a debugging aid, its used part may be
-    /// overwritten. The rest is not, because touching it would commit memory that no budget covers.
-    /// </summary>
+    /// <summary>Returns an array to the pool, which keeps it for reuse if there is room.</summary>
     public void Return(byte[] array, int usedBytes)
     {
         // Small arrays were rented from the shared .NET pool.
@@ -132,6 +129,8 @@ internal sealed class BufferPool
             return;
         }
 
+        // As a debugging aid, this may overwrite the used part. Touching the rest would commit memory that no budget
+        // covers.
         BufferRelease.OnReleased(array.AsSpan(0, usedBytes));
 
         // The pool keeps arrays of fixed sizes (size classes) only. Each array has one extra page for alignment.
@@ -140,6 +139,7 @@ internal sealed class BufferPool
         bool isReusable = index < ClassCount && usableBytes == GetSizeClassBytes(index);
         if (!isReusable)
         {
+            // The array is left to the garbage collector, so it no longer counts toward the pool's total size.
             Untrack(array);
             MemoryAdvisor.Decommit(array); // The garbage collector may not run for a long time.
             return;

@@ -176,11 +176,13 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             return false;
         }
 
+        // Only one thread sends at a time. If none was sending, queuing an undeferred frame gave this one that role.
         if (becameSender)
         {
             StartSending();
         }
 
+        // The frame has been queued, so the result is true even if the connection is closed here.
         if (queuedBytes > _maxQueuedBytes)
         {
             Close(new IOException($"{Peer} is not reading from the connection: {queuedBytes} bytes are queued for it"));

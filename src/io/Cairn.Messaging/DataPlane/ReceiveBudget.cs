@@ -239,14 +239,15 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
             return true;
         }
 
-        // Any client may use the first half of the budget.
+        // Any client may add a request while at most half of the budget is used. Bytes that were announced but have not
+        // arrived (pending) count here only for this client.
         long usedBytes = _chargedBytes + share.PendingBytes;
         if (_count <= _maxCount / 2 && usedBytes <= _maxBytes / 2)
         {
             return true;
         }
 
-        // Beyond the first half, a client may hold at most twice the free amount.
+        // Beyond that, what this client has reserved, with the new request, may be at most twice the free amount.
         int freeCount = _maxCount - _count;
         long freeBytes = _maxBytes - usedBytes;
         return share.Count < 2 * freeCount && share.Bytes + bytes <= 2 * freeBytes;

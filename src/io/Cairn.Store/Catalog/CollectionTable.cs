@@ -136,13 +136,15 @@ internal sealed class CollectionTable(
                 Add(Collection.Decode(id, value));
                 break;
             case RecordKind.Collection:
+                // A usage record's key is its collection's key with a suffix.
                 Get(id).Usage = CollectionUsage.Decode(value);
                 break;
             case RecordKind.Meta:
+                // MetaKeys is a map that serves as a set, so the value has no meaning.
                 Get(id).MetaKeys.Set(fields.ReadText(), true);
                 break;
             default:
-                // The key of a log block has the block's own ID. The collection's ID is at the start of the value.
+                // This is a log block. Its key has the block's own ID, and its value starts with the collection's ID.
                 ulong collectionId = new ByteReader(value).ReadVarUInt();
                 LogTable.Load(Get(collectionId), id, value);
                 break;

@@ -13,6 +13,7 @@ internal static class DataRangeLister
     /// </summary>
     public static IReadOnlyList<StoredRange> List(StoreCatalog catalog, Onode onode, ulong offset, ulong length)
     {
+        // The lengths are compared first, because offset + length could overflow.
         ulong bytesAfterOffset = onode.GetBytesAfter(offset);
         ulong end = length < bytesAfterOffset ? offset + length : onode.Size;
         List<StoredRange> found = [];
@@ -21,6 +22,7 @@ internal static class DataRangeLister
             return found;
         }
 
+        // An object is divided into fixed-size chunks. The candidates are those in which it may have data.
         uint firstChunk = (uint)(offset / ExtentLayout.ChunkBytes);
         uint lastChunk = (uint)((end - 1) / ExtentLayout.ChunkBytes);
         foreach (uint chunkNumber in EnumerateCandidateChunks(onode, firstChunk, lastChunk))

@@ -88,7 +88,8 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
     }
 
     /// <summary>
-    /// Leaves an object without an omap. Whatever no other object needs is deleted in the background.
+    /// Detaches an object's key-value map (omap) from its metadata record (onode). Whatever no other object needs is
+    /// deleted in the background.
     /// </summary>
     public void Release(Onode onode)
     {
@@ -106,6 +107,7 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
         }
         else
         {
+            // Snapshot clones share the omap, and the generation says which version of it this object sees.
             RemoveUser(omap, sharing, onode.OmapGeneration);
         }
 
@@ -120,7 +122,7 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
     /// </summary>
     private void RemoveUser(ulong omap, OmapSharing sharing, ulong generation)
     {
-        // Only clones have their generation listed, so any other user is the head.
+        // Only clones have their generation listed. If Remove finds nothing, the user being removed is the head.
         bool wasClone = sharing.Generations.Remove(generation);
         bool headRemains = wasClone && sharing.HasHead;
         bool clonesRemain = sharing.Generations.Count > 0;
@@ -140,7 +142,7 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
             garbage.Add(GarbageKind.Omap, omap);
         }
 
-        // The history may have old values that only the removed clone needed.
+        // The history keeps overwritten values for the clones. Some may have been needed only by the removed one.
         if (wasClone)
         {
             garbage.Add(GarbageKind.OmapHistory, omap);

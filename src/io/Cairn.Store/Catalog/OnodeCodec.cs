@@ -45,7 +45,8 @@ internal static class OnodeCodec
             writer.WriteVarUInt(onode.OlderSnapshot);
             writer.WriteVarInt(onode.OwnedBytes);
 
-            // The head's snapshot ID is the highest number. Adding one wraps it to 0, which takes only one byte.
+            // The newer version is often the live object, whose ID is ulong.MaxValue. Adding one wraps that to 0, which
+            // takes only one byte.
             writer.WriteVarUInt(unchecked(onode.NewerSnapshot + 1));
         }
 
@@ -55,6 +56,7 @@ internal static class OnodeCodec
             writer.WriteVarUInt(onode.OmapGeneration);
         }
 
+        // The UID is the ID under which the object's data chunks are stored.
         writer.WriteVarUInt(onode.Uid);
         EncodeXattrs(onode, writer);
         EncodeExtraChunks(onode, writer);
@@ -98,7 +100,7 @@ internal static class OnodeCodec
         ulong newerSnapshot = 0;
         if ((flags & HasSnapshotFields) != 0)
         {
-            // The ID is stored with one added, so that the head's ID takes only one byte.
+            // The ID is stored plus one, so that the live object's ID, ulong.MaxValue, wraps to 0 and takes one byte.
             newerSnapshot = unchecked(reader.ReadVarUInt() - 1);
         }
 

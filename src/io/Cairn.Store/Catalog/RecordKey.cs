@@ -152,6 +152,7 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
     /// </summary>
     public static ObjectId ReadObjectId(ReadOnlySpan<byte> key, long pool)
     {
+        // The reader starts after the first byte, which is the record's kind.
         var reader = new RecordKeyReader(key);
         reader.ReadNumber(); // The keyspace is not part of the ID.
 
@@ -213,8 +214,8 @@ internal ref struct RecordKeyReader(ReadOnlySpan<byte> key)
     }
 
     /// <summary>
-    /// Reverses the encoding of <see cref="RecordKey.Text"/>, which adds one to each byte, and turns each of the two
-    /// highest byte values into the escape prefix followed by 1 or 2.
+    /// Reverses the encoding of <see cref="RecordKey.Text"/>, which adds one to each byte. The exceptions are 0xFE
+    /// (<c>Escaped</c>) and 0xFF, which are stored as 0xFF (<c>EscapePrefix</c>) followed by 1 and 2, respectively.
     /// </summary>
     /// <returns>The number of bytes written.</returns>
     private static int DecodeText(ReadOnlySpan<byte> encoded, Span<byte> decoded)

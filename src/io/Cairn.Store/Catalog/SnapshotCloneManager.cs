@@ -69,9 +69,10 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         head.OlderSnapshot = snapshot;
     }
 
-    /// <summary>Removes one clone, or a head together with all its clones.</summary>
+    /// <summary>Removes one snapshot clone, or a live object (the head) together with all its clones.</summary>
     public void Remove(Onode onode)
     {
+        // Only a clone has a newer version. Unlinking it passes the next older clone any data that it still needs.
         bool hasNewerVersion = onode.NewerSnapshot != NoNeighbor;
         if (hasNewerVersion)
         {
@@ -127,7 +128,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         Onode newestClone = GetAdjacentClone(head, head.OlderSnapshot);
         Chunk? chunk = catalog.FindChunk(head, number);
 
-        // The clone must record the head's holes explicitly, or it would see the data that is written into them.
+        // Wherever the newest clone has no extent, it sees the head's data. The gaps between the head's extents must
+        // therefore be recorded as holes in the clone if data is about to be written there.
         int preservedTo = from;
         foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
         {
@@ -166,7 +168,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
         Onode? owner = clone;
         while (owner is not null)
         {
-            // There was no data beyond the end of any clone along the chain, even if newer ones have data there.
+            // FillGaps moves the parts that this version owns from _gaps to _foundExtents. A gap beyond this version's
+            // end stays empty, because any newer data there was written after the snapshot.
             int end = (int)Math.Min(ExtentLayout.ChunkBytes, owner.GetBytesAfter(chunkStart));
             FillGaps(catalog.FindChunk(owner, number), end);
 
@@ -261,7 +264,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             TransferExtents(older, clone, chunkNumber);
         }
 
-        // The older clone has holes beyond the end of the removed one, where the newer neighbor may have data.
+        // Beyond the removed clone's end, the older one read zeros. It needs explicit holes there now, or it would see
+        // the data of its new neighbor.
         InheritHolesFrom(older, clone.Size);
 
         catalog.MarkDirty(older);
@@ -313,6 +317,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
                 return;
             }
 
+            // This is the first own extent that ends after the position. If it also covers the position, there is no
+            // gap.
             Extent nextOwnExtent = ownExtentsAhead[0];
             int gapEnd = Math.Min(end, nextOwnExtent.Offset);
             if (gapEnd > at)

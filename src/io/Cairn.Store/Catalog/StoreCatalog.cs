@@ -132,14 +132,15 @@ internal sealed class StoreCatalog
     {
         Invariant.Require(id.Pool == collection.Pg.Pool, $"{id} does not belong to the pool of pg {collection.Pg}");
 
+        // A keyspace is the prefix of the index keys for one range of object hashes.
         KeyspaceRange range = GetOrAssignKeyspace(collection, id);
         if (uid == 0)
         {
             uid = _ids.Allocate();
         }
 
-        // Listings must see the object at once, so it gets an empty record. They take its content from the cache until
-        // the onode has been written.
+        // Listings must see the object at once, so it gets an empty placeholder record. Until the real record is
+        // written, they take its content from the cache.
         var onode = new Onode(uid, range.Keyspace, collection, id) { IsInIndex = true };
         _index.Put(onode.GetKey(_records.Key), [], isNew: true);
         if (onode.HasNamespaceRecord)
@@ -483,11 +484,11 @@ internal sealed class StoreCatalog
         }
     }
 
-    /// <summary>Returns an onode from the cache, or else loads it from the index into the cache.</summary>
+    /// <summary>Returns an object's metadata record (onode) from the cache, or else loads it from the index.</summary>
     /// <returns>Null if the object does not exist, or if the index has yet to read its page.</returns>
     private Onode? FindOrLoad(ulong keyspace, Collection collection, ObjectId id)
     {
-        // A range of hashes that has no keyspace has no objects.
+        // A keyspace is the key prefix of a range of hashes. The value 0 means that it has none, and so no objects.
         if (keyspace == 0)
         {
             return null;
@@ -499,6 +500,7 @@ internal sealed class StoreCatalog
             return cached;
         }
 
+        // If a page is missing, the index notes that, and the IndexReader reads it and runs the query again.
         if (!_index.TryGet(_records.Key.Onode(keyspace, id), out ReadOnlySpan<byte> value))
         {
             return null;

@@ -80,7 +80,8 @@ internal sealed class UsageTable(IndexStore index, CatalogIdAllocator ids, Garba
         CollectionUsage usage = collection.Usage;
         if (!usage.HasCounted(id))
         {
-            // The background count will reach this object later, but must not use a size that it has already read.
+            // A background count adds up the objects in hash order, and has not finished this one. It may have read the
+            // old size already, so this makes it discard what it has read from this hash onward.
             usage.LowestUncountedChange = Math.Min(usage.LowestUncountedChange, id.SortHash);
             return;
         }
@@ -89,11 +90,12 @@ internal sealed class UsageTable(IndexStore index, CatalogIdAllocator ids, Garba
         collection.IsDirty = true;
         if (usage.Changes.Count > MaxChanges)
         {
-            // The changes in memory have reached their limit, so a batch of them is moved to the index.
+            // Too many changes are in memory. Some are added to their counts in the index, and dropped from memory.
             List<UsageEntry> fullCounts = ReadFullCounts(collection);
             WriteFullCounts(collection, fullCounts);
         }
 
+        // The collection is queued for background work if its count is incomplete or it has many changes in memory.
         EnqueueIfNeeded(collection);
     }
 

@@ -39,11 +39,11 @@ internal sealed class CommitBatch : IDisposable
     }
 
     /// <summary>
-    /// Notifies the submitters that their transactions are durable. Sinks are called on this thread. Waiters are
-    /// collected in groups, and every group but the last is queued to the thread pool.
+    /// Notifies the submitters that their transactions are durable. An ordinary sink (a callback) is called on this
+    /// thread. Sinks that are a <c>CommitWaiter</c> are grouped, and all groups but the last go to the thread pool.
     /// </summary>
-    /// <param name="onNotified">See <see cref="WaiterBatch.Rent"/>.</param>
-    /// <returns>The last group of waiters, which have not been notified yet, or null if there are none.</returns>
+    /// <param name="onNotified">Called after a group has been notified. It may return another group to notify.</param>
+    /// <returns>The last group of waiters, which the caller must still notify, or null if there are none.</returns>
     public WaiterBatch? NotifyCommitted(Func<WaiterBatch, WaiterBatch?> onNotified, long round)
     {
         WaiterBatch? openGroup = null;

@@ -145,6 +145,7 @@ internal sealed class CommitQueue : IAsyncDisposable
             return;
         }
 
+        // An idle queue assigns the batch to this thread's io_uring (ring), or else wakes the commit thread.
         bool wasAssignedToRing = false;
         lock (_state.SyncRoot)
         {

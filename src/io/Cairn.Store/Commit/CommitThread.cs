@@ -129,7 +129,8 @@ internal sealed class CommitThread(
         int wakeupsForWork = 0;
         while (true)
         {
-            // A batch may wait for more transactions to join it, but only until this thread has been woken a few times.
+            // A batch may be deferred so that more transactions can join it. Each request to check the queue counts as
+            // one deferral, and the batch is written once the limit is reached.
             CommitThreadAction action = ClaimNextAction(mayDefer: wakeupsForWork < MaxDeferrals);
             if (action != CommitThreadAction.Sleep)
             {
@@ -189,6 +190,7 @@ internal sealed class CommitThread(
             return CommitThreadAction.Exit;
         }
 
+        // The backlog holds the uncommitted transactions. Claiming a batch of them makes this thread the WAL's writer.
         if (state.Backlog.TryFillNextBatch())
         {
             return ClaimOrDeferBatch(mayDefer);
@@ -247,7 +249,10 @@ internal sealed class CommitThread(
         return !state.IsOpen || GetTimeUntilSeal() == TimeSpan.Zero;
     }
 
-    /// <summary>Returns how long the WAL must remain idle before its last batch is sealed with an empty one.</summary>
+    /// <summary>
+    /// Returns how long the WAL must remain idle before its last batch is sealed. The seal is an empty batch that
+    /// proves that the last one was written completely, so that corruption is not mistaken for a torn write.
+    /// </summary>
     /// <returns>An infinite time if that batch is already sealed, or if sealing while idle is disabled.</returns>
     private TimeSpan GetTimeUntilSeal()
     {
@@ -258,8 +263,8 @@ internal sealed class CommitThread(
             return Timeout.InfiniteTimeSpan;
         }
 
-        // Waiting transactions will follow the last batch, which makes a seal unnecessary. The delay therefore counts
-        // down only while there are none.
+        // Waiting transactions will form a batch that serves as the seal. While there are any, the full delay is
+        // returned.
         TimeSpan remaining = sealDelay;
         if (state.Backlog.Count == 0)
         {

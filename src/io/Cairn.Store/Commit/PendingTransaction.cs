@@ -107,7 +107,8 @@ internal sealed class PendingTransaction
     }
 
     /// <summary>
-    /// Copies the data of the small writes to blocks of the batch, or to the remaining space of the record.
+    /// Copies the data of the small writes into a WAL batch. A batch has a record for each transaction, and a separate
+    /// area of whole disk blocks. <paramref name="remaining"/> is the unfilled end of this transaction's record.
     /// </summary>
     private void CopyStagedData(WalBatchBuffer batch, Span<byte> remaining)
     {
@@ -170,7 +171,7 @@ internal sealed class PendingTransaction
         BlockBytes = 0;
         _inlineDataBytes = 0;
         BulkBytes = 0;
-        IsBulkWritten = true;
+        IsBulkWritten = true; // A transaction without bulk data has no write to wait for.
         Sink = null!; // A pooled object must not keep its last submitter alive.
     }
 

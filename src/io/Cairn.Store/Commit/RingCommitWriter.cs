@@ -26,7 +26,10 @@ internal sealed class RingCommitWriter(
     /// Assigns the next batch to the calling thread's io_uring (ring) if possible, or else wakes the commit thread to
     /// write it. The caller holds the lock.
     /// </summary>
-    /// <returns>True if the caller must call <see cref="BeginWrite"/> after releasing the lock.</returns>
+    /// <returns>
+    /// True if the caller must call <see cref="BeginWrite"/> after releasing the lock. False if no batch is ready, or
+    /// if the commit thread will write it.
+    /// </returns>
     public bool DispatchNextBatch()
     {
         if (!state.Backlog.TryFillNextBatch())
@@ -40,7 +43,8 @@ internal sealed class RingCommitWriter(
             return false;
         }
 
-        // The commit thread must watch over the ring's write, so it may not sleep without a short timeout.
+        // This thread may be too busy to notice that the write has completed, so the commit thread polls the ring too.
+        // It is woken so that it sleeps with a short timeout instead.
         if (state.SleepState == CommitSleepState.IndefiniteWait)
         {
             state.WakeCommitThread();

@@ -171,8 +171,11 @@ internal sealed class WalCommitter : IDisposable
         );
 
         Latency.Record(_startedAt);
+
+        // This notes where the WAL has put each small write, and also returns the total size of the transactions.
         long completedBytes = RecordDataLocations();
 
+        // This starts the idle timer after which an empty batch (a seal) is written to prove that this one is complete.
         UnsealedSince = Stopwatch.GetTimestamp();
         RecordBytesWritten();
         Volatile.Write(ref _durableSequence, Batch.Transactions[^1].Sequence);

@@ -152,7 +152,10 @@ internal static class BlockStorageFactory
         }
     }
 
-    /// <summary>Pairs the data device with its DB device, or returns it alone if the store has no DB device.</summary>
+    /// <summary>
+    /// Pairs the data device with its DB device, the optional fast device that holds the WAL and the index. It returns
+    /// the data device alone if the store has no DB device.
+    /// </summary>
     private static IBlockStorage AttachFastDevice(DeviceStorage data, string link)
     {
         // A data device has a label only if it was created with a DB device. If only the symlink exists, assembling the
@@ -209,7 +212,10 @@ internal static class BlockStorageFactory
         return CreateInFile(Path.Combine(directory, UnfinishedName), options.CapacityBytes);
     }
 
-    /// <summary>Creates a store on two devices. Neither is written until both are known to be empty.</summary>
+    /// <summary>
+    /// Creates a store on a data device and a fast (DB) device, which holds the WAL and the index. Neither is written
+    /// until both are known to be empty.
+    /// </summary>
     private static SplitStorage CreateSplitStorage(
         string directory,
         string fastDevice,
@@ -231,7 +237,8 @@ internal static class BlockStorageFactory
         {
             ThrowIfTooSmall(fastRaw, fastDevice);
 
-            // Creating the data storage checks that its device is empty, so the DB device is formatted only after that.
+            // The fast device is checked first and formatted last. In between, CreateBlockStorage checks the data
+            // device.
             ThrowIfNotEmpty(fastRaw);
             data = CreateBlockStorage(directory, options);
 

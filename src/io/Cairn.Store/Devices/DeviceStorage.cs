@@ -60,7 +60,8 @@ internal sealed class DeviceStorage : IBlockStorage
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read().ToImmutableSortedDictionary(StringComparer.Ordinal).ToBuilder();
 
-        // A killed process may have left the directory unsynced, and the next write replaces the older copy.
+        // The file table (directory) has two copies, which are written alternately. A killed process may have left the
+        // newer one unsynced, and it must be durable before the next write replaces the older one.
         device.Sync();
         AllocateDirectory();
 
@@ -204,6 +205,8 @@ internal sealed class DeviceStorage : IBlockStorage
                 return;
             }
 
+            // Only the first releasedRunCount entries of _released are freed, because later deletions are not in the
+            // snapshot.
             _directory.Write(files);
             MarkSnapshotDurable(changeCount, releasedRunCount);
         }

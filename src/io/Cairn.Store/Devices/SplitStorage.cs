@@ -109,8 +109,8 @@ internal sealed class SplitStorage : IBlockStorage
     }
 
     /// <summary>
-    /// Checks that the labels of two devices are those of the data device and the DB device of one store. A label is
-    /// null if its device has none.
+    /// Checks that two devices are the data device and the fast (DB) device of one store. The latter holds the WAL and
+    /// the index. Only devices that were created as a pair have a label, so it is null for any other.
     /// </summary>
     /// <returns>The reason why the devices do not belong together, or null if they do.</returns>
     private static string? FindLabelMismatch(
@@ -145,8 +145,8 @@ internal sealed class SplitStorage : IBlockStorage
                 + "check whether the devices were swapped";
         }
 
-        // The token changes at each startup. After a crash during that change, the data device may already have the
-        // next one.
+        // Both devices get a new shared token at each startup, which exposes an old copy of either. The fast device
+        // records it first as NextToken, so after a crash the data device may match that one instead.
         if (data.Token != fast.Token && data.Token != fast.NextToken)
         {
             return $"{fastName} and {dataName} both belong to osd.{osd}, but one of them is an outdated copy; "

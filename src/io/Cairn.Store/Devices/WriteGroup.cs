@@ -94,6 +94,8 @@ internal sealed class WriteGroup
         // The kernel reads the list of pieces, so it stays pinned until the writes have completed.
         fixed (IoBuffer* pieces = CollectionsMarshal.AsSpan(_pieces))
         {
+            // The list has the buffers (pieces) of all writes in order. Each entry's Address and Length are the first
+            // piece of its write and the number of its pieces.
             int firstPiece = 0;
             for (int i = 0; i < _count; i++)
             {

@@ -106,7 +106,8 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
     }
 
     /// <summary>
-    /// Handles a transaction in the first pass over the WAL, which secures the data that the second pass depends on.
+    /// Handles a transaction in the first of two recovery passes over the WAL. This pass loads or reserves the data
+    /// that transactions refer to, and the second one applies those that are newer than the checkpoint.
     /// </summary>
     private void ScanEntry(WalEntry entry, WalBatchLocation batch, LastBatchVerifier verifier)
     {
@@ -117,15 +118,16 @@ internal sealed class WalReplayer(EngineContext engine, Manifest manifest, bool 
             return;
         }
 
-        // Large writes go directly to data files. The checkpoint may consider those free, so they must be reserved.
+        // Large writes (bulk extents) go directly to data files, each known by its slot. The checkpoint may consider
+        // those files free, so they must be reserved.
         List<Extent> largeWrites = [.. WalRecord.GetBulkExtents(entry.Record)];
         foreach (Extent extent in largeWrites)
         {
             engine.Segments.RetainForReplay(extent.Slot);
         }
 
-        // A crash may have lost a batch's large writes. A batch is synced as a whole, so it is known to be complete if
-        // the checkpoint includes its first transaction.
+        // A crash may have lost a batch's large writes, so they must be verified. That is unnecessary if the checkpoint
+        // includes the batch's first transaction, because a batch becomes durable as a whole.
         bool isKnownComplete = IsInCheckpoint(batch.FirstSequence);
         if (!isKnownComplete)
         {

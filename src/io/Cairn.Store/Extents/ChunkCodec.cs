@@ -91,6 +91,9 @@ internal static class ChunkCodec
     /// <summary>Reads the location of an extent in its segment, followed by the checksums of its 4 KiB units.</summary>
     public static Extent DecodeLocation(int offset, int length, ref ByteReader reader)
     {
+        // The slot identifies the segment (data file). The extent's units start at position and cover storedLength
+        // bytes, of which the first skip bytes precede the extent. The argument of ReadCount is the highest valid
+        // value.
         int slot = reader.ReadCount(int.MaxValue);
         int position = reader.ReadCount(int.MaxValue);
         int skip = reader.ReadCount(ExtentLayout.UnitBytes - 1);

@@ -229,6 +229,7 @@ internal readonly struct Extent
             return false;
         }
 
+        // Finally, each offset in the chunk must refer to the same byte of that segment or transaction in both.
         return MapsOffsetsLike(other);
     }
 

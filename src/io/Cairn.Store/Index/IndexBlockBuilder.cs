@@ -77,6 +77,9 @@ internal sealed class IndexBlockBuilder
         int entriesStart = offsetsStart + (Count * sizeof(ushort));
         int tablePosition = offsetsStart;
         int entryPosition = entriesStart;
+
+        // The buffer holds each full key followed by its value. An entry omits the prefix that all keys share, and
+        // stores the rest of the key and the value, each after its length.
         ReadOnlySpan<byte> keysAndValues = _bytes.WrittenSpan;
         foreach ((int keyLength, int valueLength) in _entries)
         {

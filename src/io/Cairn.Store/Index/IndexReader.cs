@@ -166,6 +166,8 @@ internal sealed class IndexReader(EngineContext engine)
         finally
         {
             RecordProbe(isMiss: probePages.HasMissing);
+
+            // Leaving pages non-null is the only signal to the caller that the result is invalid.
             if (probePages.HasMissing)
             {
                 pages = probePages;
@@ -192,6 +194,8 @@ internal sealed class IndexReader(EngineContext engine)
         IndexStore index = engine.Index;
         long readsBefore = pages.Reads;
         index.Probe = pages;
+
+        // A blocking set reads a missing page at once, instead of leaving it for a later attempt.
         pages.IsBlocking = isBlocking;
         try
         {
@@ -199,6 +203,7 @@ internal sealed class IndexReader(EngineContext engine)
         }
         catch (StoreFailedException e)
         {
+            // A corrupt or unreadable index puts the whole store into the failed state.
             throw engine.Fail(e);
         }
         finally

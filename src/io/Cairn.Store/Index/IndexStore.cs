@@ -126,7 +126,8 @@ internal sealed class IndexStore : IDisposable
             bool hasRecord = records.MoveNext();
             if (!hasRecord || records.Key.SequenceCompareTo(scan.To) >= 0)
             {
-                // A cursor that is blocked only lacks a page. The next step continues once that has been read.
+                // The range is exhausted, unless the cursor stopped only because it lacks a page (it is blocked). In
+                // that case, the next step continues once the page has been read.
                 scan.IsAtEnd = !records.IsBlocked;
                 scan.IsDone = scan.IsAtEnd;
                 break;
@@ -136,6 +137,7 @@ internal sealed class IndexStore : IDisposable
             _lastKey.ResetWrittenCount();
             _lastKey.Write(records.Key);
 
+            // This sets IsDone, but not IsAtEnd, if the scan's visitor asks to stop.
             VisitCurrentRecord(scan, records);
             examined++;
         }
@@ -288,11 +290,12 @@ internal sealed class IndexStore : IDisposable
             switch (SearchRun(Runs[i], key, hash, skipsFilter, out ReadOnlySpan<byte> found))
             {
                 case RunSearchResult.FilterNotLoaded:
-                    // The search continues, so that the missing pages of all runs are read together.
+                    // The run's Bloom filter has been requested. The search continues, so that the missing pages of all
+                    // runs are read together.
                     hasSkippedNewerRun = true;
                     break;
                 case RunSearchResult.LeafNotLoaded:
-                    return false;
+                    return false; // This run probably has the key, so older runs are not worth reading.
                 case RunSearchResult.Found when hasSkippedNewerRun:
                     return false; // The skipped run may override this record.
                 case RunSearchResult.Found:

@@ -88,9 +88,12 @@ internal sealed class IndexTableWriter : IDisposable
     {
         byte[] lastKey = _block.LastKey.ToArray();
         FinishBlock(_leafSeparator);
+
+        // Each block that is written advances _pageCount, and so far only leaves have been written.
         int leafPages = _pageCount;
 
-        // The filter follows the leaves. Then come the levels of inner nodes, until a level is a single node: the root.
+        // The filter follows the leaves. Each WriteInnerNodes call then replaces _currentLevelBlocks with their
+        // parents, until only the root remains.
         WriteFilter();
         do
         {

@@ -90,6 +90,7 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
         _runnerUp = null;
         foreach (RecordCursor source in sources)
         {
+            // The first source has nothing to be compared with, so it is treated as a tie and becomes current.
             bool isFirstSource = _atCurrentKey.Count == 0;
             int order = isFirstSource ? 0 : source.Key.SequenceCompareTo(_current.Key);
 
@@ -100,7 +101,7 @@ internal sealed class MergeCursor(List<RecordCursor> sources) : RecordCursor
                 continue;
             }
 
-            // A cursor below the lowest key so far displaces the cursors at that key.
+            // This cursor has a new lowest key, so the previous lowest becomes the second lowest: the runner-up.
             if (order < 0)
             {
                 _runnerUp = _current;

@@ -40,7 +40,8 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         payload = default;
         PageRange range = Find(table.Id, page) ?? Add(table, page, readPages, IsDirect);
 
-        // An unusable block is requested again. If that request is read at once, the loop checks its result too.
+        // A block that extends past the pages read is requested whole, and a damaged one is retried directly from disk
+        // before that throws. A blocking set reads the new range at once, so the loop checks it too.
         while (range.IsRead)
         {
             range.IsUsed = true;
@@ -126,9 +127,10 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
     /// <summary>Reads the missing pages on the calling thread, in one batch as far as possible.</summary>
     public void ReadMissing()
     {
+        // This drops the pages that the last attempt did not use, and returns the ranges that have not been read.
         PageRange[] missing = PrepareNextAttempt();
 
-        // The batch goes through the page cache, so it leaves out the ranges that must bypass it.
+        // The batch goes through the kernel's page cache, which the whole set or a single range may bypass (IsDirect).
         if (missing.Length > 1 && !IsDirect)
         {
             PageRange[] buffered = Array.FindAll(missing, static r => !r.IsDirect);
@@ -140,7 +142,7 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
             }
         }
 
-        // The ranges that the batch has not completed are read one at a time.
+        // The remaining ranges are read one at a time. Read does nothing for those that the batch has completed.
         foreach (PageRange range in missing)
         {
             range.Read();
@@ -243,7 +245,11 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
         return null;
     }
 
-    /// <summary>Adds a range. A blocking set reads it at once, and any other set notes that it is missing.</summary>
+    /// <summary>
+    /// Requests <paramref name="pages"/> pages from <paramref name="page"/> onward, past the kernel's page cache if
+    /// <paramref name="isDirect"/> is set. A blocking set reads them at once. Any other set notes that they are
+    /// missing, so that the caller reads them and repeats its query.
+    /// </summary>
     private PageRange Add(IndexTable table, int page, int pages, bool isDirect)
     {
         pages = Math.Min(pages, table.Pages - page);
@@ -254,6 +260,8 @@ internal sealed class PageSet(TableFiles files, AlignedBufferPool buffers) : IDi
 
         if (IsBlocking)
         {
+            // Other sets drop unused ranges between attempts. A blocking set makes only one attempt, so it limits its
+            // ranges here.
             MakeRoomForRangeOf(table.Id);
             range.Read();
         }

@@ -45,7 +45,7 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
     /// <returns>False if the page of an inner node is missing.</returns>
     public bool TryFindLeaf(IndexTable table, ReadOnlySpan<byte> key, out int page, out int pageCount)
     {
-        // The root is the last block of the table, and the leaves are the first.
+        // The leaves come first in the table and the root last, so a page at or after LeafPages is an inner node.
         page = table.RootPage;
         pageCount = table.Pages - table.RootPage;
         while (page >= table.LeafPages)
@@ -55,7 +55,8 @@ internal readonly struct TableReader(PageSet pages, IndexCache? cache)
                 return false;
             }
 
-            // The key belongs to the last child whose separator is not above it.
+            // The key belongs to the last child whose separator is not above it. Seek finds the first that is not below
+            // it.
             var node = new IndexBlock(payload);
             int at = node.Seek(key, out bool isExact);
             int child = isExact ? at : Math.Max(at - 1, 0);

@@ -100,6 +100,8 @@ internal sealed class Checkpointer(EngineContext engine, CommitQueue commits)
             $"WAL file {engine.Manifest.WalFile} must be kept, because replay starts there"
         );
 
+        // Unfreeze detaches and returns the in-memory changes that the checkpoint has saved. The pulse wakes the
+        // threads that wait for memory or segments to become free.
         MemTable frozen;
         lock (engine.StoreLock)
         {

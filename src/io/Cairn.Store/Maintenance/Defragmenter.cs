@@ -40,9 +40,10 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     /// <summary>
     /// Does one step of defragmentation, and pays for it from the credit, a budget that small overwrites earn.
     /// </summary>
-    /// <returns>Whether the step has succeeded, which takes both credit and free space.</returns>
+    /// <returns>False if there is too little credit, or no free space for the rewritten data.</returns>
     public bool RunStep()
     {
+        // HasWork means only that enough credit is left, so it may become false during the step.
         if (!HasWork)
         {
             return false;
@@ -54,7 +55,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
             return false;
         }
 
-        // If this step has used up the credit, no later step will write the data that the mover has buffered.
+        // The mover buffers the rewritten data. If the credit is now used up, no later step will flush it.
         if (!HasWork)
         {
             return mover.Flush();
@@ -152,19 +153,21 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
     /// <param name="firstChunk">The first chunk of the group.</param>
     private RewriteResult Rewrite(ChunkId firstChunk)
     {
-        // Pinning keeps the old locations from being reused until the move is complete.
+        // Pinning keeps the old locations from being reused until the move is complete. The call also fills
+        // adjacentRuns with the sequences of adjacent data ranges (extents).
         List<ExtentRun> adjacentRuns = [];
         List<ExtentRead> reads = PinExtents(firstChunk, adjacentRuns);
         int bytesRead = 0;
         try
         {
+            // ReadGroup puts the data into the _data buffer, from which TryWriteRuns takes it.
             bytesRead = ReadGroup(firstChunk, reads);
             bool hasSpace = TryWriteRuns(adjacentRuns);
             return new RewriteResult(bytesRead, hasSpace);
         }
         catch (ObjectCorruptException)
         {
-            // The corrupt data is left in place for a scrub to find.
+            // The corrupt data is left in place for a scrub to find. Space was not the problem, so the work continues.
             return new RewriteResult(bytesRead, HasSpace: true);
         }
         finally
@@ -245,7 +248,11 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
         return ids;
     }
 
-    /// <summary>Adds one chunk's extents to the runs and the reads. The caller holds the store's lock.</summary>
+    /// <summary>
+    /// Prepares to move those of a chunk's data ranges (extents) that are on disk. It adds a read for each to
+    /// <paramref name="pieces"/>, and groups adjacent ones in <paramref name="runs"/>. The caller holds the store's
+    /// lock.
+    /// </summary>
     private void PinChunk(Chunk chunk, int chunkOffset, List<ExtentRun> runs, List<ExtentRead> pieces)
     {
         foreach (Extent extent in chunk.Extents)
@@ -257,6 +264,7 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
                 continue;
             }
 
+            // Several consecutive chunks are rewritten as a group, and this offset is relative to the first of them.
             int groupOffset = chunkOffset + extent.Offset;
             AddToRuns(runs, chunk.Id, extent, groupOffset);
 
@@ -394,7 +402,8 @@ internal sealed class Defragmenter(EngineContext engine, ExtentMover mover)
                     continue;
                 }
 
-                // A gap of less than one unit on the disk does not count as a seek.
+                // The extent's data starts at Position + Skip in the data file that Slot identifies. A gap of less than
+                // one unit is not a seek. The previous extent may be from an earlier call.
                 int position = extent.Position + extent.Skip;
                 int gapOnDisk = position - _previousEnd.Position;
                 bool continuesOnDisk =

@@ -85,9 +85,13 @@ internal sealed class Destager(EngineContext engine) : IDisposable
         }
     }
 
-    /// <summary>Destages the oldest writes in place or adds them to the mover, until a batch is full.</summary>
+    /// <summary>
+    /// Destages a batch of the oldest small writes, up to transaction <paramref name="sequence"/>, which gives them a
+    /// permanent location. Each either stays where the WAL put it, or is added to the mover, which copies it.
+    /// </summary>
     private void CollectBatch(ulong sequence)
     {
+        // CollectNextWrites does the destaging, and uses this set to handle each chunk only once per batch.
         _collectedChunks.Clear();
 
         StagedBlob? lastCollected = null;
@@ -160,7 +164,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     /// <returns>False if the mover's buffer is too full for a chunk, which is then left for the next batch.</returns>
     private bool TryCollectWrite(StagedBlob write, ref int collectedBytes)
     {
-        // Collecting a chunk may remove the last reference to the write, and then nothing is left to do.
+        // ExtentRefs counts the extents that still use the write's in-memory (staged) data. CollectChunk may lower it,
+        // and at 0 nothing is left to do.
         for (int i = 0; write.ExtentRefs > 0 && i < write.ChunkCount; i++)
         {
             Chunk? chunk = FindUncollectedChunk(write.GetChunk(i));
@@ -169,6 +174,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
                 continue;
             }
 
+            // The mover buffers data to be copied. An empty one always accepts the chunk, so every batch makes
+            // progress.
             bool hasRoom = _mover.IsEmpty || CanFitChunk(chunk);
             if (!hasRoom)
             {
@@ -208,8 +215,8 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     }
 
     /// <summary>
-    /// Gives the staged extents of a chunk a permanent location, one run of adjacent extents at a time. This includes
-    /// all that are durable, even those of later transactions.
+    /// Destages a chunk: gives its staged extents, whose data is only in memory and the WAL, a permanent location. It
+    /// handles one run of adjacent extents at a time, and includes those of later transactions if they are durable.
     /// </summary>
     /// <param name="required">The write that must be destaged, whether or not it is durable.</param>
     /// <returns>
@@ -225,7 +232,7 @@ internal sealed class Destager(EngineContext engine) : IDisposable
             int extentsInRun = SelectRun(extents[runStart..], required);
             if (extentsInRun == 0)
             {
-                // This extent is not staged, or cannot be destaged yet.
+                // This extent is not staged, or it belongs to another write that is still being committed.
                 runStart++;
                 continue;
             }
@@ -260,7 +267,9 @@ internal sealed class Destager(EngineContext engine) : IDisposable
     }
 
     /// <summary>
-    /// Sets <see cref="_runWrites"/> to the writes of the leading extents that are adjacent and can be destaged now.
+    /// Sets <see cref="_runWrites"/> to the writes of the leading extents that are adjacent and can be given a
+    /// permanent location (destaged) now. A write that is still being committed qualifies only if it is <paramref
+    /// name="required"/>.
     /// </summary>
     /// <returns>The number of these extents.</returns>
     private int SelectRun(ReadOnlySpan<Extent> extents, StagedBlob required)

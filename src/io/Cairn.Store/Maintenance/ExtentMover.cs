@@ -96,6 +96,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             return true;
         }
 
+        // The pin keeps the segment from being reused before any chunk refers to the new data.
         (Segment Segment, int Position)? destination = AllocateAndPinDestination();
         if (destination is null)
         {
@@ -104,6 +105,8 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
 
         // The data must be durable before any chunk refers to its new location.
         (Segment segment, int position) = destination.Value;
+
+        // The buffer is filled from both ends, and compacting closes the gap between them.
         int paddedBytes = CompactBuffer();
         Extent[] moved = CreateExtents(segment, position);
         WriteDurably(segment.File!, position, _buffer.Span[..paddedBytes]);
@@ -282,9 +285,11 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             return false;
         }
 
+        // The moved extent is the new copy of the whole range. This fills _replacements with one slice of it for each
+        // extent that has not been overwritten.
         int unchangedBytes = CollectReplacements(chunk, range, moved, _replacements);
 
-        // If nothing has changed, the adjacent extents of the range are merged into one.
+        // If nothing was overwritten, the slices add up to the whole copy, which is stored as one extent instead.
         bool isWholeRangeUnchanged = unchangedBytes == range.Length;
         if (_replacements.Count > 1 && isWholeRangeUnchanged)
         {

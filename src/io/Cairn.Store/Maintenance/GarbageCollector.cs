@@ -76,6 +76,7 @@ internal sealed class GarbageCollector(EngineContext engine)
             engine.Catalog.Garbage.HasChanged = false;
         }
 
+        // All keys of the queue start with this byte. List advances the key past the entries that it returns.
         byte[] nextQueueKey = [(byte)RecordKind.Garbage];
         while (true)
         {
@@ -165,8 +166,8 @@ internal sealed class GarbageCollector(EngineContext engine)
     }
 
     /// <summary>
-    /// Deletes an omap, the old values in its history that no clone sees, or a table of usage counts. It yields after
-    /// each batch of records.
+    /// Deletes the index records of one piece of garbage: an object's key-value map (omap), an omap's old values that
+    /// no snapshot needs, or a table of usage counts. It yields a meaningless value after each batch, to allow a pause.
     /// </summary>
     private IEnumerable<bool> DeleteRecords(Garbage garbage)
     {
@@ -184,7 +185,7 @@ internal sealed class GarbageCollector(EngineContext engine)
             DeleteRecordBatch(kind, garbage.Id, batchKeys, ref lastExamined);
             yield return true;
 
-            // The next scan resumes where this one stopped.
+            // A full batch sets IsDone, whereas IsAtEnd means that no records remain. Clearing IsDone resumes the scan.
             scan.IsDone = false;
             batchKeys.Clear();
         }
@@ -237,13 +238,15 @@ internal sealed class GarbageCollector(EngineContext engine)
     /// <param name="previous">The last entry that has been examined, which is carried over between batches.</param>
     private List<byte[]> FindUnseenValues(ulong omapId, List<byte[]> keys, ref HistoryEntry previous)
     {
-        // An omap without a sharing record has no clones, so none of its old values is seen.
+        // An omap without a sharing record has no clones, so none of its old values is needed.
         OmapSharing? sharing = engine.IndexReader.Query(omapId, engine.Catalog.Omap.FindSharing);
         if (sharing is null)
         {
             return keys;
         }
 
+        // An old value was current from the generation of the same key's previous old value until its own. A clone sees
+        // it, and so needs it, only if the clone's generation is in that interval.
         List<byte[]> unseen = [];
         foreach (byte[] key in keys)
         {

@@ -99,7 +99,7 @@ internal sealed class IndexRunCompactor(EngineContext engine)
         }
         catch (DiskFullException)
         {
-            // This suspends merging until the next checkpoint.
+            // HasWork is false while this equals the current checkpoint, so merging pauses until the next one.
             _diskFullCheckpoint = engine.Manifest.Checkpoint;
         }
 
@@ -145,6 +145,8 @@ internal sealed class IndexRunCompactor(EngineContext engine)
     /// <returns>The index of the oldest run that should be merged with all newer ones, or null.</returns>
     private int? FindOldestRunToMerge(IReadOnlyList<IndexRun> runs, int lowest)
     {
+        // The scan goes from newest to oldest, so the last match is the oldest. A run matches if the newer ones
+        // together have reached a similar size. The oldest run may also be forced, to free space or to drop tombstones.
         int? oldestToMerge = null;
         long newerBytes = 0;
         long newerRecords = 0;
@@ -373,7 +375,8 @@ internal sealed class IndexRunCompactor(EngineContext engine)
                 writer.Add(records.Key, records.Value, records.IsTombstone);
             }
 
-            // Clients that are throttled by the merge may continue a little after each read from the disk.
+            // While there are too many runs, client writes are throttled to the pace of the merge. Each of its disk
+            // reads earns them a further allowance, which PaceWriters grants.
             bool hasReadFromDisk = pages.Reads != readsSoFar;
             if (hasReadFromDisk)
             {

@@ -600,7 +600,8 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
     private IBlockFile[] PrezeroFiles(Segment[] segments) => Array.ConvertAll(segments, _engine.Segments.PrepareForWal);
 
     /// <summary>
-    /// Acquires slots under the lock, prepares their files without it, and returns them under the lock.
+    /// Acquires segments (also called slots) under the lock, and prepares their data files without it.
+    /// <c>ReturnSlots</c> then takes the lock again to hand them back.
     /// </summary>
     /// <returns>False if no slot was acquired, or there was no space for the files.</returns>
     private bool TryPrepareFiles(Func<Segment[]> acquireSlots, Func<Segment[], IBlockFile[]> prepareFiles)
@@ -623,7 +624,7 @@ internal sealed class MaintenanceLoop : IAsyncDisposable
         }
         catch (DiskFullException)
         {
-            // The slots are returned without files below, which records that the file system is full.
+            // The files stay null, which makes ReturnSlots record that the file system is full.
         }
 
         ReturnSlots(segments, files);

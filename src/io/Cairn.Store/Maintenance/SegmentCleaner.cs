@@ -342,6 +342,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// </returns>
     private bool TryMove(Segment victim, LiveRun run, bool isSegmentInMemory)
     {
+        // The scratch buffer receives the whole run, with each extent at its distance from the start of the run.
         int runStart = run.Extents[0].Offset;
         Span<byte> data = _chunkData.AsSpan(0, run.Extents[^1].End - runStart);
         try

@@ -97,13 +97,16 @@ internal sealed class SpaceReclaimer : IDisposable
     /// </summary>
     public void OnSlotsReleased() => Volatile.Write(ref _unreclaimableBytes, long.MinValue);
 
-    /// <summary>Collects some garbage, and then cleans one segment or, if that is not needed, defragments.</summary>
+    /// <summary>
+    /// Deletes some garbage (obsolete records), and advances the space usage statistics. It then cleans a segment,
+    /// which moves the live data out of a data file so that it can be freed, or else defragments objects.
+    /// </summary>
     /// <returns>False if there was nothing to do.</returns>
     public bool RunStep()
     {
         _engine.ThrowIfFailed();
 
-        // Disposing the cleaner only frees its memory while it is idle. It can still be used afterwards.
+        // Dispose only releases the idle cleaner's memory. The cleaner remains usable.
         if (!HasWork)
         {
             _cleaner.Dispose();

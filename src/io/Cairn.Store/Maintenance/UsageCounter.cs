@@ -23,14 +23,15 @@ internal sealed class UsageCounter(EngineContext engine)
     public bool HasWork => Catalog.Usage.HasWork;
 
     /// <summary>
-    /// Does one step for the collection that has waited longest. The step moves usage changes from memory to the index
-    /// if there are many, and otherwise counts the next batch of objects.
+    /// Does one step of updating the space usage of the collection that has waited longest. The step moves (folds)
+    /// usage changes from memory to the index if there are many, and otherwise counts the next batch of objects.
     /// </summary>
     public void RunStep()
     {
         Collection? collection;
         lock (engine.StoreLock)
         {
+            // The collection may have been removed or replaced since it was queued.
             collection = Catalog.Usage.Dequeue();
             if (collection is null || Catalog.Find(collection.Pg) != collection)
             {
@@ -45,6 +46,7 @@ internal sealed class UsageCounter(EngineContext engine)
             }
         }
 
+        // Counting holds the lock only briefly at a time. Commit discards the sizes that may have changed meanwhile.
         Batch batch = ReadNextBatch(collection);
         Commit(collection, batch);
     }
@@ -59,7 +61,8 @@ internal sealed class UsageCounter(EngineContext engine)
         KeyspaceLister lister;
         lock (engine.StoreLock)
         {
-            // Only the writes from now on can make this batch stale.
+            // A change to an uncounted object's size lowers this mark to the object's hash, and Commit discards the
+            // sizes from the mark onward. It is reset, because earlier writes cannot make this batch stale.
             usage = collection.Usage;
             usage.LowestUncountedChange = CollectionUsage.EndOfHashes;
             lister = new(Catalog, engine.IndexReader.Scan, collection.Pg.Pool, collection.Keyspaces.List())
@@ -73,6 +76,7 @@ internal sealed class UsageCounter(EngineContext engine)
             return new Batch(usage, Versions: [], CollectionUsage.EndOfHashes);
         }
 
+        // A head is a live object, and its versions are itself and its snapshot clones.
         ObjectId cursor = CreateCursorBefore(collection.Pg.Pool, (uint)usage.CountedUpTo);
         HeadPage page = ListHeads(lister, cursor);
         List<ObjectBytes> versions = [];
@@ -80,7 +84,7 @@ internal sealed class UsageCounter(EngineContext engine)
         {
             if (!TryReadVersions(collection, head, out List<ObjectBytes> versionsOfHead))
             {
-                // The object is changing, so it is left to the next batch.
+                // The object is changing, so this batch ends before its hash, and the next one starts there.
                 return new Batch(usage, versions, End: head.SortHash);
             }
 
@@ -135,7 +139,9 @@ internal sealed class UsageCounter(EngineContext engine)
         }
     }
 
-    /// <summary>Reads the sizes of a head and its clones, and holds the lock for only one of them at a time.</summary>
+    /// <summary>
+    /// Reads the sizes of a live object (the head) and its snapshot clones. The lock is taken separately for each.
+    /// </summary>
     /// <returns>False if one of them has been removed meanwhile.</returns>
     private bool TryReadVersions(Collection collection, ObjectId head, out List<ObjectBytes> versions)
     {
@@ -147,6 +153,8 @@ internal sealed class UsageCounter(EngineContext engine)
             engine.StoreLock.YieldToWaiters();
             lock (engine.StoreLock)
             {
+                // Query repeats the callback until the index pages it needs are in memory. The lookup may grow the
+                // cache.
                 version = engine.IndexReader.Query(next, id => ReadVersion(collection, id));
                 Catalog.TrimCache();
             }

@@ -156,7 +156,10 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     /// Reads pieces of extents into a result buffer that is pinned in memory. Pieces that one I/O can read form a run,
     /// which goes directly into the result if its layout allows that, and otherwise through a temporary buffer.
     /// </summary>
-    /// <returns>Whether all of the data is now in the kernel's page cache.</returns>
+    /// <returns>
+    /// Whether all of the data is now in the kernel's page cache. In <c>CachedOnly</c> mode, false also means that the
+    /// result is incomplete.
+    /// </returns>
     private bool ReadPinned(
         IReadOnlyList<ExtentRead> pieces,
         Span<byte> result,
@@ -168,6 +171,7 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         int next = 0;
         while (next < pieces.Count)
         {
+            // An empty result means that the data is only to be cached. Any part beyond requestedBytes is spare space.
             Run run;
             bool isCached;
             if (!result.IsEmpty && CanReadIntoResult(pieces[next], result, requestedBytes))
@@ -228,7 +232,8 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     }
 
     /// <summary>
-    /// Adds as many runs to a batch as fit into the buffer, one after the other, and a read for each of them.
+    /// Fills a batch with as many runs as fit into the buffer. A run is a sequence of pieces that one I/O can read.
+    /// Each run and its read are added at the same index of their lists.
     /// </summary>
     /// <returns>The index of the first piece that is left for the next batch.</returns>
     private static int FillBatch(
@@ -347,7 +352,10 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
     }
 
     /// <summary>Reads a run into a temporary buffer, verifies its pieces, and copies them into the result.</summary>
-    /// <returns>Whether the run is now in the kernel's page cache.</returns>
+    /// <returns>
+    /// Whether the run is now in the kernel's page cache. The result is filled either way, unless the mode is
+    /// <c>CachedOnly</c>.
+    /// </returns>
     private bool ReadViaBounceBuffer(
         IReadOnlyList<ExtentRead> pieces,
         Run run,
@@ -452,7 +460,10 @@ internal sealed class DiskReader(AlignedBufferPool buffers)
         b.Extent.Position - a.Extent.Position == b.ResultOffset - a.ResultOffset;
 
     /// <summary>Reads whole blocks of a file, and uses the kernel's page cache as the context asks.</summary>
-    /// <returns>Whether all of the blocks are now in the kernel's page cache.</returns>
+    /// <returns>
+    /// Whether all of the blocks are now in the kernel's page cache. The buffer is filled either way, except in
+    /// <c>CachedOnly</c> mode, where false means that it is incomplete.
+    /// </returns>
     private bool ReadBlocks(IBlockFile file, long from, Span<byte> buffer, in ReadContext context)
     {
         try

@@ -9,8 +9,9 @@ namespace Cairn.Store.Reading;
 internal readonly record struct ExtentRead(Segment Segment, IBlockFile File, Extent Extent, int ResultOffset)
 {
     /// <summary>
-    /// Returns the checksums of the result's full blocks if the pieces cover the entire result and their units are
-    /// block-aligned in it; otherwise null.
+    /// Reuses the stored checksums of the pieces of a read as those of its <paramref name="count"/>-byte result. Each
+    /// covers a 4 KiB unit, and a partial last unit gets none. It returns null unless the pieces cover the whole result
+    /// and each starts at a unit boundary, both on disk (<c>Skip</c> is 0) and in the result.
     /// </summary>
     public static uint[]? GetChecksums(List<ExtentRead> pieces, int count)
     {

@@ -31,8 +31,8 @@ internal sealed class InMemoryReader(EngineContext engine)
     }
 
     /// <summary>
-    /// Returns the parts of a range that are only on disk, or null if there are none. They are meant to be read into
-    /// the cache, so they have no place in a result.
+    /// Returns the parts of an object's byte range that are only on disk, or null if there are none. They will be read
+    /// only to fill the cache, so their result offset is unused and left at 0.
     /// </summary>
     public List<ExtentRead>? FindUncachedExtents(Onode onode, ulong from, ulong to)
     {
@@ -87,6 +87,7 @@ internal sealed class InMemoryReader(EngineContext engine)
             int offsetInDestination = extent.Offset - from;
             destination[previousEnd..offsetInDestination].Clear(); // The gap before the extent is a hole.
 
+            // A staged extent's data is always in memory. A stored one is in a data file, but may be in memory too.
             Span<byte> target = destination.Slice(offsetInDestination, extent.Length);
             if (extent.IsStaged)
             {
@@ -115,6 +116,7 @@ internal sealed class InMemoryReader(EngineContext engine)
         PendingAppend? pending = FindPendingAppend(segment, extent);
         if (pending is not null)
         {
+            // Both positions are offsets in the segment's file. The extent's data starts Skip bytes after its position.
             int start = extent.Position - pending.Position + extent.Skip;
             pending.Bytes.Slice(start, extent.Length).CopyTo(part);
             return true;
@@ -125,7 +127,7 @@ internal sealed class InMemoryReader(EngineContext engine)
             return false;
         }
 
-        // A large extent is expected in the cache only if it has been read ahead.
+        // The cache is not searched for a large extent, except by a sequential read, which may have read it ahead.
         if (extent.Length > StoredDataReader.MaxCachedReadBytes && mode != CacheMode.Sequential)
         {
             return false;
@@ -140,6 +142,9 @@ internal sealed class InMemoryReader(EngineContext engine)
     {
         // A sequential reader will not need the units again, so it does not protect them from eviction.
         bool markReferenced = mode != CacheMode.Sequential;
+
+        // The position is the current unit's offset in the segment's file, and skip is where the data starts in that
+        // unit.
         int skip = extent.Skip;
         int position = extent.Position;
         int done = 0;

@@ -141,6 +141,7 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
         List<ObjectId> found
     )
     {
+        // The range's objects are in its keyspace. This scans the namespace records of that keyspace in order.
         var visitor = new NamespaceVisitor(this, pool, range, max, isSkipped, found);
         IndexScan records = _key.Begin(RecordKind.Namespace).Number(range.Keyspace).ToScan(visitor.Visit);
 
@@ -150,7 +151,8 @@ internal sealed class KeyspaceLister(StoreCatalog catalog, Action<IndexScan> sca
             records.From = GetResumeKey(range.Keyspace, after, isSkipped);
         }
 
-        // The visitor adds the objects to the list. It interrupts the scan when that is full, or to jump over a group.
+        // The visitor adds the objects to the list, and interrupts the scan when the list is full or to jump over a
+        // group. It still adds the first object of a skipped group, so that skipping many groups also fills a page.
         while (found.Count < max && !records.IsAtEnd)
         {
             ContinueScan(records, range.Keyspace, visitor);

@@ -82,11 +82,12 @@ internal sealed class ObjectReader
 
         if (read.Next == NextStep.AwaitReadahead)
         {
-            // The retry starts over with a new buffer.
+            // The retry starts over with a new buffer, and does not wait for a readahead again.
             read.Buffer.Dispose();
             return ReadAfterReadaheadAsync(read.Readahead!, pg, id, offset, length, read.Mode);
         }
 
+        // The disk read takes over the buffer. read.Mode is cacheMode, or Sequential if the read continues a stream.
         return _stored.FinishRead(read.DiskRead, read.Mode, isForSend);
     }
 
@@ -104,10 +105,12 @@ internal sealed class ObjectReader
         ReadaheadState? stream = TrackStream(onode, offset, count, requestedMode, isRetry);
         CacheMode mode = stream is null ? requestedMode : CacheMode.Sequential;
 
+        // The result lists the pieces that are only on disk, and is null if everything was in memory.
         List<ExtentRead>? missingPieces = _memory.CopyFromMemory(onode, offset, memory.Span[..count], mode);
         Task? readaheadToAwait = null;
         if (stream is not null)
         {
+            // This starts the next readahead if it is due, and returns an earlier one that is fetching this data.
             bool mayWait = missingPieces is not null && !isRetry;
             readaheadToAwait = ContinueReadahead(onode, stream, offset, count, mayWait);
         }
@@ -119,6 +122,7 @@ internal sealed class ObjectReader
             return new StartedRead(NextStep.ReturnBuffer, buffer, mode);
         }
 
+        // The flag shows the maintenance loop that a read has missed the cache.
         _engine.WasReadFromDisk = true;
         if (readaheadToAwait is not null)
         {

@@ -30,12 +30,15 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
     private List<KeyValuePair<string, byte[]>> ListReverse(OmapRange range, int max)
     {
         List<KeyValuePair<string, byte[]>> found = [];
+
+        // A window is measured in leaves, which are the pages of the index that hold the records.
         int windowLeaves = 1;
         while (!range.IsEmpty && found.Count < max)
         {
             string start = FindWindowStart(RecordKind.Omap, range, windowLeaves);
 
-            // A snapshot clone also reads old values (the history), so the window must limit their number too.
+            // A snapshot clone also reads the history, which holds the old values of keys that have changed since. The
+            // window is narrowed again, so that it does not span too many of those records either.
             if (IsClone)
             {
                 start = FindWindowStart(RecordKind.OmapHistory, range with { From = start }, windowLeaves);
@@ -102,6 +105,7 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
             return Read(RecordKind.Omap, from, to, max)!;
         }
 
+        // A clone combines the current values with saved old ones, which can hide keys. So one batch may be too few.
         List<KeyValuePair<string, byte[]>> found = [];
         string? start = from;
         while (start is not null && found.Count < max)
@@ -109,7 +113,7 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
             int wanted = max - found.Count;
             CloneBatch batch = ReadCloneBatch(start, to, limit: Math.Min(wanted, MaxBatch));
 
-            // Entries are dropped only if the list becomes full, and then no further batch is read.
+            // A batch can exceed the wanted number. Dropping the excess leaves no gap, because the loop then ends.
             found.AddRange(batch.Entries.Take(wanted));
             start = batch.NextKey;
         }
@@ -153,7 +157,9 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         return entries;
     }
 
-    /// <summary>Adds the entry of a record, unless it is an old value that the clone does not see.</summary>
+    /// <summary>
+    /// Adds the entry of a record, unless it is an old value (saved for snapshot clones) that this clone does not see.
+    /// </summary>
     private void AddIfVisible(
         RecordKind kind,
         ReadOnlySpan<byte> key,
@@ -161,11 +167,13 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
         List<KeyValuePair<string, byte[]?>> entries
     )
     {
+        // The key consists of the omap ID, the entry's name and, for an old value, the generation that saved it.
         var fields = new RecordKeyReader(key);
         fields.ReadNumber(); // This skips the omap ID.
         string name = fields.ReadText();
         if (kind == RecordKind.OmapHistory)
         {
+            // The clone sees only the first value saved at or after its generation. The list shows if that was found.
             ulong savedGeneration = fields.ReadNumber();
             if (!IsOldValueVisible(name, savedGeneration, entries))
             {
@@ -173,6 +181,7 @@ internal sealed class OmapLister(IndexReader index, ulong omap, ulong generation
             }
         }
 
+        // A null value means that the key did not exist when the clone was created.
         entries.Add(new(name, DecodeValue(record)));
     }
 

@@ -56,8 +56,8 @@ internal sealed class ReadaheadState(int maxWindow)
             return default;
         }
 
-        // A new readahead waits for the previous one, unless the reader is past that window. It has then consumed all
-        // of it, so the task is about to complete.
+        // Nothing starts while the previous readahead (Pending) still runs and the reader is within its window. If the
+        // reader has reached the end of that window, the task is about to complete, so the next one can start.
         if (!Pending.IsCompleted && readEnd < _latestTo)
         {
             return default;

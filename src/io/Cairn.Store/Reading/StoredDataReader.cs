@@ -198,13 +198,14 @@ internal sealed class StoredDataReader
     /// <returns>False if the data has to be read after all.</returns>
     private bool TryDeferRead(PendingRead read)
     {
-        // The bytes will not be touched, so the stored checksums must cover all of them.
+        // The bytes will not be touched, so stored checksums must cover them all. Each one covers a whole unit.
         uint[]? checksums = ExtentRead.GetChecksums(read.Pieces, read.Count);
         if (checksums is null || read.Count % ExtentLayout.UnitBytes != 0)
         {
             return false;
         }
 
+        // This probes the page cache by reading a few blocks. The result buffer serves as scratch space for them.
         List<FileRange>? ranges = DiskReader.FindCachedRanges(read.Pieces, scratch: read.Memory.Span);
         if (ranges is null)
         {
@@ -267,6 +268,7 @@ internal sealed class StoredDataReader
     /// </summary>
     private void ReadFromDisk(in PendingRead read, CacheMode mode)
     {
+        // Two caches are involved: pageCache controls the kernel's, and onVerified fills the store's own.
         bool isLarge = read.Count > MaxCachedReadBytes;
         PageCacheMode pageCache = ChoosePageCacheMode(read.Onode, mode, isLarge);
 
@@ -276,6 +278,7 @@ internal sealed class StoredDataReader
         {
             try
             {
+                // ReadPieces returns whether all of the data is now in the kernel's page cache.
                 read.Onode.IsInPageCache = ReadPieces(read, pageCache, onVerified);
                 return;
             }

@@ -88,14 +88,15 @@ internal sealed class SegmentPreallocator(SegmentTable segments)
         _slots.RefreshAvailableSlots();
         int wantedSlots = GetWantedPrezeroedSlots();
 
-        // Counting stops at the wanted number, so equality means that there are enough.
+        // A free slot is ready if it is prewritten, which means that its entire file has been written before. Counting
+        // stops at the wanted number, so equality means that there are enough.
         int readySlots = _slots.PrewrittenFreeSlots.Take(wantedSlots).Count();
         if (readySlots == wantedSlots)
         {
             return null;
         }
 
-        // The slots that are reserved for destaging and cleaning are not prepared for the WAL.
+        // Some free slots are reserved for destaging and cleaning. Another is prepared only if more than those remain.
         int otherFreeSlots = _slots.FreeSlots - readySlots;
         if (otherFreeSlots <= _slots.SlotsUnavailableToWal)
         {

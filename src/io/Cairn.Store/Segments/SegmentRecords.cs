@@ -46,7 +46,8 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
     }
 
     /// <summary>
-    /// Records that a chunk has data in a segment. These owners are buffered, and written in batches.
+    /// Records that a chunk of an object (the owner) has data in the segment, or data file, with the given slot number.
+    /// The owners are buffered, and written in batches.
     /// </summary>
     public void AddOwner(int slot, ChunkId owner)
     {
@@ -68,10 +69,11 @@ internal sealed class SegmentRecords(IndexStore index, SegmentTable segments)
 
         if (owners.Count == OwnersPerRecord)
         {
+            // This empties the buffer, but the segment keeps it and stays in the queue.
             WriteOwners(segment);
         }
 
-        // If too many segments have a buffer, the oldest buffers are written.
+        // If too many segments have a buffer, the oldest ones write it, drop it, and leave the queue.
         FlushOwners(keptSegments: MaxUnwrittenSegments);
     }
 

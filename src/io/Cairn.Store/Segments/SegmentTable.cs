@@ -239,11 +239,12 @@ internal sealed class SegmentTable(IBlockStorage storage, int segmentBytes, int 
             Slots.GrowToInclude(slot);
         }
 
+        // A segment starts out marked as free even if it has data. WAL replay itself retains those that it needs.
         foreach (Segment segment in Slots.All.Where(static s => s.State == SegmentState.Free))
         {
             if (segment.LiveBytes > 0)
             {
-                // The index refers to data in this slot, so it becomes a sealed segment.
+                // The index refers to data in this slot. RetainForReplay takes it off the free list and seals it.
                 RetainForReplay(segment.Slot);
             }
             else if (!slotsWithFiles.Contains(segment.Slot) || !Files.IsFullyAllocated(segment.Slot))

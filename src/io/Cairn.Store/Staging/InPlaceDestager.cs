@@ -25,20 +25,23 @@ internal sealed class InPlaceDestager(EngineContext engine)
     {
         for (int i = 0; i < BlobsPerSubmission; i++)
         {
-            // Writes are committed in order, so if this one is not durable yet, no later one is.
+            // A pending location means that the write is not durable yet. Writes commit in order, so no later one is
+            // durable either.
             StagedBlob? blob = engine.Staging.NextCandidate;
             if (blob is null || blob.IsLocationPending)
             {
                 return;
             }
 
-            // The object of a recent write may still receive further pieces.
+            // A write is recent for the next _delayTransactions transactions, in which its object may receive more
+            // pieces.
             bool isRecent = blob.Id.Sequence + _delayTransactions > engine.Sequence;
             if (isRecent)
             {
                 return;
             }
 
+            // CanDestageInline requires the write to be the only extent of its chunk, so its index is 0.
             if (blob.Chunk is not null && CanDestageInline(blob))
             {
                 DestageInPlace(blob.Chunk, extentIndex: 0, blob);

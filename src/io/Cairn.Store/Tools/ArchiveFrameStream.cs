@@ -76,6 +76,7 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         bool isEndMarker = headerLength == 0 && dataLength == 0;
         if (isEndMarker)
         {
+            // In the end marker, the checksum covers the preambles of all earlier frames, as _archiveChecksum does.
             ThrowIfFramesAreMissing(checksum);
             return null;
         }

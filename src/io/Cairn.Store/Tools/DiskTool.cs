@@ -50,6 +50,7 @@ public static class DiskTool
         }
 
         // A store in a directory is in one block file, or else in separate files. Either is wiped by deleting it.
+        // Opening the block file or the storage takes the lock, and throws if another process has the store open.
         if (block.Exists)
         {
             RawDevice blockFile = new(block.FullName);

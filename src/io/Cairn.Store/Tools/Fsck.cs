@@ -117,6 +117,9 @@ internal sealed class Fsck(EngineContext engine)
         {
             CheckedSize size = CheckObject(collection, id, isRemoved);
             cloneBytes += size.CloneBytes;
+
+            // The recorded usage omits pending and temporary objects, and those that the background count has not
+            // reached.
             if (UsageTable.IsCountable(id) && collection.Usage.HasCounted(id))
             {
                 actualUsage.Add(id.Namespace, id.Snapshot, size.DataBytes);
@@ -327,7 +330,8 @@ internal sealed class Fsck(EngineContext engine)
             );
         }
 
-        // Only a clone records holes, which hide the data of its newer neighbor.
+        // A clone reads the ranges that it lacks from the next newer clone or the head, so it needs explicit holes to
+        // hide that data. NewerSnapshot is 0 if the object has no such neighbor.
         if (extent.IsHole && onode.NewerSnapshot == 0)
         {
             _errors.Add(
@@ -342,6 +346,7 @@ internal sealed class Fsck(EngineContext engine)
     {
         try
         {
+            // StoredLength is the size of the extent on disk, and Length is the size of the data that it holds.
             if ((long)extent.Position + extent.StoredLength > engine.Segments.SegmentBytes)
             {
                 throw new ObjectCorruptException($"{name}: extent extends beyond the end of segment {extent.Slot}");
@@ -356,6 +361,7 @@ internal sealed class Fsck(EngineContext engine)
         }
         catch (IOException e)
         {
+            // This includes ObjectCorruptException, which is an IOException.
             _errors.Add(e.Message);
         }
     }

@@ -196,18 +196,19 @@ internal static class PgArchive
             return false;
         }
 
-        // Apart from writes of pending data, an export operates only on heads.
+        // A pending object is a hidden one that holds the data of a shard's pending write. An export may write to it.
         if (op is WriteData && id.IsPending)
         {
             return true;
         }
 
+        // Every other operation must be on a head, which is the current version of an object.
         if (id.Snapshot != ObjectId.Head)
         {
             return false;
         }
 
-        // A head may only be cloned to a snapshot of itself.
+        // A head may only be cloned to a snapshot of itself. Snapshot IDs start at 1, and Head is the largest value.
         if (op is CloneObject clone)
         {
             ObjectId target = clone.Target;
@@ -362,6 +363,8 @@ internal static class PgArchive
         CancellationToken cancellationToken
     )
     {
+        // An import can create a clone only from the head. So the data is read from state.Id but written to id, after
+        // operations that replace the head's xattrs, clear its omap, and zero the ranges.
         var frame = new FrameBuilder(output, CreateResetTransaction(id, store.GetXattrs(pg, state.Id), ranges));
         foreach (StoredRange range in ranges)
         {
@@ -447,9 +450,10 @@ internal static class PgArchive
             transaction.Add(new SetXattr(id, name, value));
         }
 
+        // Only the allocated parts of a range are rewritten, so older data would otherwise remain in its holes.
         foreach (StoredRange range in ranges)
         {
-            transaction.Add(new ZeroData(id, range.Offset, range.Length)); // This preserves the holes.
+            transaction.Add(new ZeroData(id, range.Offset, range.Length));
         }
 
         return transaction;
@@ -489,8 +493,8 @@ internal static class PgArchive
     }
 
     /// <summary>
-    /// Exports the data of pending objects. The metadata of a shard refers to this data, which may belong to
-    /// acknowledged writes.
+    /// Exports the pending objects, which are hidden objects that hold the data of a shard's pending writes. The
+    /// metadata of the shard refers to this data, which may belong to acknowledged writes.
     /// </summary>
     private static async Task ExportPendingDataAsync(
         ObjectStore store,
@@ -510,7 +514,7 @@ internal static class PgArchive
                 return;
             }
 
-            // The listing may include an object of each group that it skips, so it is filtered again.
+            // isSkipped only speeds the listing up. A page can still contain a few objects that are not pending.
             foreach (ObjectId id in page.Where(static id => id.IsPending))
             {
                 await ExportPendingObjectAsync(store, pg, id, output, cancellationToken);

@@ -111,7 +111,9 @@ public static class StoreTool
         return await PgArchive.ImportAsync(store, input, cancellationToken, checkMeta);
     }
 
-    /// <summary>Removes a PG with all its objects, in one transaction.</summary>
+    /// <summary>
+    /// Removes a PG with all its objects, after the incomplete PGs of its pool. Each takes one transaction.
+    /// </summary>
     /// <param name="isIncomplete">Selects the PGs of the same pool that are removed before it.</param>
     /// <returns>False if the store has no such PG.</returns>
     public static async Task<bool> RemovePgAsync(
@@ -127,6 +129,7 @@ public static class StoreTool
             return false;
         }
 
+        // The empty children of an interrupted split are recognized by their parent, so they must not outlive it.
         IEnumerable<PgId> othersInPool = store.ListCollections().Where(other => other != pg && other.Pool == pg.Pool);
         IEnumerable<PgId> incomplete = othersInPool.Where(other => isIncomplete(store, other));
         PgId[] removalOrder = [.. incomplete, pg];

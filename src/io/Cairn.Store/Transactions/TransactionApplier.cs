@@ -233,7 +233,7 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     /// </summary>
     private void WriteStaged(Onode onode, ulong offset, StagedBlob blob)
     {
-        // Small overwrites scatter a large object on the disk, so they earn credit for defragmenting it later.
+        // Small overwrites scatter a large object on the disk, so they add to the I/O budget for defragmenting it.
         bool overwritesLargeObject = onode.Size > ExtentLayout.ChunkBytes && offset < onode.Size;
         if (overwritesLargeObject)
         {
@@ -247,6 +247,8 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
             int offsetInChunk = (int)(position % ExtentLayout.ChunkBytes);
             int length = Math.Min(blob.Length - offsetInBlob, ExtentLayout.ChunkBytes - offsetInChunk);
 
+            // The extent's position is relative to the blob. blob.Chunk keeps only the last chunk, which is enough for
+            // the shortcut that destages a write with a single extent.
             Extent extent = Extent.CreateStaged(offsetInChunk, length, blob.Id, position: offsetInBlob);
             blob.Chunk = PutExtent(onode, GetChunkNumber(position), extent);
             offsetInBlob += length;
@@ -291,6 +293,8 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         Onode? source = catalog.Find(target.Collection, move.Source);
         if (source is not null)
         {
+            // Only the extents, which are references to the data, are copied. Punching the hole then drops the
+            // source's.
             foreach (uint number in EnumerateChunks(source, move.Offset, end))
             {
                 CopyExtentsInChunk(source, target, number, move.Offset, end);

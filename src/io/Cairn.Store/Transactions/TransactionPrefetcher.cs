@@ -145,9 +145,11 @@ internal static class TransactionPrefetcher
                 PrefetchWrite(catalog, onode, write.Offset, (ulong)write.Data.Length);
                 break;
             case WriteFullOp:
+                // The whole object is replaced, but the prefetch is limited to the same length as for a read.
                 PrefetchWrite(catalog, onode, offset: 0, MaxReadBytes);
                 break;
             case OmapGetKeysOp get when !onode.IsClone:
+                // GetCurrent looks up the values of the head, which are not necessarily those that a clone sees.
                 foreach (string key in get.Keys.Take(MaxKeysPerStep))
                 {
                     catalog.Omap.GetCurrent(onode, key);
@@ -201,6 +203,7 @@ internal static class TransactionPrefetcher
                 PrefetchWrite(catalog, onode, truncate.Size, GetBytesAfter(onode, truncate.Size));
                 break;
             case SetOmap set:
+                // After a clone, changing a key saves its old value for the clone, so that value is loaded too.
                 catalog.Omap.Prefetch(onode, set.Key, followsClone);
                 break;
             case RemoveOmap remove:
@@ -211,6 +214,8 @@ internal static class TransactionPrefetcher
                 break;
             case CloneObject clone:
                 PrefetchSharing(catalog, onode);
+
+                // This lookup only brings the object's previous clone into the cache.
                 FindOlderClone(catalog, onode);
 
                 // An object that already has the ID of the clone is removed first.
@@ -273,7 +278,7 @@ internal static class TransactionPrefetcher
         uint first = GetClampedChunkNumber(offset);
         uint last = GetClampedChunkNumber(lastByte);
 
-        // A range within one chunk needs no enumerator.
+        // FindChunk caches the chunk, so its result is not needed. A range within one chunk needs no enumerator.
         if (first == last)
         {
             catalog.FindChunk(onode, first);

@@ -72,6 +72,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             _preparer.Prepare(transaction, pending);
             using (engine.StoreLock.Enter())
             {
+                // The call sets isAdmitted on admission, even if it throws later. If more is true, the caller is about
+                // to submit further transactions, and starts the commit itself after the last one.
                 AdmitAndEnqueue(transaction, pending, more, ref isAdmitted);
             }
         }
@@ -87,7 +89,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
 
     /// <summary>
     /// Waits until the store accepts (admits) a transaction, applies it, and queues it for commit. The caller holds the
-    /// store's lock. <paramref name="isAdmitted"/> is set on admission, so that it is also valid after an exception.
+    /// store's lock. <paramref name="isAdmitted"/> is passed by reference so that the caller sees it after an
+    /// exception.
     /// </summary>
     private void AdmitAndEnqueue(
         StoreTransaction transaction,
@@ -110,8 +113,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         }
         catch (Exception e) when (isAdmitted || !IsRejection(e))
         {
-            // Only a rejection before admission leaves the store intact. After any other error, it may be partially
-            // changed, so it must fail before another thread acquires the lock.
+            // The filter lets a rejection before admission pass, because that leaves the store intact. After any other
+            // error, the store may be partially changed, so it must fail before another thread acquires the lock.
             engine.Fail(e);
             throw;
         }
@@ -148,6 +151,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     /// <summary>Retries admission after each change in the store, as long as maintenance makes progress.</summary>
     private void RetryUntilAdmitted(StoreTransaction transaction, PendingTransaction pending)
     {
+        // The caller holds the store's lock. Background maintenance counts its rounds while WaitForChange releases it.
         long lastProgressRound = MaintenanceRounds;
         SpaceSample lastSample = default;
         while (!TryAdmit(transaction, pending))
@@ -399,6 +403,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         engine.CleanerPacer.Charge(transaction.DataBytes + headerBytes);
         engine.MergePacer.Charge(headerBytes + (pending.Writes.Count * ChunkRecordBytes));
 
+        // Small writes stay in memory for now (they are staged), under IDs that contain the sequence number. Large
+        // (bulk) data is appended to data files, at the locations that pending.Placements lists.
         StageSmallWrites(pending);
         if (!pending.Bulk.IsEmpty)
         {

@@ -73,7 +73,10 @@ internal sealed class WalBatchBuffer : IDisposable
         return record;
     }
 
-    /// <summary>Copies data of the last record into its own blocks.</summary>
+    /// <summary>
+    /// Appends data of the most recently added record to the block area, which follows the records in a batch. The data
+    /// starts at a block boundary, and is padded with zeros to whole blocks.
+    /// </summary>
     /// <param name="checksum">The data's checksum. It is only used if the data is exactly one block.</param>
     public void AddBlocks(ReadOnlySpan<byte> data, uint checksum)
     {

@@ -267,8 +267,8 @@ internal sealed class WalFileManager(
     }
 
     /// <summary>
-    /// Keeps a WAL file that is not a segment as a spare for reuse, or deletes it if it is oversized or there is no
-    /// room for another spare.
+    /// Releases a dedicated WAL file, which is one that does not also serve as a data file (a segment). It is kept as a
+    /// spare for reuse, or deleted if it has a nonstandard size or there is no room for another spare.
     /// </summary>
     private void ReleaseDedicatedFile(WalFile file)
     {

@@ -136,12 +136,13 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
             bool isIntact = TryParseBatch(file.Span[offset..], wal.Number, out BatchHeader header);
             if (!isIntact || header.FirstSequence != NextSequence)
             {
-                // This is usually the end of the log. The search continues anyway, because the block may be a corrupt
-                // seal (an empty batch) that the expected transaction follows.
+                // This is usually the end of the log. But the block may be a damaged seal, which is a batch without
+                // transactions. The expected transaction would then still follow, so the search continues.
                 offset += IBlockFile.BlockSize;
                 continue;
             }
 
+            // ReadRecords advances NextSequence past the transactions of this batch.
             LastBatch = new WalBatchLocation(wal, offset, header.FirstSequence);
             ReadRecords(file.Slice(offset, header.Length), header, wal, offset, visitor);
             offset += AlignedBuffer.RoundUp(header.Length);
@@ -165,10 +166,13 @@ internal sealed class WalReader(IBlockStorage storage, ulong salt)
     {
         try
         {
+            // All offsets count from the start of the batch, except batchOffset and Position, which are file offsets.
             int blockCount = (batch.Length - header.BlocksOffset) / IBlockFile.BlockSize;
             int recordOffset = WalFormat.HeaderBytes;
             for (uint i = 0; i < header.Count; i++)
             {
+                // ReadRecord advances recordOffset. firstBlock is the index of this record's first block in the block
+                // area.
                 Memory<byte> record = ReadRecord(batch, ref recordOffset, blockCount, out int firstBlock);
                 int blocksOffset = header.BlocksOffset + (firstBlock * IBlockFile.BlockSize);
                 var entry = new WalEntry(

@@ -27,7 +27,10 @@ internal sealed record WalRecord(
 
     private const int MaxWrites = 1 << 20;
 
-    /// <summary>Writes the part before the header, which depends on where the writes were placed.</summary>
+    /// <summary>
+    /// Writes the start of a WAL record: the PG, and where the data of each write is. The header, which is the encoded
+    /// transaction, follows this part.
+    /// </summary>
     public static void EncodeDataLocations(PgId pg, List<WriteDataLocation> placements, IBufferWriter<byte> output)
     {
         var writer = new ByteWriter(output);
@@ -38,10 +41,12 @@ internal sealed record WalRecord(
         {
             if (placement.Staged is not null)
             {
+                // The data of a staged (small) write is in the WAL: in blocks of its own, or inline in the record.
                 writer.WriteByte(placement.Staged.FillsBlocks ? InBlocks : Inline);
                 continue;
             }
 
+            // The data of any other write is stored in data files, so the record lists its locations.
             writer.WriteByte(Stored);
             writer.WriteVarUInt((ulong)placement.Pieces.Count);
             foreach (AllocatedExtent piece in placement.Pieces)

@@ -44,6 +44,8 @@ internal sealed class BackupObjectCodec(byte[]? key)
     {
         using Compressor zstd = new(level: 3);
         int maxFrameBytes = Compressor.GetCompressBound(content.Length);
+
+        // _frameOffset is the length of the salt, which is 0 without encryption.
         byte[] stored = GC.AllocateUninitializedArray<byte>(_frameOffset + maxFrameBytes + TagBytes);
         int frameBytes = zstd.Wrap(content, stored.AsSpan(_frameOffset));
 
@@ -55,6 +57,7 @@ internal sealed class BackupObjectCodec(byte[]? key)
         }
         else
         {
+            // The constant nonce is safe, because CreateCipher derives a key for each object from this random salt.
             RandomNumberGenerator.Fill(stored.AsSpan(0, SaltBytes));
             using AesGcm cipher = CreateCipher(path, stored);
             cipher.Encrypt(Nonce, plaintext: frame, ciphertext: frame, tag);
@@ -68,6 +71,7 @@ internal sealed class BackupObjectCodec(byte[]? key)
     /// <returns>Null if the object is damaged, or its content is longer than the limit.</returns>
     public byte[]? TryDecode(string path, byte[] stored, int maxBytes)
     {
+        // A stored object consists of a salt (_frameOffset bytes, none without a key), the compressed frame, and a tag.
         if (stored.Length <= _frameOffset + TagBytes)
         {
             return null;
@@ -84,7 +88,8 @@ internal sealed class BackupObjectCodec(byte[]? key)
                 return isChecksumValid ? TryDecompress(frame, maxBytes) : null;
             }
 
-            // The decryption throws if the tag does not match.
+            // Each object has its own key, derived from its salt, so the nonce is constant. A wrong tag makes Decrypt
+            // throw.
             using (AesGcm cipher = CreateCipher(path, stored))
             {
                 cipher.Decrypt(Nonce, ciphertext: frame, tag, plaintext: frame);

@@ -57,7 +57,8 @@ internal sealed class SegmentMap
     }
 
     /// <summary>
-    /// Returns whether an index from a target is within all limits, and its extents ascend without overlap.
+    /// Returns whether a segment's index, which may have been read from untrusted backup storage, is within all limits,
+    /// and its extents ascend without overlap.
     /// </summary>
     /// <param name="blocks">The number of the volume's blocks from the start of the segment.</param>
     public static bool IsValid(SegmentIndex index, long blocks)
@@ -67,6 +68,7 @@ internal sealed class SegmentMap
             return false;
         }
 
+        // Blocks is the size of a full segment. The last segment is shorter if the volume ends within it.
         long segmentBlocks = Math.Min(blocks, Blocks);
         int previousEnd = 0;
         foreach (Extent extent in index.Extents)
@@ -106,7 +108,7 @@ internal sealed class SegmentMap
     /// <returns>The blocks that must be stored unless they are zero, in ascending order.</returns>
     public int[] Apply(IReadOnlyList<VolumeExtent> changes)
     {
-        // The stored copy of every changed block is obsolete. A block that has become a hole needs no new copy.
+        // A changed block is unmapped because its stored copy is obsolete. It needs a new copy unless it is now a hole.
         List<int> writtenBlocks = [];
         int changedCount = 0;
         foreach (VolumeExtent change in changes)
@@ -121,7 +123,8 @@ internal sealed class SegmentMap
             }
         }
 
-        // Some unchanged blocks are stored again too, so that their mostly obsolete packs can be deleted.
+        // Some unchanged blocks are stored again too, so that their mostly obsolete packs can be deleted. The budget
+        // for that grows with the changes, and the written count shows how many new packs the index needs in any case.
         List<int> movedBlocks = ChooseBlocksToMove(writtenBlocks.Count, GetMoveBudget(changedCount));
         foreach (int block in movedBlocks)
         {
@@ -159,12 +162,13 @@ internal sealed class SegmentMap
     {
         SegmentIndex index = new();
 
-        // The index lists only the packs that are still in use, so each gets a new position when it is first met.
+        // The index lists only the packs still in use. This maps a position in _packs to the one in index.Packs.
         Dictionary<int, int> newPositions = [];
         int block = FindNextMappedBlock(0);
         while (block < Blocks)
         {
-            // A place encodes a pack and a block in it. Each run of consecutive blocks in one pack becomes an extent.
+            // A place is the pack's position in _packs times PackBlocks, plus the block's position within that pack.
+            // Each run of consecutive blocks in one pack becomes an extent.
             (int pack, int packBlock) = Math.DivRem(_places[block], PackBlocks);
             if (!newPositions.TryGetValue(pack, out int position))
             {
@@ -275,6 +279,7 @@ internal sealed class SegmentMap
         int block = FindNextMappedBlock(0);
         while (block < Blocks)
         {
+            // Dividing a place by PackBlocks, the capacity of a pack, gives the position of the block's pack in _packs.
             int pack = _places[block] / PackBlocks;
             if (!blocksByPack.TryGetValue(pack, out List<int>? blocks))
             {
@@ -287,6 +292,7 @@ internal sealed class SegmentMap
             block = FindNextMappedBlock(block + count);
         }
 
+        // Each result pairs the number of blocks that the pack was written with and the blocks still read from it.
         var packs = blocksByPack.Select(entry => new LivePack(_packs[entry.Key].Blocks, [.. entry.Value]));
         return [.. packs.OrderByDescending(static pack => pack.LiveBlocks.Length)];
     }

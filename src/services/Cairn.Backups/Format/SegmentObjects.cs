@@ -21,6 +21,8 @@ internal sealed record SegmentObjects(long Number, string Owner, SegmentObjects.
     public static Manifest Encode(IEnumerable<SegmentObjects> segments)
     {
         Manifest manifest = new();
+
+        // The manifest lists the name of each owner once, and refers to it by its position in that list.
         Dictionary<string, uint> ownerPositions = [];
         IEnumerable<SegmentObjects> withData = segments.Where(static segment => segment.Packs.Length > 0);
         foreach (SegmentObjects segment in withData.OrderBy(static segment => segment.Number))

@@ -120,8 +120,8 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
     {
         string directory = CreateParentDirectories(path);
 
-        // An object with a single writer has a fixed temporary name, by which a removal finds what a killed writer has
-        // left.
+        // A crash can leave the temporary file behind. A fixed name lets the object's removal find and delete it, but
+        // an object that can have several writers at once needs a unique name for each.
         string partial = BackupChain.HasSeveralWriters(path) ? $"{file}.{Guid.NewGuid():N}.partial" : $"{file}.partial";
         File.Delete(partial);
         try

@@ -140,6 +140,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                     }
                 }
 
+                // A large read holds a share of the buffer budget of all transfers, which is released with its buffer.
                 readsInFlight.Dequeue();
                 await ReleaseReadAsync(oldest.Data, oldest.IsLarge);
             }
@@ -211,6 +212,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
             Memory<byte> room = cipher is null ? buffer : buffer.Slice(storedBytes, SegmentCipher.PlainBytes);
             int readBytes = await source.ReadAtLeastAsync(room, room.Length, throwOnEndOfStream: false, token);
 
+            // SealSegment encrypts the bytes and returns their length with the tag. Without a cipher, it returns
+            // readBytes.
             plainBytes += readBytes;
             storedBytes += SealSegment(cipher, buffer.Span[storedBytes..], readBytes, offset + storedBytes);
 
@@ -334,13 +337,16 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     {
         while (rest.Length > 0 && reads.Count < Window)
         {
-            // A small read is not covered by the budget, so it starts only if no other read is in flight.
+            // A large read reserves a buffer from the budget here. If the range is short or the budget is used up, the
+            // read is small. The budget does not cover that, so it starts only if no other read is in flight.
             bool isLarge = rest.Length > BufferBudget.SmallBytes && budget.TryReserve();
             if (!isLarge && reads.Count > 0)
             {
                 return;
             }
 
+            // This makes rest.Offset relative to the blob. The range counts plain bytes, without the tags of
+            // encryption.
             Blob blob = AdvanceToBlob(blobs, ref rest);
             int bufferBytes = isLarge ? BufferBudget.LargeBytes : BufferBudget.SmallBytes;
             ReadPlan plan = PlanRead(blob, rest.Offset, rest.Length, bufferBytes);

@@ -87,8 +87,8 @@ internal sealed class BucketIndex(
                 continue;
             }
 
-            // A seal means that the bucket is being removed. A write cancels that removal, except in the index for
-            // cleanup, which has no function to do so.
+            // A seal means that the bucket is being removed, and a client's write cancels that removal. Cleanup writes
+            // (see ForCleanup) have a null cancelRemoval, and proceed with the seal in place.
             if (shard.Header.IsSealed && cancelRemoval is not null)
             {
                 await cancelRemoval(token);
@@ -277,7 +277,9 @@ internal sealed class BucketIndex(
         /// <summary>Starts a transaction that knows the value or the absence of each named entry.</summary>
         public KeyTransaction CreateSnapshot(IReadOnlyList<StepOutput> results)
         {
-            // The read omits the entries that do not exist, but the snapshot must record their absence.
+            // The read omits the entries that do not exist. So every name is first loaded as empty, which means absent,
+            // and the second loop overwrites those that were found. The results are in the order in which AddSteps
+            // added the steps.
             KeyTransaction transaction = new(key);
             foreach (string name in entryNames)
             {
@@ -289,6 +291,8 @@ internal sealed class BucketIndex(
                 transaction.Load(name, raw);
             }
 
+            // The caller may also have asked for the newest noncurrent version, which is the one just before the
+            // latest.
             if (NeedsNewest)
             {
                 LoadNewestNoncurrent(transaction, page: results[NewestNoncurrentStep]);

@@ -74,6 +74,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
             IndexShard shard = await map.ReadAsync(_nextKey, read => AddPageReads(read, _batchSize), token);
             EnqueueAndAdvance(shard);
 
+            // High is the key at which the next shard starts.
             bool hasMovedToNextShard = _nextKey == shard.Header.High;
             bool wasEmpty = _unreturned.Count == 0 && hasMovedToNextShard;
             if (wasEmpty)
@@ -130,7 +131,8 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
     private void EnqueueAndAdvance(IndexShard shard)
     {
         // The read has returned one sorted page for each space, or kind of entry. If a page is truncated, the merged
-        // list is complete only up to that position, so later entries are dropped and read again.
+        // list is complete only up to that position, so IsWanted rejects later entries, and the next read fetches them
+        // again.
         List<IndexItem> items = ParsePages(shard, out string? truncatedAt);
         items.RemoveAll(item => !IsWanted(item, shard, truncatedAt));
         if (spaces.Length > 1)
@@ -143,7 +145,7 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
             _unreturned.Enqueue(item);
         }
 
-        // A caller that keeps reading gets larger batches.
+        // A caller that keeps reading gets larger batches. Seek uses _takenSinceRead to choose the size after a jump.
         _takenSinceRead = 0;
         _batchSize = Math.Min(2 * _batchSize, MaxBatch);
 
@@ -188,14 +190,15 @@ internal sealed class IndexCursor(ShardMap map, Space[] spaces, string prefix, s
         {
             items.AddRange(page.Entries.Select(static entry => new IndexItem(entry)));
 
-            // Entries beyond the end of the shard are stale copies from a split, so a page that has reached them is
-            // complete.
+            // A page is truncated only if more entries follow and its last one, items[^1], is within the shard's range.
+            // Entries beyond that range are stale copies from a split, and are not needed.
             bool isTruncated = page.More && shard.EndsAfter(items[^1].Key);
             if (!isTruncated)
             {
                 continue;
             }
 
+            // A position is a key with a suffix, such as a version ID, so it identifies one entry of the key.
             string pageEnd = items[^1].Position;
             if (truncatedAt is null || IndexNames.Compare(pageEnd, truncatedAt) < 0)
             {

@@ -116,6 +116,7 @@ internal sealed class KeyTransaction(string key)
     /// </summary>
     private void RequireCommittable()
     {
+        // Missing lists the entries that the change asked for, but that had not been loaded from the shard.
         Invariant.Require(Missing.Count == 0, $"a change to key '{key}' is based on an incomplete snapshot");
 
         int latestVersions = 0;
@@ -128,6 +129,7 @@ internal sealed class KeyTransaction(string key)
                 $"an entry of key '{key}' in the space {space} is changed without having been read"
             );
 
+            // The latest version is either an object (Current) or a delete marker. A null Entry is a removal.
             if (space is Space.Current or Space.Marker && changed.Entry is not null)
             {
                 latestVersions++;

@@ -74,7 +74,8 @@ internal readonly struct ShardEditor(ShardMap map)
             return;
         }
 
-        // The boundary is the first key that moves. If it is not in this shard, there is nothing to move.
+        // The boundary is the first key that moves. The entries of one key stay together, so a single large key can
+        // leave no boundary in this shard, and then nothing moves.
         string? boundary = await FindBoundaryAsync(shard, key, token);
         if (boundary is null || !shard.EndsAfter(boundary))
         {
@@ -88,7 +89,8 @@ internal readonly struct ShardEditor(ShardMap map)
             .SetXattr(IndexShard.HeaderName, FillingHeader);
         await map.TryAsync(shard.Header.Spare, createTarget, token);
 
-        // This state makes the keys from the boundary on read-only, so that they can be copied.
+        // This state makes the keys from the boundary on read-only. The last call applies it, and then moves those
+        // keys.
         ObjectOperation freeze = shard.Change(header =>
         {
             header.State = ShardState.Splitting;
@@ -105,7 +107,10 @@ internal readonly struct ShardEditor(ShardMap map)
         return BeginAndFinishAsync(shard, retire, token);
     }
 
-    /// <summary>Seals every shard, so that no object can be added without the catalog's knowledge.</summary>
+    /// <summary>
+    /// Seals every shard (part of the index) before the bucket is removed. A client's write that finds a seal must
+    /// first cancel the removal in the catalog, so no object is added unnoticed.
+    /// </summary>
     /// <returns>False if a shard contains an object.</returns>
     public async Task<bool> TrySealAsync(CancellationToken token)
     {
@@ -116,10 +121,12 @@ internal readonly struct ShardEditor(ShardMap map)
             IndexShard shard = await ReadActiveAsync(nextKey, token);
             if (ShardMap.GetUsage(shard).Objects != 0)
             {
+                // Earlier shards stay sealed. A client's next write to each of them removes its seal.
                 return false;
             }
 
-            // The seal is applied only if the shard still has no objects.
+            // RequireZero adds a condition: the seal is applied only if the shard still has no objects. If not, the
+            // result is null.
             ObjectOperation seal = shard.Change(static header => header.IsSealed = true);
             RequireZero(seal, BucketUsage.ObjectsName);
             OperationResult? result = await map.TryAsync(shard.Id, seal, token);
@@ -274,6 +281,8 @@ internal readonly struct ShardEditor(ShardMap map)
     {
         // The cursor continues into later shards, so the caller must check that the result is in this one.
         IndexCursor cursor = new(map, IndexNames.AllSpaces, prefix: "", after: shard.Header.Low, PageEntries);
+
+        // Half of the weight limit stays, or up to seven eighths while the kept keys are still before writtenKey.
         string? lastKeptKey = null;
         long keptWeight = 0;
         while (!HasKeptEnough(keptWeight, lastKeptKey, writtenKey))
@@ -289,7 +298,7 @@ internal readonly struct ShardEditor(ShardMap map)
             keptWeight += item.Usage.Weight;
         }
 
-        // Nothing has been kept only if the weight limit is too small to be divided.
+        // The loop did not run at all, which happens only if the weight limit is so tiny that its share rounds to 0.
         if (lastKeptKey is null)
         {
             return null;
@@ -394,6 +403,7 @@ internal readonly struct ShardEditor(ShardMap map)
         // Each kind of entry has its own range of omap keys, which starts with the letter of its space.
         foreach (Space space in IndexNames.AllSpaces)
         {
+            // An entry's name has a NUL after its key, so those of the boundary key sort after this and are copied too.
             string prefix = $"{(char)space}";
             string after = prefix + shard.Header.Boundary;
             bool hasMore = true;
@@ -405,7 +415,8 @@ internal readonly struct ShardEditor(ShardMap map)
                     return null;
                 }
 
-                // The writes are conditional, so that a slow gateway cannot overwrite a target that is already in use.
+                // WhileFilling makes the write fail once the new shard is active, so that a slow gateway cannot
+                // overwrite it.
                 await WritePageAsync(targetId, page.Entries, static batch => WhileFilling().SetOmap(batch), token);
                 copied += SumUsage(page);
 
@@ -497,6 +508,8 @@ internal readonly struct ShardEditor(ShardMap map)
     /// </summary>
     private async Task TrimSpaceAsync(IndexShard shard, Space space, CancellationToken token)
     {
+        // An entry's name is the letter of its space, its key, and a suffix. So this also selects the entries of High,
+        // which is the first key that the shard no longer owns.
         OmapQuery beyondRange = new()
         {
             Prefix = $"{(char)space}",
@@ -517,6 +530,7 @@ internal readonly struct ShardEditor(ShardMap map)
             await WritePageAsync(shard.Id, page.Entries, CreateRemoval, token);
         }
 
+        // Guard makes the removal fail if the shard's header has changed.
         ObjectOperation CreateRemoval(List<OmapEntry> batch) =>
             shard.Guard().RemoveOmapKeys(batch.Select(static entry => entry.Key));
     }

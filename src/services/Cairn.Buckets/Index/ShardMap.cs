@@ -262,6 +262,8 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         ShardHint? next
     )
     {
+        // AddOmap adds a number to a stored counter. If there was no hint, oldRaw is empty, which matches a missing
+        // entry.
         long addedObjects = (next?.Objects ?? 0) - (old?.Objects ?? 0);
         long addedBytes = (next?.Bytes ?? 0) - (old?.Bytes ?? 0);
         ObjectOperation update = new ObjectOperation()
@@ -330,6 +332,8 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         while (true)
         {
             IndexShard root = await ReadRootAsync(read => read.GetOmapKeys([name]), token);
+
+            // Steps[0] is the result of GetOmapKeys. It has no entry if the hint does not exist.
             ReadOnlyMemory<byte> raw = root.Steps[0].Entries.FirstOrDefault().Value;
             ShardHint? old = raw.IsEmpty ? null : ParseHint(raw);
             ShardHint? next = change(old);
@@ -339,7 +343,8 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
                 return;
             }
 
-            // The update fails if another gateway has changed the hint since it was read.
+            // The update also adds the change in the hint's usage to the total. It fails if the hint has changed
+            // meanwhile.
             ObjectOperation update = CreateHintUpdate(name, raw, old, next);
             OperationResult? result = await TryAsync(RootId, update, token);
             bool isApplied = result is not null;

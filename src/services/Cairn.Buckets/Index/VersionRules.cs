@@ -79,8 +79,8 @@ public static class VersionRules
             return latest;
         }
 
-        // Clients call a version that was written without versioning "null". It is stored under an ordinary ID, which
-        // the latest version records.
+        // The constant NullId is the text "null", by which clients name the version that was written without
+        // versioning. That version is stored under an ordinary ID, which the property latest.NullId holds.
         string id = versionId == NullId ? latest.NullId : versionId;
         if (id == latest.Id)
         {
@@ -121,7 +121,8 @@ public static class VersionRules
             entries.Destroy(oldNullVersion, nowMs, bypassGovernance: false);
         }
 
-        // The previous latest version becomes noncurrent, unless it has just been destroyed.
+        // The previous latest version becomes noncurrent, unless it has just been destroyed. The IDs are also equal if
+        // neither version exists, which is harmless because there is then nothing to demote.
         bool wasLatestDestroyed = latest?.Id == oldNullVersion?.Id;
         if (latest is not null && !wasLatestDestroyed)
         {

@@ -57,10 +57,11 @@ internal ref struct BatchMapper
         _inputs = inputs;
         _wanted = wanted;
 
-        // A count that is not positive is relative to the size of the result.
+        // plan.Count is the number of replicas that the rule asks for. A count of 0 means wanted, and -1 one fewer.
         _replicaCount = plan.Count > 0 ? plan.Count : plan.Count + wanted;
 
-        // A firstn step fills the result without gaps, whereas an indep step has one fixed position per replica.
+        // The capacity is how many of an input's positions may be used. A firstn step appends the items that it finds,
+        // whereas an indep step reserves one fixed position per replica.
         _capacity = plan.FirstN ? wanted : Math.Min(_replicaCount, wanted);
 
         _results = results;
@@ -83,13 +84,15 @@ internal ref struct BatchMapper
         }
 
         Span<Lane> lanes = stackalloc Lane[Straw2Batch.Width];
+
+        // Each lane that receives an input increments _activeLanes.
         foreach (ref Lane lane in lanes)
         {
             StartNextInput(ref lane);
         }
 
-        // In each round, the vector kernel picks one item for every lane. AdvanceLanes gives a finished lane the next
-        // input, so the number of active lanes falls only when the inputs run out.
+        // In each round, the vector kernel picks one item for every lane whose bucket is not empty. AdvanceLanes stores
+        // the results, and gives a finished lane the next input or, if none is left, decrements _activeLanes.
         Straw2Batch batch = default;
         while (_activeLanes > 0)
         {
@@ -152,13 +155,14 @@ internal ref struct BatchMapper
             ref readonly Lane lane = ref lanes[i];
             ref readonly CrushNode node = ref _buckets.Nodes[lane.Node];
 
-            // For an empty bucket, the kernel reads the item before the offset and the result is ignored. The offset 1
-            // keeps that read inside the tables.
+            // The kernel clamps its index to Size - 1, which is -1 for an empty bucket. The offset 1 keeps that read
+            // inside the tables, and its result is ignored.
             int offset = node.Size > 0 ? node.Offset : 1;
 
             // An item can have a different weight for each result position. Those tables are stored back to back.
             int weightTableOffset = _tables.ClampPosition(lane.Position) * _tables.Stride;
 
+            // X is the value being mapped, and R is the attempt number, which makes a retry pick differently.
             batch.X[i] = lane.X;
             batch.R[i] = (uint)lane.R;
             batch.IdOffset[i] = offset;
@@ -185,13 +189,14 @@ internal ref struct BatchMapper
             return;
         }
 
+        // Input is the index of the input, and X is its value.
         _activeLanes++;
         lane.Input = _nextInput;
         lane.X = _inputs[_nextInput];
         _nextInput++;
 
-        // Unless the rule appends its items (FirstN), the result has fixed positions. They start out undecided, and
-        // Count is the number that still are.
+        // A FirstN rule appends items, and Count is how many it has. Otherwise, Count is how many fixed positions are
+        // still undecided. Each input has _wanted slots in the results, of which the first _capacity are used.
         if (!_plan.FirstN)
         {
             lane.Count = _capacity;
@@ -240,10 +245,11 @@ internal ref struct BatchMapper
     /// </summary>
     private void Advance(ref Lane lane, int laneIndex, int itemIndex)
     {
+        // The arrays are parallel: Items has the item's id, and Children has its node index if it is a bucket.
         int item = _buckets.Items[itemIndex];
         int itemNode = _buckets.Children[itemIndex];
 
-        // Once a chooseleaf step has a candidate bucket, the lane looks for a device (type 0) below it.
+        // A chooseleaf step first finds a bucket of the plan's type, such as a host, then a device (type 0) below it.
         int wantedType = lane.IsSearchingForLeaf ? 0 : _plan.Type;
         if (_buckets.GetNodeType(itemNode) != wantedType)
         {
@@ -382,10 +388,13 @@ internal ref struct BatchMapper
         }
     }
 
-    /// <summary>Handles a failed descent: it is retried if tries are left, and otherwise the lane moves on.</summary>
+    /// <summary>
+    /// Handles a failed descent, which is one walk down the hierarchy for a lane (one input that is being mapped). It
+    /// is retried if tries are left, and otherwise the lane moves on.
+    /// </summary>
     private void HandleRejection(ref Lane lane)
     {
-        // A search for a device is first retried below the same candidate bucket.
+        // A search for a device (a leaf) is first retried below the same candidate bucket, such as a host.
         if (lane.IsSearchingForLeaf)
         {
             lane.LeafFailures++;
@@ -396,6 +405,7 @@ internal ref struct BatchMapper
             }
         }
 
+        // A FirstN rule finishes or abandons one replica before it starts on the next.
         if (_plan.FirstN)
         {
             RetryOrAbandonReplica(ref lane);
@@ -468,8 +478,8 @@ internal ref struct BatchMapper
     }
 
     /// <summary>
-    /// Selects the result position (Replica) that a lane tries to fill next. The undecided positions are visited in
-    /// rounds, until all are decided or the tries run out.
+    /// Selects the result position that a lane (one input that is being mapped) tries to fill next, and stores it in
+    /// <c>lane.Replica</c>. Each round tries every undecided position once, until none is left or the tries run out.
     /// </summary>
     private void MoveToNextPosition(ref Lane lane)
     {

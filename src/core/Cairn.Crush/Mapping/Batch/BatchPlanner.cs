@@ -26,14 +26,15 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             steps = steps[1..];
         }
 
-        // The batch mapper supports one take, one choose and an emit, and always retries from the top.
+        // The batch mapper supports only one shape: take (start at a bucket), choose (pick items below it) and emit
+        // (output them). It always retries from the top, never locally in the bucket in which a pick failed.
         bool hasLocalRetries = context.LocalTries > 0 || context.FallbackTries > 0;
         if (!IsTakeChooseEmit(steps) || context.Tries <= 0 || hasLocalRetries)
         {
             return null;
         }
 
-        // The take step names the bucket to start from. Its entire subtree must use the straw2 algorithm.
+        // The vector code implements only the straw2 algorithm for picking an item, so the whole subtree must use it.
         CrushStep take = steps[0];
         int start = buckets.FindNode(item: take.Arg1);
         if (start < 0 || !IsAllStraw2(start))
@@ -41,6 +42,7 @@ internal sealed class BatchPlanner(FlatBucketTable buckets, CrushTunables tunabl
             return null;
         }
 
+        // A chooseleaf indep step for devices leaves rejected ones in its result, which only the scalar code imitates.
         CrushStep choose = steps[1];
         if (IsChooseLeafIndepOfDevices(choose) || MayExceedWorkLimit(choose, context, start))
         {

@@ -31,8 +31,9 @@ internal static unsafe class Straw2Kernel
         second - best > (best * RelativeError) + AbsoluteError;
 
     /// <summary>
-    /// Picks an item from the bucket of each lane, with the fastest available code, and stores the results in the
-    /// batch.
+    /// Makes 16 independent weighted pseudorandom picks at once, with the fastest available code. Each vector lane
+    /// picks one item from its own bucket (a list of weighted items), and the results are stored in
+    /// <paramref name="block"/>.
     /// </summary>
     /// <param name="block">The inputs and results.</param>
     /// <param name="maxSize">The largest of the bucket sizes.</param>
@@ -74,6 +75,8 @@ internal static unsafe class Straw2Kernel
     /// <param name="negativeLogs">-log(hash) for every hash.</param>
     private static void PickItems512(Straw2Batch* batch, int maxSize, int* ids, float* reciprocals, float* negativeLogs)
     {
+        // X is the value being mapped, and R is the attempt number. The offsets locate each lane's bucket in the
+        // tables.
         Vector512<uint> input = Vector512.Load((uint*)&batch->X);
         Vector512<uint> attempt = Vector512.Load((uint*)&batch->R);
         Vector512<int> idOffset = Vector512.Load((int*)&batch->IdOffset);
@@ -141,6 +144,8 @@ internal static unsafe class Straw2Kernel
         float* negativeLogs
     )
     {
+        // X is the value being mapped, and R is the attempt number. The offsets locate each lane's bucket in the
+        // tables.
         Vector256<uint> input = Vector256.Load((uint*)&batch->X + firstLane);
         Vector256<uint> attempt = Vector256.Load((uint*)&batch->R + firstLane);
         Vector256<int> idOffset = Vector256.Load((int*)&batch->IdOffset + firstLane);

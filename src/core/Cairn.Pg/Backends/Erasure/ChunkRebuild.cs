@@ -120,8 +120,8 @@ internal sealed class ChunkRebuild(
     }
 
     /// <summary>
-    /// Finishes the chunk: fills its outline, a push that has only metadata so far, with the bytes that were decoded
-    /// for each of its ranges.
+    /// Finishes the chunk by adding the decoded bytes of each range to its outline. The outline is a push (the message
+    /// that carries recovered data to an OSD) that has only metadata so far.
     /// </summary>
     private void OnDecoded(ReadOnlyMemory<byte>[] decoded)
     {
@@ -130,6 +130,7 @@ internal sealed class ChunkRebuild(
             $"every range of shard {shard} of {_state} must be decoded before it is pushed"
         );
 
+        // Data has all decoded bytes. Extents lists only the blocks that are not all zeros, and the rest become holes.
         var data = new DataPart[_ranges.Count];
         List<DataRange> extents = [];
         for (int i = 0; i < _ranges.Count; i++)

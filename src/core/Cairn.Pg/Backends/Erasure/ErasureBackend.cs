@@ -116,8 +116,8 @@ internal sealed class ErasureBackend : PoolBackend
     }
 
     /// <summary>
-    /// Continues the work that waits for a tick: a deferred message or a poll for the committed version, the running
-    /// gathers, and a write that needs memory.
+    /// Continues the work that waits for a tick: a message from the primary that could not be handled on arrival
+    /// (deferred), the running gathers (reads from several shards), and a write that needs memory.
     /// </summary>
     public override void OnTick()
     {
@@ -133,6 +133,7 @@ internal sealed class ErasureBackend : PoolBackend
         }
         else
         {
+            // If a stored write has waited too long, this asks the primary whether it is committed.
             _committer.PollIfIdle();
         }
 
@@ -152,7 +153,8 @@ internal sealed class ErasureBackend : PoolBackend
     {
         PgId receiver = _pg.Id with { Shard = to.Shard };
 
-        // In peering, the primary must learn which writes this shard has applied, because those cannot be discarded.
+        // A notify reports this shard's state to the primary. Here CommittedThrough is the newest write applied to this
+        // shard's data, which cannot be discarded. LastCommitPoint is how far a primary is known to have committed.
         if (message is PgNotify notify)
         {
             return notify with
@@ -164,8 +166,8 @@ internal sealed class ErasureBackend : PoolBackend
             };
         }
 
-        // In other messages, the active primary reports the committed version, up to which the receiver may apply its
-        // pending writes.
+        // In other messages, CommittedThrough is the version up to which every shard has logged the writes, so that the
+        // receiver may apply them. Only the active primary knows it.
         return message with
         {
             Pg = receiver,
@@ -193,8 +195,8 @@ internal sealed class ErasureBackend : PoolBackend
             return true;
         }
 
-        // The message may show that stored writes are committed, and they are then applied. Their result becomes
-        // readable only in the PG's next input (event), so the message must wait until then.
+        // This call applies the stored writes that the message shows to be committed. The message must see their
+        // result, but changes to the store become readable only when the PG handles its next event.
         bool hasAppliedWrites = _committer.ApplyWritesBefore(message);
         if (hasAppliedWrites)
         {
@@ -435,11 +437,7 @@ internal sealed class ErasureBackend : PoolBackend
         _pg.WakeAt(_pg.NowMs);
     }
 
-    /// <summary>
-    /// Delivers the oldest of the primary's deferred messages, unless it must wait again. A message can report that
-    /// stored writes are committed. This shard then applies them, and the message waits until their result is readable,
-    /// which is only after the PG has returned to its event loop.
-    /// </summary>
+    /// <summary>Delivers the oldest of the primary's deferred messages, unless it must wait again.</summary>
     private void RetryDeferred()
     {
         DeferredMessage oldest = _deferred.Peek();
@@ -452,10 +450,12 @@ internal sealed class ErasureBackend : PoolBackend
             return;
         }
 
+        // This call applies the stored writes that the message shows to be committed. The message must see their
+        // result, which becomes readable only when the PG handles its next event.
         bool hasAppliedWrites = _committer.ApplyWritesBefore(message);
         if (hasAppliedWrites)
         {
-            // The message stays at the front of the queue, and is retried as soon as possible.
+            // The message stays at the front of the queue. The next tick finds its writes applied, and delivers it.
             _pg.WakeAt(_pg.NowMs);
             return;
         }

@@ -181,6 +181,7 @@ internal sealed class GatherOp
             return;
         }
 
+        // The request can succeed although some copies failed, because their data is decoded from the other shards.
         bool hasReadEverything = result.Error is null;
         foreach ((PeerId copy, string error) in _failures)
         {
@@ -207,9 +208,9 @@ internal sealed class GatherOp
     }
 
     /// <summary>
-    /// Deals with the OSDs' copies that failed during a read which the other shards have satisfied. A failed shard is
-    /// given up only after a dry run has shown that it can be rebuilt. This starts one dry run, whose end leads back
-    /// here through <see cref="OnRebuildChecked"/>. When no copy is left, the observer gets the result of the read.
+    /// Checks the next copy (one OSD's shard) that failed during an otherwise successful read. A dry run tests whether
+    /// it can be rebuilt; <c>OnRebuildChecked</c> then marks it as missing if so, and leads back here. When no copy is
+    /// left, the observer gets the result of the read.
     /// </summary>
     private void CheckNextFailedCopy()
     {
@@ -230,6 +231,7 @@ internal sealed class GatherOp
                 continue;
             }
 
+            // Known damage is skipped, because it is already being checked or has proved impossible to rebuild.
             bool isNewDamage = _backend.Reader.RecordDamage(shard);
             if (isNewDamage)
             {

@@ -88,7 +88,10 @@ internal sealed class PendingWrites
         transaction.Add(Encode(write));
     }
 
-    /// <summary>Adds a write's data to the transaction, in a hidden object, if there is a lot of it.</summary>
+    /// <summary>
+    /// Splits a write's <c>changes</c> into what is stored now, which is added to <c>transaction</c>, and what is
+    /// deferred until the write is applied, which is returned.
+    /// </summary>
     /// <returns>The changes to make when the write is applied.</returns>
     private StoreTransaction StageChanges(StoreTransaction transaction, LogEntry entry, StoreTransaction changes)
     {
@@ -103,6 +106,8 @@ internal sealed class PendingWrites
             if (usesHiddenObject && op is WriteData data)
             {
                 transaction.Add(data with { Object = hiddenObject });
+
+                // MoveData takes the destination first, so this moves the data from the hidden object to the real one.
                 deferredChanges.Add(new MoveData(data.Object, hiddenObject, data.Offset, (ulong)data.Data.Length));
             }
             else

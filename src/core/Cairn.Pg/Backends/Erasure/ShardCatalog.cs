@@ -21,7 +21,8 @@ internal sealed class ShardCatalog(IObjectCatalog store, ShardedOp? clientOp = n
     /// </summary>
     public IReadOnlyList<StoredRange> ListAllocatedRanges(PgId pg, ObjectId id, ulong offset, ulong length)
     {
-        // The shards need not be asked about an object that does not exist, or about a range beyond its end.
+        // Without a client operation, the caller wants the local shard's ranges. The local store can also answer for a
+        // missing object or a range beyond the end, because every shard records the size of the whole object.
         if (clientOp is null || !TryStat(pg, id, out ObjectStat stat) || offset >= stat.Size)
         {
             return store.ListAllocatedRanges(pg, id, offset, length);

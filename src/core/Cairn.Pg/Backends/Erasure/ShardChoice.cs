@@ -25,7 +25,7 @@ internal static class ShardChoice
     /// <param name="interval">The current period with an unchanged set of OSDs.</param>
     /// <param name="pool">The PG's pool.</param>
     /// <param name="applied">The newest write that any shard is known to have applied to its data.</param>
-    /// <param name="commitPoint">How far a primary has last been known to acknowledge writes, if at all.</param>
+    /// <param name="commitPoint">The newest write that a primary is known to have committed, or null.</param>
     /// <returns>Null if no log can be authoritative, or if too few shards are left to decode the data.</returns>
     public static ActingChoice? Calculate(
         IReadOnlyList<(PeerId Osd, PgInfo Info)> copies,
@@ -36,7 +36,8 @@ internal static class ShardChoice
         CommitPoint? commitPoint
     )
     {
-        // The authoritative log must be from the last time that the PG was active, and have every write worth keeping.
+        // The authoritative log must be from the last time that the PG was active. It must reach newestToKeep, which
+        // covers the durable writes that may have been acknowledged, and the applied ones if some log still has them.
         (Epoch activatedIn, Epoch activeIntervalStart) = ActingChoice.GetMaxLastEpochStarted(copies);
         List<(PeerId Osd, PgInfo Info)> lastActive = ListCompleteCopiesActiveIn(copies, activatedIn);
         Eversion acknowledgedLimit = GetAcknowledgedLimit(commitPoint, activeIntervalStart, interval);
@@ -47,7 +48,8 @@ internal static class ShardChoice
             return null;
         }
 
-        // The oldest log wins, because later writes may be on too few shards to be decoded.
+        // Every eligible log has those writes. The oldest wins, because later writes may be on too few shards to
+        // decode.
         (PeerId authority, PgInfo authoritativeInfo) = FindOldestLog(eligible, whoami);
 
         List<(PeerId Osd, PgInfo Info)> usable = RankUsableCopies(copies, authoritativeInfo, interval);
@@ -269,7 +271,8 @@ internal static class ShardChoice
                 continue;
             }
 
-            // If the OSD already serves another position, it is available only if that position can move elsewhere.
+            // If the OSD already serves another position (the occupant's shard number), that position must get another
+            // OSD.
             if (matched.TryGetValue(copy.Osd, out PeerId occupant))
             {
                 bool hasMoved = TryMatch(candidates, occupant.Shard.Value, matched, tried);
@@ -279,6 +282,7 @@ internal static class ShardChoice
                 }
             }
 
+            // Any previous occupant now has another OSD, so its entry can be overwritten.
             matched[copy.Osd] = copy;
             return true;
         }

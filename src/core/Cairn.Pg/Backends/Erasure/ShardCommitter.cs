@@ -133,12 +133,12 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
     }
 
     /// <summary>
-    /// Applies the pending writes that a message shows to be committed, so that its handler sees them. A write is
-    /// pending once this shard has stored it, committed once all shards have, and applied once it changes its object.
+    /// Applies the pending writes (stored here, but not yet made to their objects) that a message shows to be committed
+    /// (stored on all shards), so that the message's handler sees them.
     /// </summary>
     /// <returns>
-    /// Whether any write has stopped being pending. The message must then wait, because the result can be read only
-    /// when the PG handles its next event.
+    /// True if the caller must defer the message, because this call has changed the store and the change is readable
+    /// only when the PG handles its next event.
     /// </returns>
     public bool ApplyWritesBefore(PgMessage message)
     {
@@ -153,6 +153,8 @@ internal sealed class ShardCommitter(PgContext pg, PendingWrites pending)
 
         StoreTransaction transaction = new();
         bool hasApplied = ApplyCommittedWrites(transaction, message);
+
+        // A request to read a particular version also proves that the write of that version is committed.
         hasApplied |= ApplyWriteRequestedBy(transaction, message);
         if (hasApplied)
         {

@@ -111,7 +111,10 @@ internal sealed class ShardGather(
         }
     }
 
-    /// <summary>Follows up on each read that has no reply yet, and then continues the gather.</summary>
+    /// <summary>
+    /// Follows up on each shard read that has no reply yet, and then continues the gather, which collects an object's
+    /// data from the OSDs that hold its shards.
+    /// </summary>
     public void OnTick()
     {
         List<Read> unanswered = _reads.FindAll(static r => r.Reply is null);
@@ -127,6 +130,7 @@ internal sealed class ShardGather(
             }
             else
             {
+                // This requests another tick for the time at which the read will count as slow.
                 WakeWhenSlow(read);
             }
         }
@@ -228,7 +232,7 @@ internal sealed class ShardGather(
     /// </summary>
     private void RecordReply(Read read, ShardReadReply reply)
     {
-        // The data must be kept if it is part of the result, or is needed for decoding.
+        // Without a sink, the data is returned later in the gather's result. Data for decoding is needed later too.
         if (request.Sink is null || read.IsForDecoding)
         {
             Memory<byte> data = request.Allocate(reply.Data.Length);
@@ -237,6 +241,8 @@ internal sealed class ShardGather(
             return;
         }
 
+        // The request lists the wanted ranges of all shards. Scatter copies those of this shard to their places in the
+        // sink.
         ShardData received = new(read.Shard, read.Ranges, reply.Data);
         foreach (ShardRange range in request.Ranges)
         {
@@ -251,8 +257,8 @@ internal sealed class ShardGather(
 
     /// <summary>
     /// Ends the gather if the replies suffice or no longer can, and asks further shards if needed. A direct read
-    /// fetches a wanted shard itself. A read for decoding fetches one of the k shards from which any other can be
-    /// computed.
+    /// fetches a wanted shard itself. A read for decoding fetches one of any k (<c>DataShards</c>) shards, from which
+    /// all others can be computed.
     /// </summary>
     private void Advance()
     {
@@ -273,7 +279,8 @@ internal sealed class ShardGather(
             return;
         }
 
-        // A wanted shard has no direct read if its copy is missing or has failed. Only decoding can then provide it.
+        // A missing copy gets no read, and a failed read is removed from _reads. Only decoding can then provide the
+        // shard.
         bool mustDecode = directReads.Count < _wantedShards.Length;
         if (mustDecode && !backend.Locator.HasEnoughShards(candidates))
         {
@@ -282,6 +289,7 @@ internal sealed class ShardGather(
             return;
         }
 
+        // A slow direct read keeps running, but decoding is tried alongside it in case that finishes first.
         if (mustDecode || directReads.Exists(IsSlow))
         {
             RequestForDecoding();
@@ -299,13 +307,14 @@ internal sealed class ShardGather(
     }
 
     /// <summary>
-    /// Asks further copies until enough different shards are covered to decode the others, or no candidate is left. A
-    /// shard can have several copies, and is covered while one of them has a read for decoding that is not slow.
+    /// Sends reads for decoding until enough different shards are covered, or no candidate OSD is left. A shard is
+    /// covered if an OSD that holds a copy of it has been sent such a read, and that read is not slow.
     /// </summary>
     private void RequestForDecoding()
     {
         if (_phase == Phase.ReadingDirectly)
         {
+            // This sets _decodedRanges, the ranges that decoding needs from every shard.
             StartDecodingPhase();
         }
 
@@ -358,9 +367,13 @@ internal sealed class ShardGather(
     /// <summary>Whether the shard has a read for decoding that is answered or not yet slow.</summary>
     private bool IsCovered(int shard) => _reads.Exists(r => r.IsForDecoding && r.Shard == shard && !IsSlow(r));
 
-    /// <summary>Asks a copy for ranges of its shard, and schedules the tick that checks whether it is slow.</summary>
+    /// <summary>
+    /// Asks a copy (an OSD that holds a shard) for ranges of its shard, either as wanted data or as input for decoding
+    /// other shards. It also schedules the tick that checks whether the read is slow.
+    /// </summary>
     private void Send(PeerId copy, List<ByteRange> ranges, bool isForDecoding)
     {
+        // A dry run tests whether a damaged copy can be rebuilt from the others, and names that copy in Without.
         Invariant.Require(
             copy != request.Without,
             $"the dry run for {request.State} must not read the damaged shard on {copy}"

@@ -33,13 +33,17 @@ internal sealed class ShardLocator(PgCore pg)
         return isMissing;
     }
 
-    /// <summary>Lists the copies that have or might have a version, best first.</summary>
+    /// <summary>
+    /// Lists the copies (OSDs that hold a shard) that have or might have a version of an object, best first.
+    /// </summary>
     public List<PeerId> FindCopies(ObjectId id, Eversion version)
     {
         // The best copies are those that take part in writes: this one and the replicas.
         List<PeerId> copies = pg.Missing.Contains(id) ? [] : [pg.Whoami];
         copies.AddRange(pg.Replicas.Where(copy => pg.Peers[copy].HasObject(id, version)));
 
+        // A backfill target, which is being filled from scratch, can duplicate a shard, so the count then proves
+        // nothing.
         bool hasEveryShard = copies.Count >= pg.Pool.Size && pg.BackfillTargets.IsEmpty;
         if (hasEveryShard)
         {

@@ -73,12 +73,14 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
     }
 
     /// <summary>
-    /// Describes the next chunk of a snapshot clone or the head (a state), without its data. The first chunk of a state
-    /// carries its xattrs. Its omap (key-value entries) starts in the chunk that ends its data.
+    /// Builds the next recovery message (push) for a snapshot clone or the current object, without the shard's data.
+    /// The first chunk of each carries its xattrs. Its omap (key-value entries) starts in the chunk that ends its data.
     /// </summary>
     private Push OutlineChunk(ChunkPosition position)
     {
         HeadOrClone state = position.Current;
+
+        // NoEntries is null or an empty list, whichever makes the receiver keep the entries that it already has.
         Entries? xattrs = position.IsFirstChunk ? pg.Catalog.GetXattrs(pg.Id, state.Id) : position.NoEntries;
 
         TransferCursor afterData = FindCursorAfterData(position);
@@ -91,7 +93,8 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
             return dataChunk with { Extents = extents, Xattrs = xattrs, Omap = position.NoEntries };
         }
 
-        // The omap gets the room that the xattrs leave. After its last batch, the next state begins.
+        // The omap gets the room that the xattrs leave. After its last batch, the next clone or the head begins, unless
+        // the transfer is complete.
         OmapBatch omap = OmapBatch.Read(pg, state.Id, changedKeys: null, xattrs, afterData);
         TransferCursor? next = omap.Next ?? position.GetStartOfNextState();
         Push omapChunk = CreateEmptyOutline(position, state, next);
@@ -150,8 +153,8 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
     }
 
     /// <summary>
-    /// Finds the ranges that have changed since a version. The log records the ranges that a write has changed on any
-    /// shard.
+    /// Finds the ranges of a shard that have changed since a version. The log records offsets within the shards, and
+    /// covers what a write has changed on any of them.
     /// </summary>
     /// <returns>Null if the changes are unknown, include the omap, or are too large for one push.</returns>
     private DataRange[]? FindDelta(ObjectId id, ObjectStat head, Eversion since)
@@ -159,7 +162,7 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
         bool needsEverything = since == Eversion.Zero || ClonePushBuilder.HasClonesSince(pg, id, head, since);
         ObjectChanges changes = needsEverything ? ObjectChanges.All : pg.Log.GetChangesBetween(id, since, head.Version);
 
-        // Unknown changes count as changes to everything, including the omap, so they are ruled out here too.
+        // Unknown changes are represented by ObjectChanges.All, whose HasOmap is true, so this rules them out too.
         if (changes.HasOmap)
         {
             return null;
@@ -175,7 +178,7 @@ internal sealed class ShardPushBuilder(ErasureBackend backend, PgContext pg)
             return null;
         }
 
-        // The delta must fit in one chunk, and must not be larger than the entire shard.
+        // The delta must fit in one chunk, which for shards is half the configured size, and must not exceed the shard.
         long shardBytes = (long)backend.Layout.GetShardBytes(shard: 0, head.Size);
         long maxBytes = Math.Min(pg.Options.RecoveryChunkBytes / 2, shardBytes);
         long changedBytes = ranges.Sum(static r => (long)r.Length);

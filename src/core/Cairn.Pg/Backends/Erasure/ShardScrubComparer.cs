@@ -22,7 +22,8 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
         IEnumerable<PeerId> all
     )
     {
-        // Without the signature of their data, the entries must be identical, like those of replicas.
+        // Each shard has different data, and thus a different signature (a checksum of that data). Once the signatures
+        // are removed, only metadata remains, which must be identical on all shards.
         SortedDictionary<PeerId, ScrubEntry> metadata = RemoveDataSignatures(copies);
 
         InconsistentObject? metadataMismatch = ScrubMapComparer.CompareCopies(id, pg.Whoami, metadata, all);

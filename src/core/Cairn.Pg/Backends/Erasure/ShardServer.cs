@@ -58,6 +58,7 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
             return;
         }
 
+        // The request may be for a snapshot clone, but its version is always that of the head (the current object).
         ObjectId head = request.State.HeadId;
         bool hasVersion = HasVersion(head, request.Version);
         if (hasVersion)
@@ -69,7 +70,8 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
             read.Error = $"version {request.Version} of {head} is not on {pg.Whoami}";
         }
 
-        // If no data is needed, an empty range is read, so that the reply is still sent in a later input.
+        // The reply must not be sent within this call. If no data is needed, an empty range is therefore read, because
+        // the store reports its completion as a later event.
         bool needsData = hasVersion && request.Ranges.Count > 0;
         IReadOnlyList<DataRange> ranges = needsData ? request.Ranges : [new DataRange(0, 0)];
         ReadRanges(read, ranges);

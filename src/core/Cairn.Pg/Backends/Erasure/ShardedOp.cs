@@ -368,6 +368,8 @@ internal sealed class ShardedOp : IGatherObserver
         StoreTransaction transaction = new();
         foreach (StoreOp op in changes)
         {
+            // A truncation to zero is kept: it discards the shard's old data, which the shard's writes assume has
+            // happened.
             bool isReplacedByShardWrites = op is WriteData or ZeroData or TruncateData { Size: > 0 };
             if (isReplacedByShardWrites)
             {
@@ -407,8 +409,8 @@ internal sealed class ShardedOp : IGatherObserver
             writesBeyondSize |= range.To > data.NewSize;
         }
 
-        // Every shard records the size of the whole object. It must be set if it has changed, or if a write has
-        // extended the shard beyond it.
+        // A shard holds only its part of the data, but its stored size is that of the whole object. That size must be
+        // set if it has changed, or if a write has extended the shard beyond it.
         if (data.NewSize != data.OldSize || writesBeyondSize)
         {
             transaction.Add(new TruncateData(_id, data.NewSize));
@@ -425,8 +427,8 @@ internal sealed class ShardedOp : IGatherObserver
     }
 
     /// <summary>
-    /// Replays an operation's changes to find the object's new size and the ranges of its data that are overwritten. A
-    /// write without bytes stands for zeroes.
+    /// Replays an operation's changes to find the object's new size and the ranges of its data that are overwritten.
+    /// The returned old size is zero if the operation empties the object at any point, because no old data survives.
     /// </summary>
     private DataChanges ListDataChanges(StoreTransaction changes)
     {
@@ -435,6 +437,7 @@ internal sealed class ShardedOp : IGatherObserver
         List<RangeWrite> writes = [];
         foreach (StoreOp op in changes)
         {
+            // A range that is zeroed or cut off by a truncation is represented as a write without bytes.
             RangeWrite overwritten = GetOverwrittenRange(op, size);
             size = GetSizeAfter(op, size);
 

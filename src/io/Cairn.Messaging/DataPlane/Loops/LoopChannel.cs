@@ -72,12 +72,14 @@ internal sealed class LoopChannel : IByteChannel, ILoopWorkItem
         socket.Blocking = false;
         bool isConnected = StartConnecting(socket, endPoint);
 
-        // Register with epoll only now. Before connect is called, a socket is reported as ready for everything.
+        // The constructor registers the socket with epoll. That must follow the connect call, because before it a
+        // socket is reported as ready for everything.
         Readiness sendReadiness = isConnected ? Readiness.Ready : Readiness.Unknown;
         LoopChannel channel = new(socket, loop, sendReadiness);
         try
         {
-            // The socket becomes writable when the attempt has succeeded or failed. Aborting it ends the wait too.
+            // The socket becomes writable when the attempt has succeeded or failed. Aborting it ends the wait too. The
+            // remainder is the number of bytes left to send, and there are none.
             using (AbortOnCancellation(channel, cancellationToken))
             {
                 await channel._sender.WaitUntilWritableAsync(remainder: 0).ConfigureAwait(false);

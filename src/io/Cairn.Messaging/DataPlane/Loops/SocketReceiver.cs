@@ -78,7 +78,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
     /// <summary>Retries the waiting receive, and completes it unless it has to wait again.</summary>
     public void RetryPendingReceive()
     {
-        // The loop has served its other sockets in the meantime, so this one gets a new turn.
+        // The count limits how long one socket can occupy the event loop. The others have had their turn, so it
+        // restarts.
         _consecutiveReceives = 0;
         Memory<byte> buffer = _pendingBuffer;
         _pendingBuffer = default;
@@ -88,7 +89,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
         {
             if (!TryReceiveOrMarkWaiting(buffer, out received))
             {
-                return; // The receive is pending again, and the loop will retry it.
+                return; // The call has stored the buffer in _pendingBuffer again, and the loop will retry.
             }
         }
         catch (IOException e)
@@ -125,6 +126,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
             received = Epoll.Receive(socket.Descriptor, buffer.Span, out int error);
             if (received < 0)
             {
+                // An interrupted call is repeated. If there was no data, the next pass normally starts waiting.
                 ThrowOrPrepareRetry(error, hadHungUp);
                 continue;
             }
@@ -163,7 +165,8 @@ internal sealed class SocketReceiver(LoopSocket socket)
             }
             else if (hadHungUpBeforeCall)
             {
-                // A stream that has really ended returns 0 bytes instead of an error, so the hang-up was false.
+                // Epoll had reported a hang-up, but a stream that has ended returns 0 bytes rather than WouldBlock. The
+                // stream is therefore still open, and receives must be able to wait again.
                 ForgetHangUp();
             }
         }
@@ -188,6 +191,7 @@ internal sealed class SocketReceiver(LoopSocket socket)
             hadHungUp = _readiness == Readiness.Ended;
             if (!MayHaveInput)
             {
+                // The caller must wait for data. This sets how many bytes must arrive before the kernel wakes the loop.
                 UpdateWakeupThreshold();
                 MarkWaiting(buffer);
                 return false;

@@ -129,7 +129,8 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             Waiter.Reset();
             Waiter.MarkWaiting();
 
-            // A Unix socket is watched for writability, and for a stalled peer, only while a send is waiting.
+            // A Unix socket is watched for writability only while a send waits, or every read by its peer would wake
+            // the loop. The timer aborts the socket if the peer stops reading.
             if (socket.IsLocal)
             {
                 socket.SetWriteInterest(watchWritable: true);
@@ -192,6 +193,8 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             _readiness = Readiness.Unknown;
             DataPlaneCounters.RecordSendCall();
             int sent = Epoll.SendFile(socket.Descriptor, file, offset, length, out int error);
+
+            // The sendfile call returns 0 only at the end of the file. A full socket is reported as WouldBlock.
             if (sent == 0)
             {
                 throw new EndOfStreamException($"cannot send file data: the file ends before offset {offset + length}");
@@ -210,6 +213,7 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
                 return 0; // Leave the readiness unchanged, because an event may have set it during the call.
             }
 
+            // A call that a signal has interrupted is repeated.
             if (error != Epoll.Interrupted)
             {
                 throw Epoll.ToIOException(error);
@@ -279,7 +283,8 @@ internal sealed class SocketSender(LoopSocket socket, Readiness initialReadiness
             long sent = Epoll.Send(socket.Descriptor, vectors, out int error);
             if (sent == offeredBytes)
             {
-                // The socket may still be writable, and no event would report that.
+                // Epoll reports only the change from full to writable. A partial send has filled the socket, so an
+                // event will follow. After a complete send, there may be none.
                 _readiness = Readiness.Ready;
             }
 

@@ -106,8 +106,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         {
             Frame request = await DiscardPayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
 
-            // The rejection holds a request slot until it is sent. Otherwise a client that reads no replies could queue
-            // them without limit.
+            // The rejection holds one of the client's request slots until it is sent. Otherwise a client that reads no
+            // replies could queue them without limit. Disposing the empty buffer releases the slot.
             await Budget.AcquireAsync(bytes: 0, pendingBytes: 0, cancellationToken).ConfigureAwait(false);
             return (request, BufferPool.Shared.Rent(length: 0, Budget));
         }
@@ -279,7 +279,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         CancellationToken cancellationToken
     )
     {
-        // A small payload is already in the receive buffer, whereas a large one has yet to arrive.
+        // The whole payload is reserved from the budget. A small one is already in the receive buffer, whereas a large
+        // one has yet to arrive, so it also counts as pending.
         int pendingBytes = HasLargePayload(preamble) ? preamble.PayloadLength : 0;
         ClientReceiveBudget? budget = Budget;
         if (budget is not null && !budget.TryAcquire(preamble.PayloadLength, pendingBytes))
@@ -287,13 +288,14 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
             await budget.AcquireAsync(preamble.PayloadLength, pendingBytes, cancellationToken).ConfigureAwait(false);
             if (channel.HasHungUp)
             {
-                // The client disconnected in the meantime and has resent this request over another connection. That
-                // copy may have been executed so long ago that it would no longer be detected as a duplicate.
+                // The client disconnected during the wait, and may have resent the request on another connection. If
+                // that copy ran long ago, this one would not be recognized as a duplicate and would run again.
                 budget.Release(preamble.PayloadLength, pendingBytes);
                 throw new IOException("the connection was closed while a request was waiting for memory");
             }
         }
 
+        // The buffer takes over the reservation, and releases it when it is disposed.
         PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget, pendingBytes);
         try
         {
@@ -322,6 +324,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         CancellationToken cancellationToken
     )
     {
+        // The checksummer takes everything received so far and skips what it has seen. RecordReceived takes new bytes
+        // only.
         BlockChecksummer checksummer = new(payload.Length);
         checksummer.Update(payload.Writable.Span[..filledBytes]);
         payload.RecordReceived(filledBytes);
@@ -329,7 +333,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         int? previousChunk = null;
         while (filledBytes < payload.Length)
         {
-            // Only reaching a new chunk counts as progress, because over TLS a receive may return a single byte.
+            // Progress is reported once per ChunkBytes, not per receive, because over TLS a receive may return a single
+            // byte.
             int chunk = filledBytes / ChunkBytes;
             if (chunk != previousChunk)
             {

@@ -136,7 +136,7 @@ internal sealed class FrameWriter(IByteChannel channel)
                     continue;
                 }
 
-                dataOnDisk.Read();
+                dataOnDisk.Read(); // This fills the memory that the part refers to.
             }
 
             // A part is copied if it is small, or if it is not in an array.

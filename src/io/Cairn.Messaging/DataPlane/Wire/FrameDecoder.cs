@@ -129,7 +129,10 @@ internal static class FrameDecoder
         return new PingReplyFrame(from, epoch, stamp, replyStamp, reach);
     }
 
-    /// <summary>Decodes a message between OSDs. Its header says where in the payload the body begins.</summary>
+    /// <summary>
+    /// Decodes a message between storage daemons (OSDs) about a placement group (PG). The frame's header is in
+    /// <paramref name="bytes"/>. The payload holds any bulk data, followed by the message's own encoding (the body).
+    /// </summary>
     private static PgMessageFrame ReadPgMessage(ReadOnlySpan<byte> bytes, ReadOnlyMemory<byte> payload)
     {
         NumericFields fields = ReadNumericFields(bytes);
@@ -141,6 +144,7 @@ internal static class FrameDecoder
             );
         }
 
+        // The sharded seed packs the PG's number within its pool and its shard, if any, into one value.
         long pool = (long)fields[PgMessage.PoolFieldNumber];
         uint shardedSeed = (uint)fields[PgMessage.SeedFieldNumber];
         PgId pg = PgId.FromShardedSeed(pool, shardedSeed);

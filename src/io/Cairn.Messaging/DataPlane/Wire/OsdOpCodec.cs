@@ -38,7 +38,7 @@ internal static class OsdOpCodec
         writer.WriteVarint(OsdOpRequest.PredecessorFieldNumber, op.Predecessor);
         writer.WriteVarint(OsdOpRequest.SnapshotEpochFieldNumber, op.SnapshotEpoch.Value);
 
-        // An absent start epoch stands for the map epoch.
+        // The writer omits a field whose value is 0, and an absent start epoch stands for the map epoch.
         uint startEpoch = op.StartEpoch == op.MapEpoch ? 0 : op.StartEpoch.Value;
         writer.WriteVarint(OsdOpRequest.StartEpochFieldNumber, startEpoch);
 
