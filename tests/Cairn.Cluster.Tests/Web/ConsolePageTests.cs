@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Common;
 using Cairn.Configuration;
@@ -40,14 +41,7 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
     [Fact]
     public async Task Every_page_is_accessible_and_shows_hostile_names_as_text()
     {
-        using ApiClient api = await fixture.Console.LogInAsync();
-        await api.PostAsync(
-            "actions/s3-user-suspend",
-            new System.Text.Json.Nodes.JsonObject
-            {
-                ["arguments"] = new System.Text.Json.Nodes.JsonObject { ["user"] = ConsoleFixture.Hostile },
-            }
-        );
+        await LogHostileCommandAsync();
         await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(await fixture.Console.CreateLinkAsync());
         foreach (string page in Pages)
         {
@@ -121,6 +115,21 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
             ],
             command => Assert.Matches($"client.admin via client.cairn-web .*: {command}", log)
         );
+    }
+
+    /// <summary>
+    /// Puts hostile markup among the newest records of the cluster log. Those of the fixture are no longer on the first
+    /// page of the log if another test of this class has run before.
+    /// </summary>
+    private async Task LogHostileCommandAsync()
+    {
+        // The console logs the command before it runs it, and only then is the name refused.
+        using ApiClient api = await fixture.Console.LogInAsync();
+        JsonObject arguments = new() { ["user"] = ConsoleFixture.Hostile };
+        await api.PostAsync("actions/s3-user-create", new JsonObject { ["arguments"] = arguments });
+
+        string log = await Cluster.CairnAsync("log", "--entity", "client.cairn-web");
+        Assert.Contains("<img src=x onerror=alert(1)>", log, StringComparison.Ordinal);
     }
 
     private async Task ChangeVolumesAsync(ConsoleBrowser browser)
