@@ -37,8 +37,8 @@ internal sealed class VolumeMover(
     private static readonly TimeSpan LongRound = TimeSpan.FromSeconds(3);
 
     /// <summary>
-    /// The longest pause. It is less than clients wait to open a busy volume, and far less than the I/O timeouts of
-    /// guests.
+    /// The longest time for which changes are copied during a pause. It is less than clients wait to open a busy
+    /// volume, and far less than the I/O timeouts of guests.
     /// </summary>
     private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(8);
 

@@ -101,7 +101,7 @@ internal static class PoolSetHandler
             );
         }
 
-        // As in Ceph, min_size follows the size unless it was set manually.
+        // A min_size that equals the default follows the size. Any other is kept, but cannot exceed the size.
         bool hasDefaultMinSize = pool.MinSize == PoolLimits.GetDefaultMinSize(pool.Size);
         int minSize = hasDefaultMinSize ? PoolLimits.GetDefaultMinSize(size) : Math.Min(pool.MinSize, size);
         string? error = PoolLimits.ValidateSize(size, minSize);
