@@ -342,7 +342,7 @@ public sealed class Volume : IAsyncDisposable
         {
             CatalogClient catalog = handle.Catalog;
             VolumeDescription opened = handle.Description;
-            RetryPolicy retryPolicy = new(catalog.Time);
+            RetryPolicy retryPolicy = new(catalog.Time, handle: handle);
             Volume volume = new(
                 catalog,
                 pool,

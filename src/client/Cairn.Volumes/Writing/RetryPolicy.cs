@@ -1,5 +1,6 @@
 using System.Runtime.ExceptionServices;
 using Cairn.Client;
+using Cairn.Volumes.Catalog;
 
 namespace Cairn.Volumes.Writing;
 
@@ -11,7 +12,10 @@ namespace Cairn.Volumes.Writing;
 /// The policy of the open volume, if this policy is for content whose access rights the monitors have not checked. A
 /// denial of access is then final, and all other errors are passed on to the owner.
 /// </param>
-internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
+/// <param name="handle">
+/// The handle of the open volume. Once it is invalid, all waits fail, including those for a clone's ancestors.
+/// </param>
+internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null, OpenHandle? handle = null)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
@@ -44,6 +48,7 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
 
     /// <summary>Waits until it is time to retry. After an unknown outcome, that is immediately.</summary>
     /// <exception cref="OperationCanceledException">The volume was closed.</exception>
+    /// <exception cref="VolumeException">The volume's handle has become invalid.</exception>
     public async Task WaitAsync(CairnException error)
     {
         if (error.Status == CairnStatus.OutcomeUnknown)
@@ -63,6 +68,8 @@ internal sealed class RetryPolicy(TimeProvider time, RetryPolicy? owner = null)
             await owner.WaitAsync(error).NoContext();
             return;
         }
+
+        handle?.ThrowIfInvalid();
 
         // The Reason property shows this message for as long as any operation is waiting.
         Volatile.Write(ref _reason, error.Message);
