@@ -106,7 +106,8 @@ public sealed class VolumeProvisioning
 
     /// <summary>
     /// Gives a host access to a volume, and for a clone, to the snapshots that it depends on. No other client can then
-    /// acquire its lock. Repeating the call has no effect.
+    /// acquire its lock, and an owner that has sent no heartbeat for 40 seconds loses it. Repeating the call has no
+    /// effect.
     /// </summary>
     /// <exception cref="VolumeExistsException">The volume is published to this host in another mode.</exception>
     /// <exception cref="VolumeException">

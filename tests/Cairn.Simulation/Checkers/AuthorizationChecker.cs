@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Namespaces;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg;
@@ -18,6 +19,7 @@ public sealed class AuthorizationChecker : IChecker
 {
     public const string ReadAndWrite = "allow rw pool=sim";
     public const string ReadOnly = "allow r pool=sim";
+    public const string VolumeHost = "profile volume-host";
 
     private readonly List<Violation> _violations = [];
 
@@ -42,7 +44,8 @@ public sealed class AuthorizationChecker : IChecker
             }
 
             ClientProcess client = simCluster.Clients.First(c => c.Client.Id == entry.Request.Client);
-            string? property = FindViolatedProperty(map, client, isWrite: true);
+            NamespaceId written = new(entry.Object.Pool, entry.Object.Namespace);
+            string? property = FindViolatedProperty(map, client, written, isWrite: true);
             if (property is not null)
             {
                 _violations.Add(
@@ -71,7 +74,7 @@ public sealed class AuthorizationChecker : IChecker
             return;
         }
 
-        string? property = FindViolatedProperty(map, client, isWrite: false);
+        string? property = FindViolatedProperty(map, client, GetNamespace(request.Op), isWrite: false);
         bool isAuthorized = property is null;
         bool isWronglyRejected = isAuthorized && reply.Status == OpStatus.PermissionDenied;
         bool isWronglyServed = !isAuthorized && reply.Status is (OpStatus.Ok or OpStatus.NotFound);
@@ -87,10 +90,27 @@ public sealed class AuthorizationChecker : IChecker
         }
     }
 
+    private static NamespaceId GetNamespace(OsdOp op)
+    {
+        string name = op.Object?.Namespace ?? op.Steps[0].Namespaces.FirstOrDefault("");
+        return new NamespaceId(op.Pg.Pool, name);
+    }
+
+    private static bool IsPublished(OsdMap map, string host, NamespaceId volume, bool isWrite)
+    {
+        var publications = map.Namespaces.GetValueOrDefault(volume)?.Publications ?? [];
+        if (isWrite)
+        {
+            return publications.Any(p => p.Entity == host && p.Snapshot == 0 && !p.ReadOnly);
+        }
+
+        return publications.Any(p => p.Entity == host);
+    }
+
     /// <returns>
     /// The property that an OSD would violate by serving the client, or null if the client is authorized.
     /// </returns>
-    private static string? FindViolatedProperty(OsdMap map, ClientProcess client, bool isWrite)
+    private static string? FindViolatedProperty(OsdMap map, ClientProcess client, NamespaceId target, bool isWrite)
     {
         if (client.Credential.Generation < map.Revocations.Generations.GetValueOrDefault(client.Entity))
         {
@@ -103,6 +123,11 @@ public sealed class AuthorizationChecker : IChecker
         }
 
         string? capability = map.Auth.GetValueOrDefault(client.Entity)?.Osd;
+        if (capability == VolumeHost)
+        {
+            return IsPublished(map, client.Entity, target, isWrite) ? null : "a host uses only what is published to it";
+        }
+
         bool isPermitted = capability == ReadAndWrite || (capability == ReadOnly && !isWrite);
         return isPermitted ? null : "a removed capability grants no access";
     }

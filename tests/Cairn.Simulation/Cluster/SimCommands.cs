@@ -2,6 +2,7 @@ using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State;
+using Cairn.Simulation.Checkers;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -66,6 +67,14 @@ public static class SimCommands
     public static Command AddClient(string entity, string osd)
     {
         var caps = new Capabilities { Osd = osd };
+        var add = new AuthAdd { Entity = entity, Caps = caps };
+        return new Command { AuthAdd = add };
+    }
+
+    /// <summary>Adds a client that can use only the volumes that are published to it.</summary>
+    public static Command AddVolumeHost(string entity)
+    {
+        var caps = new Capabilities { Mon = AuthorizationChecker.VolumeHost, Osd = AuthorizationChecker.VolumeHost };
         var add = new AuthAdd { Entity = entity, Caps = caps };
         return new Command { AuthAdd = add };
     }

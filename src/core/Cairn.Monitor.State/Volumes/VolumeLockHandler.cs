@@ -103,6 +103,16 @@ internal static class VolumeLockHandler
         handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
 
     /// <summary>
+    /// Requires that the owners of a volume's lock have had time to register their handles again after a monitor
+    /// recovery. The owner of a strict lock has a full session timeout for that.
+    /// </summary>
+    public static void RequireKnownOwners(CatalogEditor editor, CatalogVolume volume)
+    {
+        long extraMs = volume.Record.StrictLock ? VolumeService.SessionTimeoutMs - CatalogLoader.GraceMs : 0;
+        editor.RequireKnownUsers(volume.Pool, extraMs);
+    }
+
+    /// <summary>
     /// Requires that the caller has a valid handle, is allowed to write, and may take the lock from its current owners.
     /// </summary>
     private static void RequireCanAcquire(CatalogEditor editor, VolumeKey key, NamespaceAcquire command)
@@ -188,8 +198,7 @@ internal static class VolumeLockHandler
     /// <summary>A strict lock can be taken from a job, but not from any other live writer.</summary>
     private static void RequireStrictLockAvailable(CatalogEditor editor, CatalogVolume volume, NamespaceAcquire command)
     {
-        // After a monitor recovery, the owner of a strict lock has a full session timeout to register its handle again.
-        editor.RequireKnownUsers(volume.Pool, extraMs: VolumeService.SessionTimeoutMs - CatalogLoader.GraceMs);
+        RequireKnownOwners(editor, volume);
 
         VolumeHandle[] owners = FindLiveOwners(editor, volume, command);
         if (owners.Any(static h => !h.RunsJob))

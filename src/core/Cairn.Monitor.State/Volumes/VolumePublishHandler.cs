@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
@@ -54,10 +55,11 @@ internal static class VolumePublishHandler
         }
 
         editor.SetLock(next);
+        string fencingNotice = FenceSilentWriters(editor, volume);
 
         // If the volume is a clone, the host also needs access to the snapshots that it reads from.
         UpdateCloneCounts(editor, added, change: +1);
-        return $"published volume '{path}' to {host}";
+        return $"published volume '{path}' to {host}{fencingNotice}";
     }
 
     public static string Unpublish(CatalogEditor editor, VolumeCommand command)
@@ -233,6 +235,34 @@ internal static class VolumePublishHandler
                 $"cannot publish volume '{path}': it is open for writing on {CatalogView.FormatUsers(writers)}"
             );
         }
+    }
+
+    /// <summary>
+    /// Takes the lock from the processes to which the volume is not published, so that they cannot write beneath the
+    /// host's file system. They have no handle, or the publication would have been refused, but they may still be
+    /// running: a handle also expires while its process is suspended or cut off from the monitors.
+    /// </summary>
+    /// <returns>The text to append to the result message, which may be empty.</returns>
+    private static string FenceSilentWriters(CatalogEditor editor, CatalogVolume volume)
+    {
+        // Release 0.1 left them the lock, and its log must be replayed with the same result.
+        if (editor.Draft.FeatureLevel < FeatureLevel.Release02)
+        {
+            return "";
+        }
+
+        NamespaceState state = editor.GetLock(volume);
+        var silentWriters = state.Writers.Where(writer => state.FindPublication(writer.Entity) is null).ToList();
+        if (silentWriters.Count == 0)
+        {
+            return "";
+        }
+
+        VolumeLockHandler.RequireKnownOwners(editor, volume);
+        editor.FenceWriters(volume, silentWriters.Contains);
+
+        string hosts = CatalogView.FormatList(silentWriters.Select(static writer => writer.Host), silentWriters.Count);
+        return $", and fenced its unresponsive writer(s) on {hosts}";
     }
 
     /// <summary>
