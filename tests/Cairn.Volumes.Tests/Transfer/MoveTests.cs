@@ -2,6 +2,7 @@ using Cairn.Client;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Network;
 
 namespace Cairn.Volumes.Tests.Transfer;
 
@@ -14,6 +15,21 @@ public sealed class MoveTests
                 int.TryParse(Environment.GetEnvironmentVariable("CAIRN_MOVE_SEEDS"), out int count) ? count : 24
             ),
         ];
+
+    [Fact]
+    public void A_move_that_meets_an_interrupted_flatten_says_how_to_complete_it() =>
+        Simulate(async world =>
+        {
+            VolumePool fast = await world.AddPoolAsync("fast");
+            await world.CreateCloneAsync();
+            await world.RequestFlattenAsync();
+
+            await FailsAsync(
+                ErrorCode.VolumeIncomplete,
+                world.Pool.MoveAsync("c", fast),
+                "cairn volume flatten data/c"
+            );
+        });
 
     [Fact]
     public void A_move_carries_over_the_snapshots_with_their_sizes_and_times_and_the_settings() =>
@@ -161,6 +177,34 @@ public sealed class MoveTests
             await WriteAsync(volume, 2, 3);
             AssertBytes([1, 2, 3, .. Bytes(0, ObjectSize - 3)], await ReadAsync(fast));
             Assert.Equal("v", (await fast.ListAsync().SingleAsync()).Name);
+        });
+
+    [Fact]
+    public void A_commit_that_arrives_after_its_pause_has_expired_loses_no_write() =>
+        Simulate(async world =>
+        {
+            VolumePool fast = await world.AddPoolAsync("fast");
+            await using Volume volume = await world.CreateAsync(ObjectSize);
+            await WriteAsync(volume, 0, 1);
+            VolumeProcess mover = await StartMoveAsync(world, "data", "fast");
+
+            // The last round ends by closing the snapshot of the previous one, and the next command is the commit.
+            mover.Process.HoldResult = command =>
+            {
+                if (IsPaused(world) && command.Volume?.Close is not null)
+                {
+                    mover.Process.HoldResult = null;
+                    world.Cluster.Network.Block(mover.Process.Address, Address.Monitor);
+                }
+
+                return Task.CompletedTask;
+            };
+            await world.UntilAsync(() => mover.Process.HoldResult is null);
+            await WriteAsync(volume, 1, 2);
+            world.UnblockAll();
+            await world.UntilAsync(() => mover.Process.UnfinishedTasks == 0);
+
+            AssertBytes([1, 2, .. Bytes(0, ObjectSize - 2)], await ReadAsync(fast));
         });
 
     [Fact]

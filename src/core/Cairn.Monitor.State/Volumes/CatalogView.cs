@@ -240,7 +240,10 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return id;
     }
 
-    /// <summary>Returns the open handles. A writer that has no handle is included until its lock is broken.</summary>
+    /// <summary>
+    /// Returns the open handles. A writer that has never had a handle is included until its lock is broken. One whose
+    /// handle has expired is not, although it can still write.
+    /// </summary>
     public IEnumerable<VolumeHandle> GetUsers(CatalogVolume volume)
     {
         IEnumerable<NamespaceWriter> withoutHandle = GetLock(volume).Writers.Where(static w => !w.HasHandle);
@@ -361,7 +364,10 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     {
         NamespaceState state = GetLock(volume);
         bool isRunByOwner = volume.Record.Job?.Kind == VolumeJobKind.Flatten && volume.Record.ReadsFromParent;
-        return [.. volume.LiveHandles.Where(h => h.RunsJob || (isRunByOwner && VolumeLockHandler.IsOwner(state, h)))];
+
+        // The handle with which a move paces its source is marked as a job's, but that job is recorded in the copy.
+        IEnumerable<VolumeHandle> candidates = volume.LiveHandles.Where(static h => h.Pace is null);
+        return [.. candidates.Where(h => h.RunsJob || (isRunByOwner && VolumeLockHandler.IsOwner(state, h)))];
     }
 
     /// <summary>Describes a volume's unfinished job, including the command that completes the job.</summary>
