@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Cairn.Simulation.Attachments;
 using Cairn.Simulation.Coverage;
 
 namespace Cairn.Simulation.Tests;
@@ -12,36 +13,36 @@ public sealed class SeedTests
     public void Many_short_runs_violate_no_property() => RunSeeds(FirstSeed, count: 40, new CoverageCounts());
 
     [Fact]
-    public void Short_runs_with_buckets_violate_no_property() => RunWithBuckets(seeds: 3);
+    public void Short_runs_with_buckets_violate_no_property() => RunScenarios(new() { Buckets = true }, count: 3);
 
     [Fact]
     [Soak]
-    public void More_runs_with_buckets_violate_no_property() => RunWithBuckets(seeds: 10);
-
-    private static void RunWithBuckets(int seeds) => Assert.All(Enumerable.Range(900_000, seeds), static seed =>
-        {
-            SimulationResult result = Simulation.Run((ulong)seed, new ScenarioOverrides { Buckets = true });
-            Assert.True(
-                result.Violations.Count == 0,
-                $"scripts/soak sim --buckets all --seed {seed}: {string.Join('\n', result.Violations)}"
-            );
-        });
+    public void More_runs_with_buckets_violate_no_property() => RunScenarios(new() { Buckets = true }, count: 10);
 
     [Fact]
-    public void Short_runs_with_locks_and_watches_violate_no_property() => RunWithLocksAndWatches(seeds: 8);
+    public void Short_runs_with_locks_and_watches_violate_no_property() =>
+        RunScenarios(new() { Leases = true }, count: 8);
 
     [Fact]
     [Soak]
-    public void More_runs_with_locks_and_watches_violate_no_property() => RunWithLocksAndWatches(seeds: 20);
+    public void More_runs_with_locks_and_watches_violate_no_property() =>
+        RunScenarios(new() { Leases = true }, count: 20);
 
-    private static void RunWithLocksAndWatches(int seeds) => Assert.All(Enumerable.Range(900_000, seeds), static seed =>
-        {
-            SimulationResult result = Simulation.Run((ulong)seed, new ScenarioOverrides { Leases = true });
-            Assert.True(
-                result.Violations.Count == 0,
-                $"scripts/soak sim --leases all --seed {seed}: {string.Join('\n', result.Violations)}"
-            );
-        });
+    [Fact]
+    public void Short_runs_with_moves_mirrors_and_publications_violate_no_property() =>
+        RunScenarios(new() { Attachments = true }, count: 6);
+
+    [Fact]
+    [Soak]
+    public void More_runs_with_moves_mirrors_and_publications_violate_no_property()
+    {
+        CoverageCounts coverage = RunScenarios(new() { Attachments = true }, count: 100);
+
+        // A run in which every command is refused would violate nothing.
+        string[] reached = [.. coverage.Counts.Select(static count => count.Name)];
+        Assert.All(Enum.GetValues<DiskCommand>(), command => Assert.Contains($"{command} completed", reached));
+        Assert.All(["client.admin", "client.node0"], entity => Assert.Contains($"{entity} has written", reached));
+    }
 
     [Fact]
     [Soak]
@@ -108,5 +109,21 @@ public sealed class SeedTests
         });
 
         Assert.True(failed.IsEmpty, string.Join(Environment.NewLine, failed.Order(StringComparer.Ordinal)));
+    }
+
+    private static CoverageCounts RunScenarios(ScenarioOverrides kind, ulong count)
+    {
+        CoverageCounts coverage = new();
+        for (ulong seed = FirstSeed; seed < FirstSeed + count; seed++)
+        {
+            SimulationResult result = Simulation.Run(seed, kind);
+            Assert.True(
+                result.Violations.Count == 0,
+                $"scripts/soak sim --seed {seed}{kind}: {string.Join('\n', result.Violations)}"
+            );
+            coverage.Add(result.Coverage);
+        }
+
+        return coverage;
     }
 }

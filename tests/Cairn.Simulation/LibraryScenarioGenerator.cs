@@ -1,3 +1,4 @@
+using Cairn.Simulation.Attachments;
 using Cairn.Simulation.Buckets;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
@@ -107,6 +108,32 @@ internal static class LibraryScenarioGenerator
             meanInterruptionUs: random.NextInRange(500_000, 4_000_000)
         );
         return basis with { Workload = workload, Faults = faults };
+    }
+
+    /// <summary>
+    /// Creates a scenario of takeovers, moves, mirrors and publications. It has the cluster and the faults of a volume
+    /// scenario, and often lasts long enough for a frozen process to outlive its handles.
+    /// </summary>
+    public static Scenario CreateAttachmentScenario(SeededRandom random, ScenarioOverrides limits)
+    {
+        int seconds = limits.Seconds ?? random.Pick([25, 70]);
+        Scenario basis = DrawVolumeScenario(random, limits with { Volumes = true, Seconds = seconds })!;
+
+        List<DiskCommand> commands = random.PickSome(Enum.GetValues<DiskCommand>(), random.Pick([0.2, 0.5]));
+        commands.Add(random.Pick([DiskCommand.Move, DiskCommand.FailOver, DiskCommand.Publish]));
+        var workload = new AttachmentWorkload(
+            commands,
+            guests: (int)random.NextInRange(1, 3),
+            meanGapUs: random.NextInRange(2_000_000, 6_000_000),
+            isClone: random.NextBool(0.4)
+        );
+
+        // The final audit waits for handles to expire, and then for the old data of a move to be purged.
+        return basis with
+        {
+            Workload = workload,
+            CleanWithinUs = 240_000_000,
+        };
     }
 
     private static List<IFault> CreateVolumeFaults(SeededRandom random, ScenarioOverrides limits)

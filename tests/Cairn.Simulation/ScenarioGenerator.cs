@@ -54,6 +54,11 @@ internal static class ScenarioGenerator
             return LibraryScenarioGenerator.CreateBucketScenario(libraryRandom, limits);
         }
 
+        if (limits.Attachments)
+        {
+            return LibraryScenarioGenerator.CreateAttachmentScenario(libraryRandom, limits);
+        }
+
         Scenario? library = limits.Leases
             ? LibraryScenarioGenerator.CreateLeaseScenario(libraryRandom, limits)
             : LibraryScenarioGenerator.DrawVolumeScenario(libraryRandom, limits);

@@ -33,6 +33,9 @@ public sealed record ScenarioOverrides
     /// <summary>Whether to run the scenarios of S3 buckets.</summary>
     public bool Buckets { get; init; }
 
+    /// <summary>Whether to run the scenarios in which a volume is moved, mirrored and published.</summary>
+    public bool Attachments { get; init; }
+
     /// <summary>
     /// Whether to run pairs of destructive commands instead of scenarios. The other overrides do not apply to them.
     /// </summary>
@@ -86,6 +89,11 @@ public sealed record ScenarioOverrides
         if (Buckets)
         {
             options.Append(" --buckets all");
+        }
+
+        if (Attachments)
+        {
+            options.Append(" --attachments all");
         }
 
         if (Pairs)

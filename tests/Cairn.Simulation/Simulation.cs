@@ -5,6 +5,7 @@ using Cairn.Maps.Commands;
 using Cairn.Pg;
 using Cairn.Pg.Info;
 using Cairn.Simulation.Administration;
+using Cairn.Simulation.Attachments;
 using Cairn.Simulation.Buckets;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
@@ -99,10 +100,7 @@ public sealed class Simulation
     {
         // Violated invariants come first, because they usually show the cause of the other violations.
         _violations.InsertRange(0, CheckInvariants());
-        if (_scenario.Workload is VolumeWorkload volumes)
-        {
-            _violations.InsertRange(0, volumes.Violations);
-        }
+        _violations.InsertRange(0, _scenario.Workload.Violations);
 
         return new SimulationResult(
             seed,
@@ -119,6 +117,7 @@ public sealed class Simulation
         _scenario.Workload switch
         {
             VolumeWorkload volumes => volumes.Operations,
+            AttachmentWorkload attachments => attachments.Operations,
             LeaseWorkload leases => leases.Operations,
             BucketWorkload buckets => buckets.Operations,
             _ => _simCluster.Operations.Count,
@@ -127,6 +126,7 @@ public sealed class Simulation
     private void Run()
     {
         StartCluster();
+        _scenario.Workload.Prepare(_simCluster);
 
         long faultsEndUs = _simCluster.Events.NowUs + _scenario.FaultsUs;
         StartWorkloadsAndFaults(faultsEndUs);

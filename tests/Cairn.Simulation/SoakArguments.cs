@@ -11,7 +11,7 @@ public sealed record SoakArguments
         + "[--reports DIR]\n"
         + "       scenario overrides: [--osds N] [--faults A,B,...] [--disasters all|none] [--volumes all|none] "
         + "[--pairs all|none] [--snapshots all|none] [--leases all|none] [--buckets all|none] "
-        + "[--erasure all|half|none] [--seconds N]";
+        + "[--attachments all|none] [--erasure all|half|none] [--seconds N]";
 
     private static readonly IReadOnlyList<string> FaultNames = ListFaultNames();
 
@@ -115,6 +115,7 @@ public sealed record SoakArguments
             "--snapshots" => limits with { Snapshots = selectsAll },
             "--erasure" => limits with { Erasure = selectsAll },
             "--buckets" => limits with { Buckets = selectsAll },
+            "--attachments" => limits with { Attachments = selectsAll },
             "--leases" => limits with { Leases = selectsAll },
             "--pairs" => limits with { Pairs = selectsAll },
             "--seconds" => limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) },

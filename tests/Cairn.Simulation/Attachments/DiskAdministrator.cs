@@ -1,0 +1,187 @@
+using Cairn.Client;
+using Cairn.Simulation.Clients;
+using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Volumes;
+using Cairn.Volumes;
+using static Cairn.Simulation.Attachments.AttachmentWorld;
+
+namespace Cairn.Simulation.Attachments;
+
+/// <summary>The commands of an attachment workload. None of them may change what the guests have written.</summary>
+public enum DiskCommand
+{
+    Move,
+    Synchronize,
+    FailOver,
+    Publish,
+    Unpublish,
+    BreakLock,
+    Flatten,
+    Snapshot,
+    Grow,
+}
+
+/// <summary>A process that runs one command on the disk. It may be killed or frozen at any step.</summary>
+internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom random, ClientProcess process)
+{
+    public async Task RunAsync(DiskCommand command)
+    {
+        world.Operations++;
+        world.Record(process, $"{command} started");
+        try
+        {
+            await DispatchAsync(command);
+            world.Record(process, $"{command} completed");
+        }
+        catch (CairnException e)
+        {
+            world.RecordFailure(process, $"{command}", e);
+        }
+        catch (OperationCanceledException) when (command == DiskCommand.Move)
+        {
+            world.Record(process, $"{command} canceled");
+        }
+    }
+
+    /// <summary>Moves the local copy to the other local pool.</summary>
+    public async Task MoveAsync(IProgress<string>? notices, CancellationToken cancellationToken)
+    {
+        VolumePool from = await OpenPoolAsync(world.LocalPool);
+        VolumePool into = await OpenPoolAsync(from.Name == FirstPool ? SecondPool : FirstPool);
+        VolumeMoveOptions options = new() { Notices = notices };
+        await from.MoveAsync(Disk, into, options, cancellationToken);
+    }
+
+    /// <summary>Synchronizes the mirror, and checks the snapshot that the other copy has received.</summary>
+    public async Task SynchronizeAsync()
+    {
+        VolumePool local = await OpenPoolAsync(world.LocalPool);
+        VolumePool remote = await OpenPoolAsync(RemotePool);
+
+        CallInterval call = new(world.NowUs);
+        MirrorResult result = await local.Mirrors.SynchronizeAsync(Disk, remote, Mirror);
+        call.EndBy(world.NowUs);
+
+        VolumePool destination = await OpenPoolAsync(result.Destination.Pool);
+        await world.CheckSnapshotAsync(destination, result.Snapshot, call);
+    }
+
+    public Task<VolumePool> OpenPoolAsync(string name) => VolumePool.OpenAsync(process.Client, name);
+
+    private async Task DispatchAsync(DiskCommand command)
+    {
+        VolumePool pool = await OpenPoolAsync(world.ActivePool);
+        Task running = command switch
+        {
+            DiskCommand.Move => MoveUnlessBlockedAsync(),
+            DiskCommand.Synchronize => SynchronizeAsync(),
+            DiskCommand.FailOver => FailOverAsync(pool),
+            DiskCommand.Publish => EvictAsync(() => PublishAsync(pool)),
+            DiskCommand.Unpublish => EvictAsync(() => pool.Provisioning.UnpublishAsync(Disk)),
+            DiskCommand.BreakLock => EvictAsync(() => pool.BreakLockAsync(Disk)),
+
+            // A flatten takes the lock from a writer that has been silent for too long.
+            DiskCommand.Flatten => EvictAsync(() => pool.Clones.FlattenAsync(Disk)),
+            DiskCommand.Snapshot => CreateSnapshotAsync(pool),
+            DiskCommand.Grow => GrowAsync(pool),
+            _ => throw new ArgumentOutOfRangeException(nameof(command)),
+        };
+        await running;
+    }
+
+    /// <summary>
+    /// A move may wait indefinitely, for example until the disk is unpublished. It is canceled at the end of the
+    /// workload if it has given a reason. One that waits silently remains unfinished, which fails the run.
+    /// </summary>
+    private async Task MoveUnlessBlockedAsync()
+    {
+        using CancellationTokenSource cancellation = new();
+        NoticeReceiver notices = new(world, process);
+        Task move = MoveAsync(notices, cancellation.Token);
+        while (!move.IsCompleted)
+        {
+            await Task.WhenAny(move, process.DelayAsync(1_000_000));
+            if (world.IsOver && notices.HasNotice)
+            {
+                cancellation.Cancel();
+            }
+        }
+
+        await move;
+    }
+
+    /// <summary>Makes the other copy the primary. It is never promoted by force, which could lose writes.</summary>
+    private async Task FailOverAsync(VolumePool active)
+    {
+        if (world.FindCopy(RemotePool) is null)
+        {
+            await SynchronizeAsync();
+        }
+
+        world.MayHaveBeenDemoted = true;
+        await EvictAsync(() => active.Mirrors.DemoteAsync(Disk, force: random.NextBool(0.8)));
+
+        // Without the synchronization, the demoted copy is promoted again, which races with other failovers.
+        if (random.NextBool(0.8))
+        {
+            await SynchronizeAsync();
+        }
+
+        VolumePool next = await OpenPoolAsync(world.ActivePool);
+        await next.Mirrors.PromoteAsync(Disk);
+    }
+
+    /// <summary>Gives the disk to a node, as an orchestrator does when it has moved a pod.</summary>
+    private async Task PublishAsync(VolumePool pool)
+    {
+        world.MayHaveBeenPublished = true;
+        if (random.NextBool(0.7))
+        {
+            await pool.Provisioning.UnpublishAsync(Disk);
+        }
+
+        string node = random.Pick(Nodes);
+        await pool.Provisioning.PublishAsync(Disk, new VolumePublication(node, IsReadOnly: node == ReadOnlyNode));
+    }
+
+    private async Task CreateSnapshotAsync(VolumePool pool)
+    {
+        string name = $"s{process.Number}";
+        CallInterval call = new(world.NowUs);
+        await pool.Snapshots.CreateAsync(Disk, name);
+        call.EndBy(world.NowUs);
+
+        // During a failover, the snapshot may have been taken of a standby, whose content is older.
+        if (!world.MayHaveBeenDemoted)
+        {
+            world.Snapshots.Add(name, call);
+        }
+    }
+
+    private async Task GrowAsync(VolumePool pool)
+    {
+        CallInterval call = new(world.NowUs);
+        world.Increments.Add(call);
+        await pool.GrowAsync(Disk, Blocks.Bytes);
+        call.EndBy(world.NowUs);
+    }
+
+    /// <summary>Runs a command after which the guests that have the disk open may get errors.</summary>
+    private Task EvictAsync(Func<Task> command)
+    {
+        CallInterval call = new(world.NowUs);
+        world.Evictions.Add(call);
+        return world.TimeAsync(call, command);
+    }
+
+    private sealed class NoticeReceiver(AttachmentWorld world, ClientProcess process) : IProgress<string>
+    {
+        public bool HasNotice { get; private set; }
+
+        public void Report(string value)
+        {
+            HasNotice = true;
+            world.Cluster.Trace($"client.{process.Number}: {value}");
+        }
+    }
+}

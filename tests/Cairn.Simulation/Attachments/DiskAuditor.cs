@@ -1,0 +1,139 @@
+using Cairn.Client;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Volumes;
+using Cairn.Simulation.Clients;
+using Cairn.Simulation.Volumes;
+using Cairn.Volumes;
+using static Cairn.Simulation.Attachments.AttachmentWorld;
+
+namespace Cairn.Simulation.Attachments;
+
+/// <summary>
+/// Finishes what the killed commands have begun, and checks the disk and its snapshots. It passes no force flag, so
+/// every state that the workload can reach must have a way out that loses nothing.
+/// </summary>
+internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, DiskAdministrator administrator)
+{
+    private VolumeCatalog Catalog => world.Cluster.Monitor.State.Volumes;
+
+    public async Task RunAsync()
+    {
+        // The handles of killed processes block commands until they expire.
+        await WaitUntilAsync(() => Catalog.Sessions.IsEmpty);
+        try
+        {
+            await FinishCommandsAsync();
+
+            // The disk must not depend on what a move has left in the old pool.
+            await WaitUntilAsync(() => !Catalog.Pools.Values.Any(IsAboutToPurge));
+            await CheckDiskAsync();
+            await CheckSnapshotsAsync();
+        }
+        catch (CairnException e)
+        {
+            world.Report("interrupted commands can be completed", $"{e.Code}: {e}");
+        }
+    }
+
+    /// <summary>The old data of a move is kept for a minute, but a monitor recovery extends that to days.</summary>
+    private bool IsAboutToPurge(PoolCatalog pool) =>
+        !pool.Trash.IsEmpty && pool.Trash.Min.PurgeAtMs < world.Cluster.Monitor.ClockMs + TimeSpan.MillisecondsPerHour;
+
+    /// <summary>If the condition never holds, this process remains unfinished, which fails the run.</summary>
+    private async Task WaitUntilAsync(Func<bool> condition)
+    {
+        while (!condition())
+        {
+            await process.DelayAsync(1_000_000);
+        }
+    }
+
+    private async Task FinishCommandsAsync()
+    {
+        VolumePool local = await administrator.OpenPoolAsync(world.LocalPool);
+        await local.Provisioning.UnpublishAsync(Disk);
+
+        VolumeInfo disk = await local.GetAsync(Disk);
+        if (disk.Operation == VolumeOperation.Flatten)
+        {
+            await local.Clones.FlattenAsync(Disk);
+        }
+
+        if (disk.MirrorRole != MirrorRole.None)
+        {
+            await FinishFailoverAsync();
+        }
+
+        await administrator.MoveAsync(notices: null, CancellationToken.None);
+    }
+
+    private async Task FinishFailoverAsync()
+    {
+        if (world.FindCopy(RemotePool) is not null)
+        {
+            VolumePool remote = await administrator.OpenPoolAsync(RemotePool);
+            await remote.Provisioning.UnpublishAsync(Disk);
+        }
+
+        // Of two overlapping synchronizations, one may hand over to a copy in which the other leaves an unfinished
+        // import. That copy cannot send anything until its promotion has rolled the import back.
+        VolumeRecord sender = world.FindCopy(world.ActivePool)!.Record;
+        if (sender.IsInconsistent)
+        {
+            await PromoteActiveCopyAsync();
+        }
+
+        await administrator.SynchronizeAsync();
+        await PromoteActiveCopyAsync();
+    }
+
+    private async Task PromoteActiveCopyAsync()
+    {
+        VolumePool active = await administrator.OpenPoolAsync(world.ActivePool);
+        await active.Mirrors.PromoteAsync(Disk);
+    }
+
+    private async Task CheckDiskAsync()
+    {
+        // A mirror has just been synchronized, so both of its copies must have every write.
+        await CheckContentAsync(world.LocalPool);
+        if (world.FindCopy(RemotePool) is not null)
+        {
+            await CheckContentAsync(RemotePool);
+        }
+
+        // Nothing that is left behind may keep the next guest from writing.
+        VolumePool pool = await administrator.OpenPoolAsync(world.ActivePool);
+        await using Volume disk = await pool.OpenAsync(Disk);
+        await disk.WriteAsync(0, new byte[Blocks.Bytes]);
+
+        int applied = Blocks.Count(disk.Size - InitialSize);
+        int acknowledged = world.Increments.Count(static increment => increment.HasEnded);
+        if (applied < acknowledged || applied > world.Increments.Count)
+        {
+            world.Report(
+                "an acknowledged command is applied exactly once",
+                $"of {world.Increments.Count} increments, {acknowledged} were acknowledged and {applied} applied"
+            );
+        }
+    }
+
+    private async Task CheckContentAsync(string poolName)
+    {
+        VolumePool pool = await administrator.OpenPoolAsync(poolName);
+        await using Volume copy = await pool.OpenAsync(Disk, readOnly: true);
+
+        CallInterval read = new(world.NowUs);
+        long[] tags = await ReadAsync(copy, firstBlock: 0, Blocks.Max);
+        world.History.CheckImage($"the final read of {copy.Info}", tags, read);
+    }
+
+    private async Task CheckSnapshotsAsync()
+    {
+        VolumePool pool = await administrator.OpenPoolAsync(world.LocalPool);
+        foreach ((string name, CallInterval taken) in world.Snapshots)
+        {
+            await world.CheckSnapshotAsync(pool, name, taken);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+using Cairn.Client;
+using Cairn.Maps.Namespaces;
+using Cairn.Simulation.Clients;
+using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Volumes;
+using Cairn.Volumes;
+
+namespace Cairn.Simulation.Attachments;
+
+/// <summary>A process that opens the disk once, and uses it until its time is up or it gets an error.</summary>
+/// <param name="leavesAtUs">The time after which the guest starts no further request.</param>
+internal sealed class DiskGuest(AttachmentWorld world, SeededRandom random, ClientProcess process, long leavesAtUs)
+{
+    private const int RequestsInFlight = 2;
+
+    private readonly CallInterval _lifetime = new(world.NowUs);
+    private readonly long _pauseMaxUs = random.Pick([300_000L, 1_500_000L, 6_000_000L]);
+    private readonly bool _isReadOnly = process.Entity == AttachmentWorld.ReadOnlyNode || random.NextBool(0.2);
+    private bool _hasFailed;
+
+    public async Task RunAsync()
+    {
+        await using Volume? disk = await TryOpenAsync();
+        if (disk is null)
+        {
+            return;
+        }
+
+        IEnumerable<Task> queues = Enumerable.Range(0, RequestsInFlight).Select(queue => RunQueueAsync(disk, queue));
+        await Task.WhenAll(queues);
+    }
+
+    private async Task<Volume?> TryOpenAsync()
+    {
+        try
+        {
+            VolumePool pool = await VolumePool.OpenAsync(process.Client, world.ActivePool);
+            Volume disk = await pool.OpenAsync(AttachmentWorld.Disk, _isReadOnly);
+            if (disk.IsReadOnly && disk.Info.MirrorRole is not (MirrorRole.None or MirrorRole.Primary))
+            {
+                // A copy that is not primary can be read, but it does not receive the writes to the other copy.
+                await disk.DisposeAsync();
+                return null;
+            }
+
+            world.Record(process, "guest started");
+            return disk;
+        }
+        catch (CairnException e)
+        {
+            world.RecordFailure(process, "open", e);
+            return null;
+        }
+    }
+
+    /// <summary>Sends one request after another. Each queue has its own block in each object.</summary>
+    private async Task RunQueueAsync(Volume disk, int queue)
+    {
+        while (!_hasFailed && !world.IsOver && world.NowUs < leavesAtUs)
+        {
+            try
+            {
+                await SendRequestAsync(disk, queue);
+            }
+            catch (CairnException e)
+            {
+                _hasFailed = true;
+                world.RecordFailure(process, "I/O", e);
+                CheckFailure(e);
+                return;
+            }
+
+            await process.DelayAsync(random.NextInRange(0, _pauseMaxUs));
+        }
+    }
+
+    private Task SendRequestAsync(Volume disk, int queue)
+    {
+        world.Operations++;
+        int objectNumber = random.NextBelow(Blocks.MaxObjects);
+        int block = (objectNumber * Blocks.PerObject) + queue;
+
+        // Objects are first written at different times, so that some are still absent at a takeover or a move.
+        bool isObjectInUse = world.NowUs >= world.UntilUs * objectNumber / (Blocks.MaxObjects + 1);
+        bool canWrite = !_isReadOnly && isObjectInUse && world.History.HasUnusedTag(block);
+        return canWrite && random.NextBool(0.7) ? WriteAsync(disk, block) : ReadAsync(disk, block);
+    }
+
+    private async Task WriteAsync(Volume disk, int block)
+    {
+        DiskWrite write = world.History.BeginWrite(process.Number, block, world.NowUs);
+        byte[] data = Blocks.Encode([write.Tag]);
+        CallInterval call = new(world.NowUs);
+        world.WriteCalls.Add((process, call));
+        await world.TimeAsync(call, async () => await disk.WriteAsync(block * Blocks.Bytes, data));
+
+        world.History.EndWrite(write, world.NowUs);
+        world.Cluster.Trace($"{write} to {disk.Info} was acknowledged");
+        world.Record(process, $"{process.Entity} has written");
+        CheckRightToWrite(disk);
+    }
+
+    private async Task ReadAsync(Volume disk, int block)
+    {
+        CallInterval read = new(world.NowUs);
+        long[] tags = await AttachmentWorld.ReadAsync(disk, block, count: 1);
+        read.EndBy(world.NowUs);
+        world.History.CheckRead(process.Number, block, tags[0], read);
+    }
+
+    /// <summary>Checks that the map does not let this guest write a disk that is published to another host.</summary>
+    private void CheckRightToWrite(Volume disk)
+    {
+        NamespaceId id = new(disk.Info.PoolId, VolumeNamespace.GetName(disk.Info.Id));
+        NamespaceState state = world.Cluster.Monitor.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
+        bool isWriter = state.FindWriter(process.Entity, process.Client.Id) is not null;
+        bool isPublishedToOther = state.Publications.Any(publication => publication.Entity != process.Entity);
+        if (isWriter && isPublishedToOther)
+        {
+            world.Report(
+                "a published volume is written only as published",
+                $"client.{process.Number} ({process.Entity}) is a writer at {world.NowUs} us"
+            );
+        }
+    }
+
+    /// <summary>Checks that something can have taken the disk away. Faults, moves and mirrors must not.</summary>
+    private void CheckFailure(CairnException error)
+    {
+        bool MayOverlap(CallInterval call) => !call.Precedes(_lifetime);
+
+        bool mayBeEvicted = world.Evictions.Exists(MayOverlap);
+        bool hasRival = world.WriteCalls.Exists(write => write.Guest != process && MayOverlap(write.Time));
+        bool isJustified = (error as VolumeException)?.Reason switch
+        {
+            ErrorCode.VolumeInvalidated => mayBeEvicted,
+            ErrorCode.VolumeFenced => !_isReadOnly && (mayBeEvicted || hasRival),
+            ErrorCode.VolumeInUse => !_isReadOnly && world.MayHaveBeenPublished,
+            _ => false,
+        };
+        if (!isJustified)
+        {
+            world.Report(
+                "a guest fails only if its volume is taken away",
+                $"client.{process.Number} got {error.Code} at {world.NowUs} us: {error.Message}"
+            );
+        }
+    }
+}
