@@ -202,13 +202,6 @@ def check_formatting():
     return result
 
 
-def run_when_idle():
-    """Runs the steps that never wait for real time. They use the CPU time that the other steps leave."""
-    results = run_in_host(PURE_TESTS, IDLE_PRIORITY)
-    results.append(check_formatting())
-    return results
-
-
 def get_report(name):
     """Returns the path of a project's xunit report."""
     return LOGS / f"{name}.xml"
@@ -338,9 +331,11 @@ def build_and_run(options):
         if process_tests:
             native_build = pool.submit(build_native, compiled_at, options.soak)
 
-        idle_run = None
         if is_complete_run(options):
-            idle_run = pool.submit(run_when_idle)
+            # These two steps never wait for real time, and use the CPU time that the others leave. Each mostly needs
+            # one core, so they run side by side.
+            pure_run = pool.submit(run_in_host, PURE_TESTS, IDLE_PRIORITY)
+            format_check = pool.submit(check_formatting)
             results = run_real_time_groups(in_process_tests, pool)
         else:
             results = run_separately(in_process_tests, options)
@@ -352,8 +347,9 @@ def build_and_run(options):
             results.append(build_result)
             if build_result.exit_code == 0:
                 results += run_separately(process_tests, options)
-        if idle_run:
-            results += idle_run.result()
+        if is_complete_run(options):
+            results += pure_run.result()
+            results.append(format_check.result())
     return results
 
 
