@@ -189,9 +189,35 @@ collect_garbage_rarely() {
     export DOTNET_GCgen0size=8000000
 }
 
+# Prints the path of the library that is described in build.lib/huge-pages.c, and compiles it if necessary. It only
+# saves time, so nothing is printed if there is no C compiler yet, or if LD_PRELOAD cannot express the path.
+find_huge_page_library() {
+    local source=$ROOT/scripts/build.lib/huge-pages.c library=$TOOLS/huge-pages.so
+    if [[ $library == *[\ :]* ]]; then
+        return 0
+    fi
+
+    if [ ! "$library" -nt "$source" ]; then
+        has_linker && command -v cc >/dev/null || return 0
+        mkdir -p "$TOOLS"
+        cc -O2 -shared -fPIC "$source" -o "$library.$BASHPID"
+        mv "$library.$BASHPID" "$library"
+    fi
+    echo "$library"
+}
+
+# Makes the compilers and the simulator about a tenth faster. It is not for tests that start daemons.
+use_huge_pages() {
+    LD_PRELOAD="$(find_huge_page_library) ${LD_PRELOAD-}"
+    export LD_PRELOAD
+    export GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+}
+
 # msbuild PROJECT [ARGUMENT]...: restores and builds the Release configuration.
 msbuild() (
     tune_dotnet_for_short_runs
+    use_huge_pages
+    export DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
     # The compilers keep most of what they allocate, so a few large collections are cheapest: one for every 128 to
     # 256 MiB.
     export DOTNET_gcConcurrent=0

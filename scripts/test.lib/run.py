@@ -28,6 +28,8 @@ PROCESS_TESTS = ["Cairn.Cluster.Tests", "Cairn.Monitor.Tests"]
 # real time, so it runs whenever a core is idle. The second group tests the I/O layer. The third consists of the
 # remaining projects: the clients and the services.
 PURE_TESTS = [
+    # This project mostly uses one core, so it must not be left for the end of the run.
+    "Cairn.Simulation.Tests",
     "Cairn.Architecture.Tests",
     "Cairn.Crush.Tests",
     "Cairn.Erasure.Tests",
@@ -36,7 +38,6 @@ PURE_TESTS = [
     "Cairn.Monitor.State.Tests",
     "Cairn.Objects.Tests",
     "Cairn.Pg.Tests",
-    "Cairn.Simulation.Tests",
     "Cairn.Volumes.Tests",
 ]
 IO_TESTS = ["Cairn.Messaging.Tests", "Cairn.Nbd.Tests", "Cairn.Osd.Tests", "Cairn.Store.Tests"]
@@ -45,9 +46,9 @@ NATIVE_BUILD = "native executable"
 FORMAT_CHECK = "formatting"
 LOW_PRIORITY = ["nice", "-n", "10"]
 IDLE_PRIORITY = ["nice", "-n", "19"]
-# The in-process tests use the setting of collect_garbage_rarely in lib.sh. The process tests do not, because their
-# daemons would inherit it.
-RARE_COLLECTIONS = ["env", "DOTNET_GCgen0size=8000000"]
+# The in-process tests use the settings of collect_garbage_rarely and use_huge_pages in lib.sh. The process tests do
+# not, because their daemons would inherit them.
+FAST_HEAP = ["env", "DOTNET_GCgen0size=8000000", f"LD_PRELOAD={os.environ.get('HUGE_PAGE_LIBRARY', '')}"]
 # The filters that select tests by their [Soak] attribute.
 REGULAR_TESTS = ["--filter-not-trait", "Suite=Soak"]
 SOAK_TESTS = ["--filter-trait", "Suite=Soak"]
@@ -234,7 +235,7 @@ def run_project(name, options):
     command += ["--progress", "off", "--ansi", "off", "--long-running", "120", "--xunit-diagnostics", "on"]
     command += ["--results-directory", LOGS, "--report-xunit-xml", "--report-xunit-xml-filename", get_report(name).name]
     if name not in PROCESS_TESTS:
-        command = LOW_PRIORITY + RARE_COLLECTIONS + command
+        command = LOW_PRIORITY + FAST_HEAP + command
     elif options.soak:
         command += ["--max-threads", str(SOAK_THREADS)]
     if filters and filters != REGULAR_TESTS:
@@ -270,7 +271,7 @@ def report_host_crash(name, exit_code, host_log):
 def run_in_host(names, priority=()):
     """Runs projects in one process. If it dies, the current project fails, and the others continue in a new process."""
     log = LOGS / f"host-{names[0]}.log"
-    command = [*SUPERVISOR, *priority, *RARE_COLLECTIONS, TEST_HOST, LOGS, *names]
+    command = [*SUPERVISOR, *priority, *FAST_HEAP, TEST_HOST, LOGS, *names]
     with log.open("w") as errors:
         process = subprocess.Popen(command, cwd=LOGS, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
     results = read_host_results(process.stdout)
