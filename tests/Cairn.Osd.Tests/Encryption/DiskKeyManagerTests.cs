@@ -44,6 +44,7 @@ public sealed class DiskKeyManagerTests : IAsyncLifetime
     }
 
     [Fact]
+    [Soak]
     public async Task After_every_step_of_a_rotation_both_the_monitors_and_the_recovery_key_unlock_the_devices()
     {
         Secret old = _store.Secrets.Single();
