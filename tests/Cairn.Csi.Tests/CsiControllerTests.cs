@@ -131,6 +131,25 @@ public sealed class CsiControllerTests(ControllerFixture csi) : IClassFixture<Co
     }
 
     [Fact]
+    public async Task A_read_only_file_system_is_shared_with_readers_but_not_with_a_block_writer()
+    {
+        string id = await csi.CreateAsync("cached");
+        string a = await csi.AddHostAsync();
+        string b = await csi.AddHostAsync();
+        VolumeCapability fileSystem = Mount(mode: Mode.MultiNodeReaderOnly);
+        VolumeCapability blockWriter = Block(Mode.MultiNodeMultiWriter);
+
+        await csi.PublishAsync(id, a, fileSystem);
+        await AssertFailsAsync(StatusCode.FailedPrecondition, csi.PublishAsync(id, b, blockWriter));
+        await csi.PublishAsync(id, b, fileSystem);
+        await csi.UnpublishAsync(id, "");
+
+        await csi.PublishAsync(id, a, blockWriter);
+        await AssertFailsAsync(StatusCode.FailedPrecondition, csi.PublishAsync(id, b, fileSystem));
+        await csi.PublishAsync(id, b, Block(Mode.MultiNodeReaderOnly));
+    }
+
+    [Fact]
     public async Task A_node_can_access_only_its_volumes_and_the_snapshots_that_they_depend_on()
     {
         string parent = await csi.CreateAsync("parent");

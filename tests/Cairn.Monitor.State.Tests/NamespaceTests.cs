@@ -19,7 +19,7 @@ public sealed class NamespaceTests
 
     private static readonly NamespaceId Id = new(1, Volume);
 
-    private readonly World _world = World.WithOsds(3);
+    private World _world = World.WithOsds(3);
 
     public NamespaceTests() => _world.CreatePool("vms");
 
@@ -70,8 +70,9 @@ public sealed class NamespaceTests
     /// since, regardless of the current writer.
     /// </summary>
     [Fact]
-    public void A_returning_server_learns_whether_the_namespace_was_taken_over()
+    public void A_log_of_release_01_records_whether_the_namespace_was_taken_over_from_a_server()
     {
+        UseRelease01();
         Acquire(1, CurrentEpoch, endpoint: "a");
         Release(1);
         Assert.Equal([new PreviousServer("a", IsShared: false, IsTakenOver: false)], Current!.PreviousServers);
@@ -81,23 +82,24 @@ public sealed class NamespaceTests
         Assert.Empty(Current!.PreviousServers);
 
         Acquire(3, CurrentEpoch, endpoint: "b");
-        Assert.True(Current!.WasTakenOverFrom("a"));
-        Assert.False(Current!.WasTakenOverFrom("b"));
+        Assert.True(WasTakenOverFrom("a"));
+        Assert.False(WasTakenOverFrom("b"));
         Release(3, leftEndpoint: "b"); // Its clients have disconnected.
         Assert.Empty(Current!.Writers);
         Assert.Equal([new PreviousServer("a", IsShared: false, IsTakenOver: true)], Current!.PreviousServers);
 
         Acquire(4, CurrentEpoch, endpoint: "b");
         Release(4, isForced: true);
-        Assert.True(Current!.WasTakenOverFrom("b"));
+        Assert.True(WasTakenOverFrom("b"));
         Release(0, leftEndpoint: "b");
         Release(0, leftEndpoint: "a");
         Assert.Null(Current);
     }
 
     [Fact]
-    public void Shared_writers_do_not_invalidate_the_clients_of_other_shared_writers()
+    public void In_a_log_of_release_01_shared_writers_do_not_invalidate_the_clients_of_other_shared_writers()
     {
+        UseRelease01();
         Acquire(1, CurrentEpoch, endpoint: "a", isShared: true);
         Acquire(2, CurrentEpoch, endpoint: "b", isShared: true, join: true);
         Release(1);
@@ -108,7 +110,7 @@ public sealed class NamespaceTests
         Acquire(4, CurrentEpoch, endpoint: "b", isShared: true, join: true);
         Assert.Equal([3ul, 4ul], Current!.Writers.Select(static w => w.Incarnation));
         Acquire(5, CurrentEpoch);
-        Assert.All(["a", "b", "c"], endpoint => Assert.True(Current!.WasTakenOverFrom(endpoint)));
+        Assert.All(["a", "b", "c"], endpoint => Assert.True(WasTakenOverFrom(endpoint)));
     }
 
     [Fact]
@@ -151,6 +153,15 @@ public sealed class NamespaceTests
         Assert.Empty(_world.Map.Namespaces);
     }
 
+    private void UseRelease01()
+    {
+        _world = World.WithOsds(3, logFeatureLevel: FeatureLevel.Oldest);
+        _world.CreatePool("vms");
+    }
+
+    private bool WasTakenOverFrom(string endpoint) =>
+        Current!.PreviousServers.Any(server => server.IsTakenOver && server.Name == endpoint);
+
     private static PgView CreateView(uint seed, uint? removedThrough)
     {
         PgStat? stat = removedThrough is { } through ? new PgStat { NamespacesRemovedThrough = through } : null;
@@ -177,17 +188,20 @@ public sealed class NamespaceTests
         bool join = false,
         string endpoint = "",
         bool isShared = false
-    ) =>
-        TakeoverProtocol.CreateAcquireCommand(
+    )
+    {
+        Command command = TakeoverProtocol.CreateAcquireCommand(
             Id,
             new Epoch(seenEpoch),
             $"client.h{process}",
             process,
             $"h{process}",
             join,
-            endpoint,
             isShared
         );
+        command.NamespaceAcquire.Endpoint = endpoint;
+        return command;
+    }
 
     private void Release(ulong process, string leftEndpoint = "", bool isForced = false) =>
         _world.Command(

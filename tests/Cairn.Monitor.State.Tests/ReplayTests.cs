@@ -89,7 +89,7 @@ public sealed class ReplayTests
         {
             CatalogWorld catalog = new(CatalogWorld.CreateCluster(level));
             RandomVolumeCommands commands = new(catalog, new Random(seed));
-            for (int i = 0; i < 300; i++)
+            for (int i = 0; i < 500; i++)
             {
                 commands.Step();
             }

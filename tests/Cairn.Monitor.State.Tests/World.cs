@@ -50,7 +50,10 @@ internal sealed class World
     public List<StateEvent> Events { get; } = [];
 
     /// <summary>Checking a large state after each entry would take quadratic time in the tests of limits.</summary>
-    private bool IsSmall => Log.Count <= 500 && State.Volumes.Pools.Values.All(static p => p.Volumes.Count <= 100);
+    private bool IsSmall =>
+        Log.Count <= 500
+        && State.Volumes.Pools.Values.All(static p => p.Volumes.Count <= 100)
+        && State.Volumes.UnattendedCounts.Values.Sum() <= 1000;
 
     /// <summary>Creates a cluster of up OSDs, each on its own host unless specified otherwise.</summary>
     /// <param name="featureLevel">The feature level that the OSDs announce.</param>

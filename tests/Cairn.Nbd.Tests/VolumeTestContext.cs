@@ -12,6 +12,7 @@ using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.State.Tests;
 using Cairn.Monitor.State.Volumes;
+using Cairn.Monitor.State.Wire;
 using Cairn.Objects.Operations;
 using Cairn.Security;
 using Cairn.Volumes;
@@ -23,7 +24,7 @@ namespace Cairn.Nbd.Tests;
 
 /// <summary>
 /// Real volumes on real threads, which the server needs and the simulator does not allow. The monitors' state machine
-/// is real, and maps arrive at once. Objects are in memory and are not fenced, and no handle expires:
+/// is real, and maps arrive at once. Objects are in memory and are not fenced, and no handle expires by itself:
 /// Cairn.Volumes.Tests covers that.
 /// </summary>
 internal sealed class VolumeTestContext : IAsyncDisposable
@@ -38,6 +39,7 @@ internal sealed class VolumeTestContext : IAsyncDisposable
     private readonly List<IMapSink> _subscribers = [];
     private readonly List<CairnClient> _clients = [];
     private int _requests;
+    private long _skippedTimestamps;
 
     public VolumeTestContext()
     {
@@ -56,6 +58,9 @@ internal sealed class VolumeTestContext : IAsyncDisposable
     /// <summary>Selects the requests that the OSDs never answer.</summary>
     public Func<OsdOp, bool> IsIgnored { get; set; } = static _ => false;
 
+    /// <summary>Runs before a client's command reaches the monitors, and can delay it or make it fail.</summary>
+    public Func<Command, Task> BeforeCommand { get; set; } = static _ => Task.CompletedTask;
+
     /// <summary>The number of requests received by all OSDs.</summary>
     public int Requests => Volatile.Read(ref _requests);
 
@@ -68,7 +73,7 @@ internal sealed class VolumeTestContext : IAsyncDisposable
     }
 
     /// <summary>Starts a client that stands for another process.</summary>
-    public CairnClient AddClient()
+    public CairnClient AddClient(string host = "host")
     {
         string limit = $"{Limit.TotalSeconds}s";
         CairnConfig config = CairnConfig.Load(
@@ -76,19 +81,47 @@ internal sealed class VolumeTestContext : IAsyncDisposable
             ClientCaps.Administrator,
             [new("fsid", $"{World.Fsid}"), new("mon_host", "mon:3300"), new("client_mount_timeout", limit)]
         );
-        _clients.Add(new CairnClient(new CairnClientOptions(config) { Simulated = new ClientHost(this) }));
+        _clients.Add(new CairnClient(new CairnClientOptions(config) { Simulated = new ClientHost(this, host) }));
         return _clients[^1];
     }
 
     /// <summary>Makes another process acquire the lock of "data/v".</summary>
-    /// <param name="endpoint">The endpoint at which that process serves it.</param>
-    public async Task<Volume> TakeOverAsync(string endpoint = "")
+    public async Task<Volume> TakeOverAsync()
     {
-        VolumePool pool = await VolumePool.OpenAsync(AddClient(), "data").WaitAsync(Limit);
-        Volume volume = await pool.OpenAsync("v", "", VolumeMode.Write, new() { Endpoint = endpoint }, default)
-            .WaitAsync(Limit);
+        VolumePool pool = await VolumePool.OpenAsync(AddClient("rival"), "data").WaitAsync(Limit);
+        Volume volume = await pool.OpenAsync("v").WaitAsync(Limit);
         await volume.AcquireLockAsync().WaitAsync(Limit);
         return volume;
+    }
+
+    /// <summary>Returns the attended attachments of "data/v".</summary>
+    public async Task<IReadOnlyList<VolumeUser>> GetUsersAsync()
+    {
+        VolumeInfo info = await Pool.GetAsync("v").WaitAsync(Limit);
+        return info.Users;
+    }
+
+    /// <summary>Returns the owners of the lock of "data/v", including unattended ones.</summary>
+    public async Task<IReadOnlyList<NamespaceLockOwner>> GetLockOwnersAsync()
+    {
+        VolumeInfo info = await Pool.GetAsync("v").WaitAsync(Limit);
+        return Pool.GetLockOwners(info);
+    }
+
+    /// <summary>Advances the clocks of all clients, but not their timers.</summary>
+    public void SkipSeconds(int seconds) =>
+        Interlocked.Add(ref _skippedTimestamps, seconds * TimeProvider.System.TimestampFrequency);
+
+    /// <summary>Has the monitors notice that a process has stopped sending heartbeats.</summary>
+    public void Expire(CairnClient client)
+    {
+        lock (_lock)
+        {
+            Epoch before = _monitors.Map.Epoch;
+            HandlesExpired expired = new() { Entity = ClientCaps.Administrator, Client = client.Id };
+            _monitors.Apply(new Change { HandlesExpired = expired });
+            PublishMapIfNewer(before);
+        }
     }
 
     public CommandResult Execute(Command command)
@@ -102,14 +135,7 @@ internal sealed class VolumeTestContext : IAsyncDisposable
 
             Epoch before = _monitors.Map.Epoch;
             CommandResult result = _monitors.Command(command).ToWire();
-            if (_monitors.Map.Epoch > before)
-            {
-                foreach (IMapSink sink in _subscribers)
-                {
-                    sink.OnMap(_monitors.Map);
-                }
-            }
-
+            PublishMapIfNewer(before);
             return command.Volume is null
                 ? result
                 : VolumeService.Complete(_monitors.State, "", command.Volume, result);
@@ -124,14 +150,30 @@ internal sealed class VolumeTestContext : IAsyncDisposable
         }
     }
 
+    private void PublishMapIfNewer(Epoch before)
+    {
+        if (_monitors.Map.Epoch == before)
+        {
+            return;
+        }
+
+        foreach (IMapSink sink in _subscribers)
+        {
+            sink.OnMap(_monitors.Map);
+        }
+    }
+
     /// <summary>
     /// The environment of one client. It is also its clock, which skips the wait for the leases of evicted handles.
     /// </summary>
-    private sealed class ClientHost(VolumeTestContext cluster) : TimeProvider, IClientEnvironment, IMonitorSession
+    private sealed class ClientHost(VolumeTestContext cluster, string host)
+        : TimeProvider,
+            IClientEnvironment,
+            IMonitorSession
     {
         public TimeProvider Time => this;
 
-        public string HostName => "host";
+        public string HostName => host;
 
         public Credential Credential { get; } = new(EntityName.Parse(ClientCaps.Administrator), 0);
 
@@ -141,6 +183,8 @@ internal sealed class VolumeTestContext : IAsyncDisposable
 
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
             base.CreateTimer(callback, state, dueTime == OpenHandle.Lease ? TimeSpan.Zero : dueTime, period);
+
+        public override long GetTimestamp() => base.GetTimestamp() + Interlocked.Read(ref cluster._skippedTimestamps);
 
         public ulong NextRandom() => (ulong)Random.Shared.NextInt64(1, long.MaxValue);
 
@@ -160,8 +204,11 @@ internal sealed class VolumeTestContext : IAsyncDisposable
             }
         }
 
-        public Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken) =>
-            Task.Run(() => cluster.Execute(command), cancellationToken);
+        public async Task<CommandResult> SubmitCommandAsync(Command command, CancellationToken cancellationToken)
+        {
+            await cluster.BeforeCommand(command);
+            return await Task.Run(() => cluster.Execute(command), cancellationToken);
+        }
 
         public Task<Epoch> GetLatestEpochAsync(CancellationToken cancellationToken) =>
             Task.FromResult(cluster._monitors.Map.Epoch);

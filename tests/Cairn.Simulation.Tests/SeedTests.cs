@@ -42,6 +42,10 @@ public sealed class SeedTests
         string[] reached = [.. coverage.Counts.Select(static count => count.Name)];
         Assert.All(Enum.GetValues<DiskCommand>(), command => Assert.Contains($"{command} completed", reached));
         Assert.All(["client.admin", "client.node0"], entity => Assert.Contains($"{entity} has written", reached));
+        Assert.All(["Process", "Named", "Unnamed", "Device"], kind =>
+            Assert.Contains($"{kind} guest resumed", reached)
+        );
+        Assert.Contains("lock handed over", reached);
     }
 
     [Fact]
@@ -62,6 +66,7 @@ public sealed class SeedTests
     }
 
     [Fact]
+    [Soak]
     public void The_same_seed_gives_the_same_trace_even_while_other_runs_are_in_progress()
     {
         ulong[] seeds =

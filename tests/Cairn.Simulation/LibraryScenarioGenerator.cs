@@ -121,12 +121,24 @@ internal static class LibraryScenarioGenerator
 
         List<DiskCommand> commands = random.PickSome(Enum.GetValues<DiskCommand>(), random.Pick([0.2, 0.5]));
         commands.Add(random.Pick([DiskCommand.Move, DiskCommand.FailOver, DiskCommand.Publish]));
+
+        bool hasServers = random.NextBool(0.5);
+        if (hasServers && random.NextBool(0.6))
+        {
+            // These commands evict nobody, so they excuse no failure of a guest.
+            commands = [DiskCommand.Flatten, random.Pick([DiskCommand.Move, DiskCommand.Snapshot])];
+        }
+
         var workload = new AttachmentWorkload(
             commands,
             guests: (int)random.NextInRange(1, 3),
             meanGapUs: random.NextInRange(2_000_000, 6_000_000),
             isClone: random.NextBool(0.4)
-        );
+        )
+        {
+            Servers = hasServers ? (int)random.NextInRange(1, 3) : 0,
+            HasStrictLock = random.NextBool(0.25),
+        };
 
         // The final audit waits for handles to expire, and then for the old data of a move to be purged.
         return basis with

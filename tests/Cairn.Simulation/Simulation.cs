@@ -236,7 +236,7 @@ public sealed class Simulation
 
         yield return _simCluster.Fences;
         yield return _simCluster.Authorization;
-        yield return _simCluster.Takeovers;
+        yield return _simCluster.Purges;
         if (_scenario.Snapshots is not null)
         {
             yield return _scenario.Snapshots;

@@ -77,14 +77,14 @@ spec:
             - {name: dev, mountPath: /dev}
             - {name: modules, mountPath: /lib/modules, readOnly: true}
             - {name: run, mountPath: /run/cairn}
-            - {name: processes, mountPath: /var/lib/cairn-nbd}
+            - {name: host-id, mountPath: /var/lib/cairn-nbd}
             - {name: config, mountPath: /config}
             - {name: state, mountPath: /state}
       volumes:
         - {name: dev, hostPath: {path: /dev}}
         - {name: modules, hostPath: {path: /lib/modules}}
         - {name: run, hostPath: {path: /run/cairn, type: DirectoryOrCreate}}
-        - {name: processes, hostPath: {path: /var/lib/cairn-nbd, type: DirectoryOrCreate}}
+        - {name: host-id, hostPath: {path: /var/lib/cairn-nbd, type: DirectoryOrCreate}}
         - {name: config, configMap: {name: cairn-cluster}}
         - {name: state, hostPath: {path: /var/lib/cairn-csi, type: DirectoryOrCreate}}
 {{- end }}

@@ -3,20 +3,14 @@ namespace Cairn.Client;
 /// <summary>The processes that may write to a namespace, as recorded in one epoch of the cluster map.</summary>
 /// <param name="Epoch">The epoch of that map.</param>
 /// <param name="Owners">The writers. There is more than one only if they share the lock.</param>
-/// <param name="TakenOverEndpoints">
-/// The endpoints of the servers whose lock has since been taken by another writer.
+/// <param name="FencedOwners">
+/// For a volume, the servers whose guests have lost the lock, and must be restarted before they can write again.
 /// </param>
 public sealed record NamespaceLock(
     long Epoch,
     IReadOnlyList<NamespaceLockOwner> Owners,
-    IReadOnlyList<string> TakenOverEndpoints
-)
-{
-    /// <summary>
-    /// The endpoints of the servers that released the lock while they had clients, if nobody has written since.
-    /// </summary>
-    public IReadOnlyList<string> ResumableEndpoints { get; init; } = [];
-}
+    IReadOnlyList<NamespaceLockOwner> FencedOwners
+);
 
 /// <summary>A process that may write to a namespace.</summary>
 /// <param name="Entity">Its entity name, such as "client.host1".</param>
@@ -26,7 +20,7 @@ public sealed record NamespaceLock(
 /// <param name="Epoch">
 /// The epoch in which it acquired the lock. Its operations from earlier epochs are rejected.
 /// </param>
-/// <param name="Endpoint">For a server, the address at which its clients reconnect. Otherwise empty.</param>
+/// <param name="Attachment">For a volume, the number that distinguishes its users within the process.</param>
 /// <param name="IsShared">Whether it allows concurrent writers.</param>
 public sealed record NamespaceLockOwner(
     string Entity,
@@ -34,6 +28,6 @@ public sealed record NamespaceLockOwner(
     string Host,
     DateTimeOffset Since,
     long Epoch,
-    string Endpoint,
+    ulong Attachment,
     bool IsShared
 );

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 
@@ -15,10 +14,8 @@ internal static class NamespaceLockReader
         NamespaceState? state = poolExists ? map.FindNamespace(pool.PoolId, pool.Namespace) : null;
 
         IEnumerable<NamespaceLockOwner> owners = (state?.Writers ?? []).Select(ToOwner);
-        ImmutableArray<PreviousServer> servers = state?.PreviousServers ?? [];
-        IEnumerable<string> takenOver = servers.Where(static s => s.IsTakenOver).Select(static s => s.Name);
-        IEnumerable<string> resumable = servers.Where(static s => !s.IsTakenOver).Select(static s => s.Name);
-        return new NamespaceLock(map.Epoch.Value, [.. owners], [.. takenOver]) { ResumableEndpoints = [.. resumable] };
+        IEnumerable<NamespaceLockOwner> fenced = (state?.FencedGuests ?? []).Select(ToOwner);
+        return new NamespaceLock(map.Epoch.Value, [.. owners], [.. fenced]);
     }
 
     private static NamespaceLockOwner ToOwner(NamespaceWriter writer) =>
@@ -28,7 +25,7 @@ internal static class NamespaceLockReader
             writer.Host,
             Since: DateTimeOffset.FromUnixTimeMilliseconds(writer.SinceUnixMs),
             Epoch: writer.Since.Value,
-            writer.Endpoint,
+            writer.Attachment,
             writer.IsShared
         );
 }

@@ -33,11 +33,11 @@ public sealed class Volume : IAsyncDisposable
     private readonly VolumeMode _mode;
     private readonly VolumeMetadataTracker _metadata;
     private readonly ObjectLayout _layout;
-    private readonly VolumeThrottle _throttle;
     private readonly ExclusiveLock _exclusiveLock;
     private readonly VolumeReader _reader;
     private readonly VolumeWriter _writer;
     private readonly HolePuncher _holePuncher;
+    private VolumeThrottle _throttle;
     private int _isClosed;
 
     /// <summary>Assembles the parts that read and write a volume or one of its snapshots.</summary>
@@ -104,12 +104,6 @@ public sealed class Volume : IAsyncDisposable
     /// VOLUME_INVALIDATED.
     /// </summary>
     public Task Lost => _exclusiveLock.Lost;
-
-    /// <summary>
-    /// Whether clients that used the volume through this process may reconnect and continue writing. The process that
-    /// serves them then must be able to detect whether others have written in between.
-    /// </summary>
-    internal bool ClientsMayReconnect { get; set; }
 
     /// <summary>The handle, or null for content that is protected in another way, such as a parent snapshot.</summary>
     internal OpenHandle? Handle { get; }
@@ -314,7 +308,11 @@ public sealed class Volume : IAsyncDisposable
     public Stream OpenStream() => new VolumeStream(this);
 
     /// <summary>Waits for in-flight writes and releases the exclusive lock.</summary>
-    public async ValueTask DisposeAsync()
+    public ValueTask DisposeAsync() => CloseAsync(keepsGuest: false);
+
+    /// <summary>Waits for in-flight writes, and closes the handle.</summary>
+    /// <inheritdoc cref="OpenHandle.CloseAsync" path="/param"/>
+    internal async ValueTask CloseAsync(bool keepsGuest)
     {
         if (Interlocked.Exchange(ref _isClosed, 1) != 0)
         {
@@ -328,10 +326,9 @@ public sealed class Volume : IAsyncDisposable
             return;
         }
 
-        bool keepsHandleOpen = ShouldWaitForReconnect(Handle);
-        Task releasing = _exclusiveLock.ReleaseAsync(ClientsMayReconnect);
-        Task closing = Handle.CloseAsync(keepsHandleOpen);
-        await Task.WhenAll(releasing, closing).NoContext();
+        Task stopping = _exclusiveLock.StopAsync();
+        Task closing = Handle.CloseAsync(keepsGuest);
+        await Task.WhenAll(stopping, closing).NoContext();
     }
 
     /// <summary>Creates the volume for a handle that has just been opened.</summary>
@@ -380,9 +377,11 @@ public sealed class Volume : IAsyncDisposable
     internal Volume AtSnapshot(long id) => _metadata.OpenSnapshot(id);
 
     /// <summary>Acquires the exclusive lock now instead of at the first write.</summary>
-    /// <inheritdoc cref="ExclusiveLock.AcquireAsync(Func{NamespaceLock, string})"/>
-    internal Task AcquireLockAsync(Func<NamespaceLock, string?>? getRefusalReason = null) =>
-        _exclusiveLock.AcquireAsync(getRefusalReason);
+    /// <inheritdoc cref="ExclusiveLock.AcquireAsync"/>
+    internal Task AcquireLockAsync(LockIntent intent = LockIntent.TakeOver) => _exclusiveLock.AcquireAsync(intent);
+
+    /// <summary>Applies the volume's I/O limits to both instances together. Call it before this one is used.</summary>
+    internal void ShareLimitsWith(Volume other) => _throttle = other._throttle;
 
     /// <summary>
     /// Sets up the write path. The handle was refreshed after the lock was acquired, so the parent is current.
@@ -406,12 +405,7 @@ public sealed class Volume : IAsyncDisposable
         );
 
         VolumeCommand finish = RequiredHandle.CreateCommand();
-        finish.FinishJob = new VolumeFinishJob
-        {
-            Kind = kind,
-            OpenedVersion = RequiredHandle.OpenedVersion,
-            LockEpoch = (uint)_exclusiveLock.AcquiredEpoch,
-        };
+        finish.FinishJob = new VolumeFinishJob { Kind = kind, LockEpoch = (uint)_exclusiveLock.AcquiredEpoch };
         return _catalog.SendAsync(finish, cancellationToken);
     }
 
@@ -469,23 +463,7 @@ public sealed class Volume : IAsyncDisposable
         _throttle.SetLimits(limits);
 
         _metadata.UpdateView(handle);
-    }
-
-    /// <summary>Whether the handle stays registered for a while after the volume is closed.</summary>
-    private bool ShouldWaitForReconnect(OpenHandle handle)
-    {
-        if (!ClientsMayReconnect)
-        {
-            return false;
-        }
-
-        if (handle.Error is not null)
-        {
-            return true;
-        }
-
-        // After a takeover or a refusal, a client that reconnects cannot write, so it is not worth waiting for.
-        return !Lost.IsCompleted && !_exclusiveLock.WasRefused;
+        _exclusiveLock.ClaimIfGranted();
     }
 
     private void ValidateWrite(long offset, long length)

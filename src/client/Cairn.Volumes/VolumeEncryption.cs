@@ -1,6 +1,6 @@
 using Cairn.Client;
 using Cairn.Linux;
-using Cairn.Volumes.Writing;
+using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes;
 
@@ -44,7 +44,7 @@ public static class VolumeEncryption
         byte[] header = await CreateLuksHeaderAsync(passphrase, cancellationToken).NoContext();
 
         // The lock keeps others from writing between the check below and the write. It is never taken from an owner.
-        await volume.AcquireLockAsync(state => GetLockConflict(info, state)).WaitAsync(cancellationToken).NoContext();
+        await volume.AcquireLockAsync(LockIntent.IfFree).WaitAsync(cancellationToken).NoContext();
 
         // A header may be missing because it is damaged, so only a volume without any data is formatted.
         IAsyncEnumerable<VolumeExtent> extents = volume.MapAsync(0, volume.Size, cancellationToken);
@@ -96,17 +96,6 @@ public static class VolumeEncryption
                 "the key of an encrypted volume must have 1 to 8,192 bytes"
             );
         }
-    }
-
-    /// <summary>Returns the reason not to take over the volume's lock, or null if it has no owner.</summary>
-    private static string? GetLockConflict(VolumeInfo volume, NamespaceLock state)
-    {
-        if (state.Owners.Count == 0)
-        {
-            return null;
-        }
-
-        return $"volume {volume} is locked by {ExclusiveLock.FormatOwners(state.Owners)}";
     }
 
     /// <summary>

@@ -198,18 +198,14 @@ public sealed record VolumeInfo
 
     internal static VolumeInfo From(PoolContext pool, VolumeDescription volume)
     {
-        NamespaceLock state = ObjectNames.GetContext(pool, volume.Record.Id).GetLock();
         return From(pool, volume.Record) with
         {
             Origin = volume.Origin,
             CloneDepth = FlattenPolicy.GetDepth(volume.Record, snapshot: 0, volume.Ancestors),
             Damage = volume.Damage,
             WaitReason = volume.WaitReason,
-            Publications =
-            [
-                .. volume.Publications.Select(static p => new VolumePublication(p.Entity, p.ReadOnly, p.Shared)),
-            ],
-            Users = [.. volume.Handles.Select(handle => ToUser(handle, state))],
+            Publications = [.. volume.Publications.Select(ToPublication)],
+            Users = [.. volume.Attachments.Select(ToUser)],
         };
     }
 
@@ -219,20 +215,28 @@ public sealed record VolumeInfo
         return isUnnamedSnapshot ? snapshot.ToString(CultureInfo.InvariantCulture) : name;
     }
 
-    private static VolumeUser ToUser(VolumeHandle handle, NamespaceLock state)
-    {
-        bool ownsLock = handle.Writable && state.Owners.Any(owner => owner.ClientId == handle.Client.Id);
-        return new VolumeUser(
-            handle.Entity,
-            handle.Client.Host,
-            handle.Client.Process,
-            DateTimeOffset.FromUnixTimeMilliseconds(handle.SinceUnixMs),
-            (long)handle.Snapshot,
-            handle.Writable,
-            ownsLock,
-            handle.RunsJob
-        );
-    }
+    private static VolumePublication ToPublication(Maps.Wire.Publication publication) =>
+        new(publication.Entity, publication.ReadOnly, publication.Shared)
+        {
+            ExcludesWriters = publication.ExcludesWriters,
+        };
+
+    private static VolumeUser ToUser(Attachment attachment) =>
+        new(
+            attachment.Entity,
+            attachment.Client.Host,
+            attachment.Client.Process,
+            DateTimeOffset.FromUnixTimeMilliseconds(attachment.SinceUnixMs),
+            (long)attachment.Snapshot,
+            attachment.Writable,
+            attachment.IsWriter,
+            attachment.RunsJob
+        )
+        {
+            Guest = attachment.IsDevice ? "block device" : attachment.Guest?.Name ?? "",
+            IsFenced = attachment.Fenced,
+            IsIncoming = attachment.IsIncoming,
+        };
 }
 
 /// <summary>
@@ -277,7 +281,17 @@ public sealed record VolumeUser(
     bool IsWritable,
     bool OwnsLock,
     bool RunsOperation
-);
+)
+{
+    /// <summary>Describes the NBD client or block device that the process serves. Empty if there is none.</summary>
+    public string Guest { get; init; } = "";
+
+    /// <summary>Whether it has lost the exclusive lock, and must open the volume again before it can write.</summary>
+    public bool IsFenced { get; init; }
+
+    /// <summary>Whether it is the destination of a live migration, to which the lock will be handed over.</summary>
+    public bool IsIncoming { get; init; }
+}
 
 /// <summary>A volume's I/O rate limits, for reads and writes combined. A value of 0 means no limit.</summary>
 /// <param name="OperationsPerSecond">The maximum number of operations per second, regardless of their size.</param>

@@ -15,7 +15,4 @@ internal enum VolumeMode
 
     /// <summary>A clone's parent is not opened, so only the volume's own objects are accessed.</summary>
     WithoutParent = 8,
-
-    /// <summary>See <see cref="Maps.Commands.NamespaceAcquire.PreservesContent"/>.</summary>
-    PreservesContent = 16,
 }

@@ -3,6 +3,7 @@ using Cairn.Client;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Transfer;
+using Cairn.Volumes.Writing;
 
 namespace Cairn.Volumes;
 
@@ -300,10 +301,13 @@ public sealed class VolumePool
 
     /// <summary>
     /// Breaks a volume's exclusive lock, so that no further write from its owner is applied. If the volume is not
-    /// locked, clients that previously owned the lock may resume writing, even though they may be unaware of what
-    /// others have written since.
+    /// locked, remote NBD clients that previously owned the lock may write again, even though they may be unaware of
+    /// what others have written since.
     /// </summary>
-    /// <remarks>The task completes when every PG rejects writes from the former owner.</remarks>
+    /// <remarks>
+    /// The task completes when every PG that responds within a few seconds rejects the former owner. Any other PG
+    /// rejects it before it serves the next one.
+    /// </remarks>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task BreakLockAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
         SendFenceAsync(volume, new() { BreakLock = new VolumeBreakLock() }, cancellationToken);
@@ -362,6 +366,7 @@ public sealed class VolumePool
     )
     {
         open.Writable = mode.HasFlag(VolumeMode.Write);
+        open.Shared = mode.HasFlag(VolumeMode.Shared);
         VolumeCommand command = new()
         {
             Volumes = { GetTarget(volume) },
@@ -513,7 +518,7 @@ public sealed class VolumePool
     }
 
     /// <summary>
-    /// Sends a command that fences handles, and waits until every PG enforces that. A PG that is down delays this.
+    /// Sends a command that fences handles, and waits until every PG that responds enforces that.
     /// </summary>
     private async Task<VolumeReply> SendFenceAsync(
         VolumeReference volume,
@@ -522,7 +527,7 @@ public sealed class VolumePool
     )
     {
         VolumeReply reply = await SendAsync(volume, command, cancellationToken).NoContext();
-        await WaitForFenceAsync(reply, Timeout.InfiniteTimeSpan, cancellationToken).NoContext();
+        await WaitForFenceAsync(reply, ObjectBitmap.QueryTimeout, cancellationToken).NoContext();
         return reply;
     }
 }

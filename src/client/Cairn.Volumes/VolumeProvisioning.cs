@@ -14,6 +14,11 @@ namespace Cairn.Volumes;
 /// </param>
 public sealed record VolumePublication(string Host, bool IsReadOnly = false, bool IsShared = false)
 {
+    /// <summary>
+    /// Whether the volume may be shared only with read-only hosts, because this one caches it, as a file system does.
+    /// </summary>
+    public bool ExcludesWriters { get; init; }
+
     /// <summary>Whether other hosts may write while this one does.</summary>
     public bool HasSeveralWriters => IsShared && !IsReadOnly;
 }
@@ -129,6 +134,7 @@ public sealed class VolumeProvisioning
                 Entity = to.Host,
                 ReadOnly = to.IsReadOnly,
                 Shared = to.IsShared,
+                ExcludesWriters = to.ExcludesWriters,
                 Version = version,
             };
             return new VolumeCommand { Publish = publish };

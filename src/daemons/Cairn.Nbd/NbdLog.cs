@@ -24,9 +24,6 @@ internal static partial class NbdLog
     [LoggerMessage(5006, LogLevel.Information, "I/O on volume {Volume} has resumed")]
     public static partial void VolumeResumed(this ILogger logger, string volume);
 
-    [LoggerMessage(5007, LogLevel.Error, "rejected a write to volume {Volume} and disconnected the client: {Reason}")]
-    public static partial void WriteRejected(this ILogger logger, string volume, string reason);
-
     [LoggerMessage(5008, LogLevel.Information, "shutting down")]
     public static partial void Stopping(this ILogger logger);
 
@@ -61,13 +58,8 @@ internal static partial class NbdLog
     )]
     public static partial void ConnectionDelayed(this ILogger logger, string client);
 
-    [LoggerMessage(
-        5019,
-        LogLevel.Warning,
-        "cannot save the list of connected NBD clients: {Reason}; "
-            + "after a restart, they cannot reconnect to a renamed volume"
-    )]
-    public static partial void CannotRecordClients(this ILogger logger, string reason);
+    [LoggerMessage(5019, LogLevel.Warning, "cannot reopen the volumes of the previous server's clients yet: {Reason}")]
+    public static partial void CannotInheritGuests(this ILogger logger, string reason);
 
     [LoggerMessage(
         5020,

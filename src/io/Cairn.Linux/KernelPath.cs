@@ -56,7 +56,8 @@ public static class KernelPath
         throw new IOException($"{path}: too many levels of symbolic links");
     }
 
-    private static string GetRealPath(string directory) =>
+    /// <summary>Returns the absolute path of a directory, without symbolic links.</summary>
+    public static string GetRealPath(string directory) =>
         Libc.realpath(directory, buffer: 0)
         ?? throw new DirectoryNotFoundException(
             $"cannot open the directory {directory}: {Marshal.GetLastPInvokeErrorMessage()}"

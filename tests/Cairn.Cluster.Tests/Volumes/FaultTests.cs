@@ -93,13 +93,8 @@ public sealed class FaultTests(VolumeCluster volumes) : IClassFixture<VolumeClus
         newOwner.StandardInput.Close();
         await newOwner.WaitForExitAsync();
 
-        // Once the lock is free, a restarted virtual machine may write here. If this server has acquired it again, it
-        // keeps it for as long as any of its clients has the volume open, including the stale one.
-        if (volume != "returned")
-        {
-            await volumes.WaitUntilReleasedAsync(volume);
-        }
-
+        // The stale virtual machine does not keep the volume locked, and a restarted one may write here.
+        await volumes.WaitUntilReleasedAsync(volume);
         await VolumeCluster.RunAsync("nbdsh", "-u", uri, "-c", "h.pwrite(b'o' * 4096, 0)");
     }
 

@@ -57,7 +57,7 @@ public class VolumeCluster : IAsyncLifetime
         Hang.UntilAsync(async () => await BytesWrittenAsync(volume) > 0);
 
     /// <summary>
-    /// Waits until a volume's lock is free. A server releases it only after its last client has exited.
+    /// Waits until a volume's lock is free. A server releases it only after the writing client has exited.
     /// </summary>
     public Task WaitUntilReleasedAsync(string volume) =>
         Hang.UntilAsync(

@@ -78,6 +78,8 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         ErrorAssert.Mentions(
             await Cluster.CairnAsync("volume", "status", "vms/guarded"),
             $"[{volumes.Server.Id}]",
+            "GUEST",
+            "pid ",
             "read-write"
         );
         string[][] commands =

@@ -1,8 +1,5 @@
-using Cairn.Maps;
-using Cairn.Maps.Monitors;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Namespaces;
-using Cairn.Monitor.State.Rescue;
 using Cairn.Monitor.State.Volumes;
 using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
 
@@ -88,14 +85,14 @@ public sealed class CatalogBackupTests
         Dictionary<string, byte[]>[] directories = [_world.Save(Vms), _world.Save(Gold)];
         VolumeRecord web = _world["web"].Record;
 
-        Recover(backup);
+        _world.Recover(backup);
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.RemoveSnapshot("gold/base", "s"));
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Create("web"));
         _world.Load(directories);
 
         Assert.Equal(web, _world["web"].Record);
         ResultAssert.Is(ErrorCode.VolumeHasClones, _world.RemoveSnapshot("gold/base", "s"), "vms/web");
-        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(_world["web"].Key, Caller.Admin, stale));
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.RegisterAgain("web", Caller.Admin, stale));
         _world.Advance(60);
         Ok(_world.Run("removed", new() { Undelete = new VolumeUndelete() }));
     }
@@ -119,7 +116,8 @@ public sealed class CatalogBackupTests
         Ok(_world.Schedule("v", "10s=1"));
         VolumeKey key = _world["v"].Key;
         ulong opened = Ok(_world.Open("v")).OpenedVersion;
-        Recover(MonitorState.Empty);
+        Attachment handle = _world["v"].Attachments[0];
+        _world.Recover(MonitorState.Empty);
 
         Assert.Empty(
             SnapshotScheduleEvaluator.FindDueSchedules(
@@ -128,7 +126,12 @@ public sealed class CatalogBackupTests
                 _world.World.NowMs + 86_400_000
             )
         );
-        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Acquire(key, Caller.Admin, opened));
+        ResultAssert.Is(ErrorCode.ConcurrentChange, _world.Acquire(key, handle));
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.RegisterAgain("v", Caller.Admin, opened));
+        ResultAssert.Is(
+            ErrorCode.InvalidArgument,
+            _world.World.Command(_world.CreateNamespaceAcquire(key, Caller.Admin))
+        );
         ResultAssert.Is(
             ErrorCode.Refused,
             _world.World.Command(
@@ -171,7 +174,7 @@ public sealed class CatalogBackupTests
         Ok(_world.Run("gold/base", new() { Undelete = new VolumeUndelete() }));
         Ok(_world.Clone("gold/base", "s", "web"));
         Dictionary<string, byte[]> current = _world.Save(Vms);
-        Recover(MonitorState.Empty);
+        _world.Recover(MonitorState.Empty);
         _world.Load(current, outdated);
 
         ResultAssert.Is(ErrorCode.VolumeHasClones, _world.Run("gold/base", new() { Purge = new VolumePurge() }));
@@ -202,7 +205,7 @@ public sealed class CatalogBackupTests
                 }
             )
         );
-        Recover(backup);
+        _world.Recover(backup);
 
         Ok(
             _world.World.Apply(
@@ -212,7 +215,7 @@ public sealed class CatalogBackupTests
                 }
             )[0]
         );
-        Assert.Empty(_world["v"].Handles);
+        Assert.Empty(_world["v"].Attachments);
         Assert.Single(_world.GetSnapshotIds(_world["v"]));
         Assert.Equal(backup.Volumes.Pools[Vms].Version, _world.Catalog.Pools[Vms].Version);
     }
@@ -222,11 +225,11 @@ public sealed class CatalogBackupTests
     {
         Ok(_world.Create("v"));
         Dictionary<string, byte[]> directory = _world.Save(Vms);
-        Recover(MonitorState.Empty);
+        _world.Recover(MonitorState.Empty);
         _world.Load(directory);
         Ok(_world.Update("v", new VolumeUpdate { BytesPerSecond = 1 }));
         ulong lost = _world["v"].Record.Version;
-        Recover(MonitorState.Empty);
+        _world.Recover(MonitorState.Empty);
         _world.Load(directory);
         Assert.True(_world.Catalog.Pools[Vms].Version > lost);
     }
@@ -274,7 +277,7 @@ public sealed class CatalogBackupTests
         Ok(_world.Create("old"));
         Dictionary<string, byte[]> directory = _world.Save(Vms);
         Ok(_world.Create("new"));
-        Recover(_world.World.State);
+        _world.Recover(_world.World.State);
         _world.Load(directory);
         Assert.Equal(["new", "old"], _world.Catalog.Pools[Vms].Names.Keys);
     }
@@ -290,12 +293,12 @@ public sealed class CatalogBackupTests
             Ok(_world.Update("v", new VolumeUpdate { BytesPerSecond = (ulong)i }))
         );
         ulong opened = Ok(_world.Open("v")).OpenedVersion;
-        Recover(MonitorState.Empty);
+        _world.Recover(MonitorState.Empty);
         _world.Load(directory);
         _world.Advance(60);
 
         Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));
-        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(_world["v"].Key, new Caller(9, "host9"), opened));
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.RegisterAgain("v", new Caller(9, "host9"), opened));
     }
 
     [Fact]
@@ -304,20 +307,16 @@ public sealed class CatalogBackupTests
         Ok(_world.Create("v"));
         Ok(_world.Snapshot("v", "s"));
         Ok(_world.Update("v", new VolumeUpdate { StrictLock = true }));
-        ulong opened = Ok(_world.Open("v")).OpenedVersion;
-        Ok(_world.Acquire(_world["v"].Key, Caller.Admin, opened));
+        Ok(_world.OpenAndLock("v", Caller.Admin));
         Dictionary<string, byte[]> directory = _world.Save(Vms);
-        Recover(MonitorState.Empty);
+        _world.Recover(MonitorState.Empty);
         _world.Load(directory);
 
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Remove("v"));
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Begin("v", VolumeJobKind.Restore, "s"));
         ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.RemoveSnapshot("v", "s"));
         _world.Advance(35);
-        ResultAssert.Is(
-            ErrorCode.VolumeCatalogLoading,
-            _world.Acquire(_world["v"].Key, new Caller(9, "host9"), opened)
-        );
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.OpenAndLock("v", new Caller(9, "host9")));
         _world.Advance(60);
         Ok(_world.Remove("v"));
     }
@@ -331,7 +330,7 @@ public sealed class CatalogBackupTests
         Ok(_world.Create("unsaved"));
         Ok(_world.Snapshot("unsaved", "s"));
         VolumeKey unsaved = _world["unsaved"].Key;
-        Recover(MonitorState.Empty);
+        _world.Recover(MonitorState.Empty);
         _world.Load(directory);
 
         Assert.Equal([unsaved.Id], _world.Catalog.Pools[Vms].Volumes.Keys);
@@ -347,7 +346,7 @@ public sealed class CatalogBackupTests
         Ok(_world.Create("v"));
         Ok(_world.Remove("v"));
         Dictionary<string, byte[]> directory = _world.Save(Vms);
-        Recover(MonitorState.Empty);
+        _world.Recover(MonitorState.Empty);
         _world.Load(directory);
         _world.Advance(60);
         Ok(_world.Run("v", new() { Undelete = new VolumeUndelete() }));
@@ -355,13 +354,4 @@ public sealed class CatalogBackupTests
 
     private void Unload(long pool) =>
         _world.World.State = _world.World.State with { Volumes = _world.Catalog.WithoutPool(pool) };
-
-    private void Recover(MonitorState saved)
-    {
-        RecoveredMaps maps = new("osd.0", [OsdMap.Decode(_world.World.Map.Encode())]);
-        MonitorRecoveryPlan plan = MonitorRecoveryPlan.Create(saved, maps, [])!;
-        MonitorState recovered = plan.BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
-        _world.World.State = recovered;
-        _world.World.NowMs = _world.World.State.ClockMs;
-    }
 }

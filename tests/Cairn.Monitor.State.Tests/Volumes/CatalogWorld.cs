@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Monitors;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Stats;
@@ -8,6 +9,7 @@ using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Rescue;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
@@ -18,6 +20,9 @@ namespace Cairn.Monitor.State.Tests.Volumes;
 internal sealed record Caller(ulong Id, string Host, string Entity = ClientCaps.Administrator)
 {
     public static Caller Admin { get; } = new(1, "console");
+
+    public static Caller Of(Attachment attachment) =>
+        new(attachment.Client.Id, attachment.Client.Host, attachment.Entity);
 }
 
 /// <summary>
@@ -192,51 +197,81 @@ internal sealed class CatalogWorld(World world)
             by
         );
 
-    /// <param name="openedVersion">The version of the caller's handle, or null if it has none.</param>
-    public ChangeResult Acquire(VolumeKey volume, Caller by, ulong? openedVersion)
+    /// <summary>Registers a handle again that the monitors have last confirmed at this version.</summary>
+    /// <param name="handle">The handle's number, or 0 for one that the monitors do not know.</param>
+    public ChangeResult RegisterAgain(string path, Caller by, ulong version, ulong handle = 0)
     {
-        Command acquire = TakeoverProtocol.CreateAcquireCommand(
+        VolumeOpen open = new() { Writable = true, OpenedVersion = version };
+        return Run(path, new() { Open = open, Handle = handle }, by);
+    }
+
+    /// <summary>Sends a command about an attachment, as the process that serves it.</summary>
+    public ChangeResult RunAs(VolumeKey volume, Attachment attachment, VolumeCommand command)
+    {
+        command.Volumes.Add(new VolumeTarget { Pool = volume.Pool, Id = volume.Id });
+        command.Handle = attachment.Number;
+        return Run(command, Caller.Of(attachment));
+    }
+
+    public ChangeResult OpenAndLock(string path, Caller by)
+    {
+        Ok(Open(path, by));
+        return Acquire(this[path].Key, this[path].Attachments[^1]);
+    }
+
+    /// <summary>Asks for the lock with the command that belongs to the log's feature level.</summary>
+    public ChangeResult Acquire(VolumeKey volume, Attachment attachment, LockIntent intent = LockIntent.TakeOver)
+    {
+        if (world.LogFeatureLevel >= FeatureLevel.Release02)
+        {
+            return RunAs(volume, attachment, new() { Acquire = new() { Intent = intent } });
+        }
+
+        Command acquire = CreateNamespaceAcquire(volume, Caller.Of(attachment));
+        acquire.NamespaceAcquire.OpenedVersion = attachment.OpenedVersion;
+        acquire.NamespaceAcquire.Endpoint = attachment.Endpoint;
+        return world.Command(acquire);
+    }
+
+    public Command CreateNamespaceAcquire(VolumeKey volume, Caller by) =>
+        TakeoverProtocol.CreateAcquireCommand(
             volume.Namespace,
             world.Map.Epoch,
             by.Entity,
             by.Id,
             by.Host,
-            false,
-            "",
-            false
+            join: false
         );
-        if (openedVersion is { } version)
-        {
-            acquire.NamespaceAcquire.OpenedVersion = version;
-        }
 
-        return world.Command(acquire);
+    /// <summary>Does what the leader does when a process has stopped sending heartbeats.</summary>
+    public void Expire(Caller process)
+    {
+        HandlesExpired expired = new() { Entity = process.Entity, Client = process.Id };
+        Ok(world.Apply(new Change { HandlesExpired = expired })[0]);
+    }
+
+    /// <summary>Rebuilds the monitors from the current map and a backup, which may be empty.</summary>
+    public void Recover(MonitorState saved)
+    {
+        RecoveredMaps maps = new("osd.0", [OsdMap.Decode(world.Map.Encode())]);
+        MonitorRecoveryPlan plan = MonitorRecoveryPlan.Create(saved, maps, [])!;
+        world.State = plan.BuildState(new MonitorEntry("b", "10.0.0.2:3300", "10.0.0.2:3301"));
+        world.NowMs = world.State.ClockMs;
     }
 
     /// <summary>Locks a volume and completes its job, as the process that runs it.</summary>
     public ChangeResult Finish(CatalogVolume volume)
     {
-        VolumeHandle handle = volume.LiveHandles.Last(static h => h.RunsJob);
-        Caller by = new(handle.Client.Id, handle.Client.Host, handle.Entity);
-        Acquire(volume.Key, by, handle.OpenedVersion);
+        Attachment handle = volume.Attended.Last(static h => h.RunsJob);
+        bool isFlatten = volume.Record.Job.Kind == VolumeJobKind.Flatten;
+        Acquire(volume.Key, handle, isFlatten ? LockIntent.Borrow : LockIntent.TakeOver);
         VolumeFinishJob finish = new()
         {
             Kind = volume.Record.Job.Kind,
             OpenedVersion = handle.OpenedVersion,
             LockEpoch = world.Map.Epoch.Value,
         };
-        return Run(
-            new()
-            {
-                Volumes =
-                {
-                    new VolumeTarget { Pool = volume.Pool, Id = volume.Record.Id },
-                },
-                Handle = handle.Number,
-                FinishJob = finish,
-            },
-            by
-        );
+        return RunAs(volume.Key, handle, new() { FinishJob = finish });
     }
 
     /// <summary>Sends the commands of a move, until one is refused or the client dies after this many steps.</summary>
@@ -263,7 +298,8 @@ internal sealed class CatalogWorld(World world)
         }
 
         VolumeTarget copy = new() { Pool = GetTarget(to).Pool, Id = result.Volume!.Id };
-        Acquire(new(copy.Pool, copy.Id), by, result.Volume.OpenedVersion);
+        VolumeKey copyKey = new(copy.Pool, copy.Id);
+        Acquire(copyKey, Catalog.Find(copyKey)!.Attachments[^1]);
         VolumeMoveCommit commit = new() { LockEpoch = world.Map.Epoch.Value };
         foreach (ulong id in GetSnapshotIds(this[path]))
         {

@@ -20,8 +20,7 @@ public sealed class FlattenRequestTests
     public void A_flatten_that_is_left_to_a_writer_is_interrupted_only_when_the_writer_has_left()
     {
         Caller writer = new(2, "host1");
-        ulong openedVersion = Ok(_world.Open("v1", writer)).OpenedVersion;
-        Ok(_world.Acquire(_world["v1"].Key, writer, openedVersion));
+        Ok(_world.OpenAndLock("v1", writer));
         Ok(_world.Run("v1", new() { RequestFlatten = new() }));
         Assert.Equal("", _world.GetHealth(Interrupted));
 

@@ -25,7 +25,7 @@ public sealed class HostileVolumeClientTests
         VolumeCatalog before = _world.Catalog;
         Ok(_world.Update("v", new VolumeUpdate { Name = "w" }));
         Assert.Same(before.Sessions, _world.Catalog.Sessions);
-        Assert.Same(before.HandleCounts, _world.Catalog.HandleCounts);
+        Assert.Same(before.AttendedCounts, _world.Catalog.AttendedCounts);
     }
 
     [Fact]
@@ -37,7 +37,11 @@ public sealed class HostileVolumeClientTests
                     new()
                     {
                         Handle = number,
-                        Open = new() { ExportName = "v" },
+                        Open = new()
+                        {
+                            ExportName = "v",
+                            Guest = new() { Kind = Maps.Wire.GuestKind.Unnamed },
+                        },
                     },
                     _reader
                 )
@@ -59,7 +63,7 @@ public sealed class HostileVolumeClientTests
             return (
                 _world.Catalog.Sessions.Count,
                 _world.Catalog.Exports.Count,
-                _world.Catalog.HandleCounts.Values.Sum()
+                _world.Catalog.AttendedCounts.Values.Sum()
             );
         }
 
@@ -123,7 +127,7 @@ public sealed class HostileVolumeClientTests
         ulong other = Ok(_world.Run("v", new() { SnapshotCreate = new() { ReadOnly = true } })).Snapshot;
         Ok(_world.Run("v", new() { BreakLock = new() { Host = _reader.Entity } }));
         Assert.Equal([other], _world.GetSnapshotIds(_world["v"]));
-        Assert.Equal(other, Assert.Single(_world["v"].Handles).Snapshot);
+        Assert.Equal(other, Assert.Single(_world["v"].Attachments).Snapshot);
     }
 
     [Fact]
@@ -145,9 +149,7 @@ public sealed class HostileVolumeClientTests
                     "client.a",
                     1,
                     "a",
-                    false,
-                    "",
-                    false
+                    join: false
                 )
             );
 
@@ -204,7 +206,7 @@ public sealed class HostileVolumeClientTests
     [Fact]
     public void A_release_with_an_oversized_or_unprintable_name_is_refused()
     {
-        string ns = _world["v"].Key.Namespace.Name;
+        string ns = "plain";
         string huge = new string('x', 100_000);
         Assert.All<(string Namespace, string Entity)>([(ns, huge), (ns, "a\nb"), (ns + huge, "client.a")], names =>
             ResultAssert.Is(

@@ -262,7 +262,7 @@ public sealed class OpenVolumeRevocationTests
         CatalogWorld.Ok(world.Create("db"));
         VolumeKey key = world["db"].Key;
         world.World.State = world.World.State with { Volumes = VolumeCatalog.Empty };
-        CatalogWorld.Ok(world.Acquire(key, host, openedVersion: 1));
+        CatalogWorld.Ok(world.World.Command(world.CreateNamespaceAcquire(key, host)));
 
         ChangeResult refusal = world.World.Command(new Command { AuthRevoke = new() { Entity = host.Entity } });
 

@@ -1,5 +1,5 @@
 using Cairn.Maps.Volumes;
-using Cairn.Monitor.State.Applying;
+using Cairn.Maps.Wire;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Tests.Volumes;
@@ -21,7 +21,7 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
         bool force = random.Next(2) == 0;
         int process = random.Next(1, 4);
         Caller by = new((ulong)process, $"host{process}");
-        switch (random.Next(37))
+        switch (random.Next(60))
         {
             case 0 or 1:
                 world.Create(path, by);
@@ -42,7 +42,7 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
                 world.Update(path, force ? CreateResize() : CreateLabelUpdate(snapshot), by);
                 break;
             case 10:
-                world.Open(path, by, writable: force, random.Next(3) == 0 ? snapshot : "");
+                world.Open(path, by, writable: force, SometimesUse(snapshot));
                 break;
             case 11:
                 world.Remove(path, by, force, retentionMs: (ulong)random.Next(3) * 30_000);
@@ -94,21 +94,35 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
             case 32:
                 SetRole(path, (VolumeMirrorRole)random.Next(6), force, by);
                 break;
+            case >= 33 and <= 40:
+                Serve(path, random.Next(8) == 0 ? snapshot : "", by);
+                break;
+            case >= 41 and <= 53:
+                UseHandle();
+                break;
+            case 54:
+                CloseGuests(force ? GetExportName(path) : "", by);
+                break;
+            case 55:
+                world.Expire(by);
+                break;
             default:
                 MoveToOtherPool(path, by);
                 break;
         }
     }
 
+    private string SometimesUse(string snapshot) => random.Next(3) == 0 ? snapshot : "";
+
     private VolumeUpdate CreateResize() => new() { Size = CatalogWorld.Size * (ulong)random.Next(1, 9) };
 
-    private static VolumeUpdate CreateLabelUpdate(string label) =>
+    private VolumeUpdate CreateLabelUpdate(string label) =>
         new()
         {
-            StrictLock = false,
+            StrictLock = random.Next(2) == 0,
             Labels =
             {
-                new Maps.Wire.Option { Name = label, Value = "" },
+                new Option { Name = label, Value = "" },
             },
         };
 
@@ -156,6 +170,8 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
             {
                 Entity = entity,
                 Shared = isShared,
+                ReadOnly = random.Next(2) == 0,
+                ExcludesWriters = random.Next(4) == 0,
                 Version = version,
             };
         }
@@ -184,13 +200,58 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
         world.Run(path, command, by);
     }
 
+    private static string GetExportName(string path) => path.Contains('/') ? path : $"vms/{path}";
+
+    private GuestId CreateGuest() =>
+        new()
+        {
+            Kind = Pick([GuestKind.Process, GuestKind.Named, GuestKind.Unnamed, GuestKind.Device]),
+            Endpoint = Pick(["here", "there"]),
+            Name = "guest",
+            Remote = random.Next(3) == 0,
+        };
+
+    /// <summary>Opens a volume for a guest, which often asks for the lock at once.</summary>
+    private void Serve(string path, string snapshot, Caller by)
+    {
+        GuestId guest = CreateGuest();
+        VolumeOpen open = new()
+        {
+            Guest = guest,
+            Writable = random.Next(6) > 0,
+            Shared = random.Next(5) == 0,
+            Resuming = random.Next(5) == 0,
+            ExportName = guest.Kind == GuestKind.Device ? "" : GetExportName(path),
+        };
+        bool isOpen = world.Run(path, new() { Open = open, Snapshot = snapshot }, by).Code is null;
+        if (isOpen && random.Next(3) > 0)
+        {
+            LockIntent intent = Pick([LockIntent.TakeOver, LockIntent.Succeed]);
+            world.Acquire(world[path].Key, world[path].Attachments[^1], intent);
+        }
+    }
+
+    /// <summary>Does what a new server does with the guests of its predecessor that no longer run.</summary>
+    private void CloseGuests(string exportName, Caller by)
+    {
+        VolumeFindGuests query = new() { Guest = CreateGuest(), ExportName = exportName };
+        foreach (GuestAttachment found in CatalogWorld.Ok(world.Run(new() { FindGuests = query }, by)).Guests)
+        {
+            VolumeClose close = new() { Guest = found.Attachment.Guest };
+            world.Run(new() { Volumes = { found.Volume }, Close = close }, by);
+        }
+    }
+
+    private static Attachment[] GetHandles(CatalogVolume volume) =>
+        [.. volume.Attachments.Where(static a => a.Publication is null)];
+
     private void UseHandle()
     {
         CatalogVolume[] open =
         [
             .. world
                 .Catalog.Pools.Values.SelectMany(static p => p.Volumes.Values)
-                .Where(static v => v.LiveHandles.Any()),
+                .Where(static v => GetHandles(v).Length > 0),
         ];
         if (open.Length == 0)
         {
@@ -198,28 +259,35 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
         }
 
         CatalogVolume volume = Pick(open);
-        VolumeHandle handle = Pick([.. volume.LiveHandles]);
-        Caller owner = new(handle.Client.Id, handle.Client.Host);
+        Attachment handle = Pick(GetHandles(volume));
+        if (handle.Unattended)
+        {
+            VolumeOpen again = new()
+            {
+                OpenedVersion = handle.OpenedVersion,
+                Writable = handle.Writable,
+                RunsJob = handle.RunsJob,
+                Guest = handle.Guest,
+                ExportName = handle.ExportName,
+            };
+            world.RunAs(volume.Key, handle, new() { Open = again });
+            return;
+        }
+
         if (handle.RunsJob && volume.Record.Job is not null)
         {
             world.Finish(volume);
             return;
         }
 
-        if (handle.Writable && random.Next(2) == 0)
+        if (handle.Writable && random.Next(3) > 0)
         {
-            world.Acquire(volume.Key, owner, handle.OpenedVersion);
+            world.Acquire(volume.Key, handle, Pick(Enum.GetValues<LockIntent>()));
             return;
         }
 
-        VolumeTarget target = new() { Pool = volume.Pool, Id = volume.Record.Id };
-        VolumeCommand close = new()
-        {
-            Volumes = { target },
-            Handle = handle.Number,
-            Close = new VolumeClose(),
-        };
-        world.Run(close, owner);
+        VolumeClose close = new() { KeepsGuest = random.Next(2) == 0 };
+        world.RunAs(volume.Key, handle, new() { Close = close });
     }
 
     private T Pick<T>(T[] items) => items[random.Next(items.Length)];

@@ -108,16 +108,28 @@ public sealed class UntrustedDirectoryTests
     }
 
     [Fact]
-    public void A_writer_without_a_handle_keeps_its_lock_and_counts_as_a_user_without_heartbeats()
+    public void In_a_log_of_release_01_a_writer_without_a_handle_keeps_its_lock_and_counts_as_a_user()
+    {
+        CatalogWorld world = new(CreateCluster(Maps.FeatureLevel.Oldest));
+        world.World.State = world.World.State with { Volumes = VolumeCatalog.Empty };
+        Put(Vms, CreateRecord(1, "v"));
+        Ok(world.World.Command(world.CreateNamespaceAcquire(new VolumeKey(Vms, Id(1)), new Caller(7, "old-host"))));
+        world.Load(_directories);
+        world.Advance(60);
+
+        ResultAssert.Is(ErrorCode.VolumeInUse, world.Remove("v"), "old-host");
+        Ok(world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
+        Ok(world.Remove("v"));
+    }
+
+    [Fact]
+    public void A_writer_without_an_attachment_loses_its_lock_when_the_catalog_is_loaded()
     {
         Put(Vms, CreateRecord(1, "v"));
-        Ok(_world.Acquire(new VolumeKey(Vms, Id(1)), new Caller(7, "old-host"), openedVersion: null));
+        Ok(_world.World.Command(_world.CreateNamespaceAcquire(new VolumeKey(Vms, Id(1)), new Caller(7, "old-host"))));
         _world.Load(_directories);
-        _world.Advance(60);
 
-        ResultAssert.Is(ErrorCode.VolumeInUse, _world.Remove("v"), "old-host");
-        Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
-        Ok(_world.Remove("v"));
+        Assert.Empty(_world.World.Map.Namespaces);
     }
 
     [Fact]

@@ -108,7 +108,7 @@ public sealed class VolumeCatalogTests
     public void A_handle_stays_while_heartbeats_arrive_and_expires_without_them()
     {
         Ok(_world.Open("v", Guest));
-        VolumeHandle handle = Assert.Single(_world["v"].Handles);
+        Attachment handle = Assert.Single(_world["v"].Attachments);
         for (int i = 0; i < 3; i++)
         {
             _world.Advance(30);
@@ -130,9 +130,9 @@ public sealed class VolumeCatalogTests
         _world.Advance(20);
         Ok(_world.Begin("v", VolumeJobKind.Shrink, by: Guest, force: true));
         _world.Advance(6);
-        Assert.Contains(_world["v"].LiveHandles, static h => h.RunsJob);
+        Assert.Contains(_world["v"].Attended, static h => h.RunsJob);
         _world.Advance(2);
-        Assert.DoesNotContain(_world["v"].LiveHandles, static h => h.RunsJob);
+        Assert.DoesNotContain(_world["v"].Attended, static h => h.RunsJob);
     }
 
     [Fact]
@@ -141,9 +141,9 @@ public sealed class VolumeCatalogTests
         Assert.All(Enumerable.Range(10, 300), i => Ok(_world.Open("v", new Caller((ulong)i, "host"), writable: false)));
         Ok(_world.Open("v", AddReader(), writable: false));
         _world.Advance(42);
-        Assert.Equal(Enumerable.Repeat(Caller.Admin.Entity, 100), _world["v"].LiveHandles.Select(static h => h.Entity));
+        Assert.Equal(Enumerable.Repeat(Caller.Admin.Entity, 100), _world["v"].Attended.Select(static h => h.Entity));
         _world.Advance(1);
-        Assert.Empty(_world["v"].LiveHandles);
+        Assert.Empty(_world["v"].Attended);
     }
 
     /// <summary>Clients could not reach it either, so their silence proves nothing.</summary>
@@ -154,14 +154,14 @@ public sealed class VolumeCatalogTests
         _world.Advance(1);
         _world.World.NowMs += 3_600_000;
         _world.Advance(2);
-        Assert.Single(_world["v"].LiveHandles);
+        Assert.Single(_world["v"].Attended);
     }
 
     [Fact]
     public void A_process_whose_key_was_revoked_keeps_its_handle_and_health_reports_the_reason()
     {
         Ok(_world.Open("v", Guest));
-        VolumeHandle handle = Assert.Single(_world["v"].Handles);
+        Attachment handle = Assert.Single(_world["v"].Attachments);
         for (int i = 0; i < 3; i++)
         {
             _world.Advance(30);
@@ -275,8 +275,9 @@ public sealed class VolumeCatalogTests
         VolumeKey absent = new(Vms, new string('a', 32));
         NamespaceName name = new() { Pool = Vms, Namespace = absent.Namespace.Name };
         OsdMap before = _world.World.Map;
-        ResultAssert.Is(ErrorCode.InvalidArgument, _world.Acquire(absent, Guest, openedVersion: null));
-        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.Acquire(absent, Guest, ulong.MaxValue));
+        ResultAssert.Is(ErrorCode.InvalidArgument, _world.World.Command(_world.CreateNamespaceAcquire(absent, Guest)));
+        Ok(_world.Open("v", Guest));
+        ResultAssert.Is(ErrorCode.ConcurrentChange, _world.Acquire(absent, _world["v"].Attachments[0]));
         Command[] bypassing =
         [
             new()
@@ -314,13 +315,28 @@ public sealed class VolumeCatalogTests
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Schedule("v", "hourly=1"));
         ErrorAssert.Mentions(_world.GetHealth("POOL_NEAR_MAP_LIMIT"), "'vms'");
         Ok(_world.Snapshot("gold/base", "s"));
-        Ok(_world.Acquire(_world["v"].Key, Guest, Ok(_world.Open("v", Guest)).OpenedVersion));
+        Ok(_world.OpenAndLock("v", Guest));
     }
 
     [Fact]
     public void Additional_writers_count_against_the_space_that_a_pool_has_for_locks()
     {
-        Ok(_world.Acquire(_world["v"].Key, Guest, Ok(_world.Open("v", Guest)).OpenedVersion));
+        ChangeResult Join(Caller by)
+        {
+            Ok(
+                _world.Run(
+                    "v",
+                    new()
+                    {
+                        Open = new() { Writable = true, Shared = true },
+                    },
+                    by
+                )
+            );
+            return _world.Acquire(_world["v"].Key, _world["v"].Attachments[^1]);
+        }
+
+        Ok(Join(Guest));
         OsdMap map = _world.World.Map;
         var filler = Enumerable
             .Range(0, 21)
@@ -335,25 +351,10 @@ public sealed class VolumeCatalogTests
         {
             Map = map with { Namespaces = map.Namespaces.AddRange(filler) },
         };
-        ChangeResult Acquire(string host, bool joins)
-        {
-            Command acquire = TakeoverProtocol.CreateAcquireCommand(
-                _world["v"].Key.Namespace,
-                _world.World.Map.Epoch,
-                Guest.Entity,
-                3,
-                host,
-                joins,
-                "",
-                joins
-            );
-            acquire.NamespaceAcquire.OpenedVersion = _world["v"].Record.Version;
-            return _world.World.Command(acquire);
-        }
 
-        ResultAssert.Is(ErrorCode.LimitExceeded, Acquire("host3", joins: true));
-        ResultAssert.Is(ErrorCode.InvalidArgument, Acquire("a\nb", joins: false));
-        Ok(Acquire("h3", joins: false));
+        ResultAssert.Is(ErrorCode.LimitExceeded, Join(new Caller(3, "host3")));
+        ResultAssert.Is(ErrorCode.InvalidArgument, _world.Open("v", new Caller(3, "a\nb")));
+        Ok(_world.OpenAndLock("v", new Caller(3, "h3")));
     }
 
     [Fact]
@@ -412,82 +413,6 @@ public sealed class VolumeCatalogTests
     }
 
     [Fact]
-    public void A_client_cannot_displace_the_tombstone_of_another()
-    {
-        Caller reader = AddReader();
-        ChangeResult Open(Caller by, string endpoint) =>
-            _world.Run(
-                "v",
-                new()
-                {
-                    Open = new VolumeOpen { Endpoint = endpoint, Resuming = true },
-                },
-                by
-            );
-        Ok(Open(Guest, "0"));
-        Ok(_world.Begin("v", VolumeJobKind.Shrink, force: true));
-        Assert.All(Enumerable.Range(0, 40), i => Ok(Open(reader, $"{i}")));
-        _world.World.Apply(
-            new Change
-            {
-                HandlesExpired = new HandlesExpired { Entity = reader.Entity, Client = reader.Id },
-            }
-        );
-
-        ResultAssert.Is(ErrorCode.VolumeInvalidated, Open(Guest, "0"));
-        Assert.Equal(32, _world.Catalog.TombstoneCounts[reader.Entity]);
-    }
-
-    [Fact]
-    public void A_client_with_too_many_tombstones_is_refused_instead_of_losing_new_ones()
-    {
-        Change[] Batch(IEnumerable<int> numbers, Func<int, VolumeCommand> create) =>
-            [
-                .. numbers.Select(i =>
-                    _world.World.Change(
-                        new Command
-                        {
-                            Volume = new(create(i))
-                            {
-                                Client = new() { Id = 9 },
-                                Handle = (ulong)i + 1,
-                                Volumes = { GetTarget($"v{i / 8}") },
-                            },
-                        }
-                    )
-                ),
-            ];
-        _world.World.Apply(
-            Batch(Enumerable.Range(0, 6250).Select(i => 8 * i), static _ => new() { Create = new() { Size = Size } })
-        );
-        Assert.All(Enumerable.Range(0, 50_000).Chunk(500), batch =>
-            _world.World.Apply(Batch(batch, static i => new() { Open = new VolumeOpen { Endpoint = $"{i % 8}" } }))
-        );
-        _world.World.Apply(
-            new Change
-            {
-                HandlesExpired = new HandlesExpired { Entity = Caller.Admin.Entity, Client = 9 },
-            }
-        );
-
-        ResultAssert.Is(
-            ErrorCode.LimitExceeded,
-            _world.Run("v", new() { Open = new VolumeOpen { Endpoint = "0" } }),
-            "break-lock"
-        );
-        Ok(
-            _world.Run(
-                "v0",
-                new()
-                {
-                    Open = new VolumeOpen { Endpoint = "0", Resuming = true },
-                }
-            )
-        );
-        Ok(_world.Run("v", new() { Open = new VolumeOpen { Endpoint = "0" } }));
-    }
-
-    [Fact]
     public void The_size_of_a_catalog_follows_its_snapshots()
     {
         Assert.All(["a", "long", "longer"], name => Ok(_world.Snapshot("v", name)));
@@ -504,14 +429,9 @@ public sealed class VolumeCatalogTests
     {
         var labels = Enumerable.Range(0, 32).Select(i => new Maps.Wire.Option { Name = $"{i}", Value = new('x', 255) });
         Ok(_world.Update("v", new VolumeUpdate { Labels = { labels } }));
-        ulong opened = Ok(_world.Open("v", Guest)).OpenedVersion;
+        Ok(_world.Open("v", Guest));
         VolumeTarget target = new() { Pool = Vms, Id = _world["v"].Record.Id };
-        HandleReport report = new()
-        {
-            Number = _world["v"].Handles[0].Number,
-            Volume = target,
-            OpenedVersion = opened,
-        };
+        HandleReport report = new() { Number = _world["v"].Attachments[0].Number, Volume = target };
         VolumeReply reply = Ok(
             _world.Run(new() { Heartbeat = new() { Handles = { Enumerable.Repeat(report, 2000) } } }, Guest)
         );
@@ -593,66 +513,6 @@ public sealed class VolumeCatalogTests
         Assert.Equal(ErrorCode.HistoryDiverged, VolumeService.CheckHistory(_world.World.State, command)?.Code);
     }
 
-    /// <summary>
-    /// Forgetting the previous servers readmits their clients, which may not know what was written since.
-    /// </summary>
-    [Fact]
-    public void Breaking_the_lock_fences_the_writer_or_else_forgets_the_previous_servers()
-    {
-        NamespaceId id = _world["v"].Key.Namespace;
-        Command acquire = TakeoverProtocol.CreateAcquireCommand(
-            id,
-            _world.World.Map.Epoch,
-            "client.b",
-            7,
-            "b",
-            false,
-            "there",
-            false
-        );
-        acquire.NamespaceAcquire.OpenedVersion = _world["v"].Record.Version;
-        Ok(_world.World.Command(acquire));
-        Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
-        Assert.Empty(_world.World.Map.Namespaces[id].Writers);
-        Assert.True(_world.World.Map.Namespaces[id].WasTakenOverFrom("there"));
-
-        Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
-        Assert.Empty(_world.World.Map.Namespaces);
-    }
-
-    [Theory]
-    [InlineData(false, false)]
-    [InlineData(false, true)]
-    [InlineData(true, false)]
-    [InlineData(true, true)]
-    public void A_client_cannot_resume_on_another_volume_that_has_taken_the_name(bool isRemoved, bool isLockBroken)
-    {
-        Ok(Serve(process: 10));
-        Ok(isRemoved ? _world.Remove("v", force: true) : _world.Update("v", new VolumeUpdate { Name = "old" }));
-        Ok(_world.Create("v"));
-
-        ResultAssert.Is(ErrorCode.VolumeInvalidated, Serve(process: 11));
-        Ok(Serve(process: 20, endpoint: "elsewhere"));
-        Ok(
-            isLockBroken
-                ? _world.Run("v", new() { BreakLock = new VolumeBreakLock() })
-                : Serve(process: 11, isResuming: false)
-        );
-        Ok(Serve(process: 12));
-    }
-
-    [Fact]
-    public void A_client_whose_lock_was_broken_cannot_resume_after_a_restore()
-    {
-        Ok(_world.Snapshot("v", "s"));
-        Ok(_world.Acquire(_world["v"].Key, new Caller(10, "host"), Ok(Serve(process: 10)).OpenedVersion));
-        Ok(_world.Run("v", new() { BreakLock = new VolumeBreakLock() }));
-        Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));
-        Ok(_world.Finish(_world["v"]));
-
-        ResultAssert.Is(ErrorCode.VolumeInvalidated, Serve(process: 11));
-    }
-
     [Fact]
     public void Neither_a_restore_nor_an_import_starts_in_a_pool_that_has_reached_its_quota()
     {
@@ -710,18 +570,16 @@ public sealed class VolumeCatalogTests
     public void A_fenced_handle_stays_invalid_however_many_hosts_are_fenced_later()
     {
         Ok(_world.Open("v", Guest));
-        VolumeHandle fenced = Assert.Single(_world["v"].Handles);
+        Attachment fenced = Assert.Single(_world["v"].Attachments);
         Ok(Fence(Guest.Host));
         Caller bystander = new(3, "host3");
-        ulong opened = Ok(_world.Open("v", bystander)).OpenedVersion;
-        Assert.All(Enumerable.Range(0, 64), i => Ok(Fence($"other{i}")));
+        Ok(_world.Open("v", bystander));
+        Assert.All(Enumerable.Range(0, 70), i => Ok(Fence($"other{i}")));
         Assert.True(Assert.Single(SendHeartbeat(fenced).Handles).HasInvalid);
 
-        ResultAssert.Is(ErrorCode.LimitExceeded, Fence("last"), "host3");
-        Ok(_world.Acquire(_world["v"].Key, bystander, opened));
-        Ok(Fence(bystander.Host));
-        Ok(Fence("last"));
-        Assert.Equal(64, _world["v"].Record.Fences.Count);
+        Attachment kept = Assert.Single(_world["v"].Attachments);
+        Assert.False(Assert.Single(SendHeartbeat(kept).Handles).HasInvalid);
+        Ok(_world.Acquire(_world["v"].Key, kept));
     }
 
     /// <summary>The command that fences it waits too, but another one need not wait for that command.</summary>
@@ -737,7 +595,7 @@ public sealed class VolumeCatalogTests
     )
     {
         Ok(_world.Snapshot("v", "s"));
-        Ok(_world.Acquire(_world["v"].Key, Guest, Ok(_world.Open("v", Guest)).OpenedVersion));
+        Ok(_world.OpenAndLock("v", Guest));
         Ok(Fence(host));
         _world.Advance(seconds);
         Assert.Equal(waits, Ok(_world.Begin("v", VolumeJobKind.Restore, "s")).Evicted > 0);
@@ -776,7 +634,7 @@ public sealed class VolumeCatalogTests
             MonitorState follower = MonitorStateCodec.Decode(MonitorStateCodec.Encode(_world.World.State));
             Assert.Equal(_world.Catalog.Children.Keys, follower.Volumes.Children.Keys);
             Assert.Equal(_world.Catalog.Sessions.Keys, follower.Volumes.Sessions.Keys);
-            Assert.Equal(_world.Catalog.HandleCounts, follower.Volumes.HandleCounts);
+            Assert.Equal(_world.Catalog.AttendedCounts, follower.Volumes.AttendedCounts);
             Assert.Equal(_world.Catalog.Released, follower.Volumes.Released);
             _world.World.Log.Clear();
             commands.Step();
@@ -803,34 +661,17 @@ public sealed class VolumeCatalogTests
     private ChangeResult Fence(string host) =>
         _world.Run("v", new() { BreakLock = new VolumeBreakLock { Host = host } });
 
-    private VolumeReply SendHeartbeat(VolumeHandle handle)
+    private VolumeReply SendHeartbeat(Attachment handle)
     {
         VolumeRecord record = _world["v"].Record;
         HandleReport report = new()
         {
             Number = handle.Number,
             Volume = new VolumeTarget { Pool = Vms, Id = record.Id },
-            OpenedVersion = handle.OpenedVersion,
-            KnownVersion = record.Version,
+            KnownVersion = handle.OpenedVersion,
         };
-        return Ok(_world.Run(new() { Heartbeat = new VolumeHeartbeat { Handles = { report } } }, Guest));
+        return Ok(_world.Run(new() { Heartbeat = new VolumeHeartbeat { Handles = { report } } }, Caller.Of(handle)));
     }
-
-    private ChangeResult Serve(ulong process, string endpoint = "here", bool isResuming = true) =>
-        _world.Run(
-            "v",
-            new()
-            {
-                Open = new VolumeOpen
-                {
-                    Writable = true,
-                    Endpoint = endpoint,
-                    Resuming = isResuming,
-                    ExportName = "vms/v",
-                },
-            },
-            new Caller(process, "host")
-        );
 
     private Caller AddReader()
     {

@@ -39,7 +39,7 @@ public sealed class VolumeLoadTests
     {
         HandleReport report = new()
         {
-            Number = _world["v"].Handles.Single(handle => handle.Client.Id == owner.Id).Number,
+            Number = _world["v"].Attachments.Single(handle => handle.Client.Id == owner.Id).Number,
             Volume = new() { Pool = CatalogWorld.Vms, Id = _world["v"].Record.Id },
             Load = new()
             {

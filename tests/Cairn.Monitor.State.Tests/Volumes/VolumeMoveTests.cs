@@ -80,9 +80,9 @@ public sealed class VolumeMoveTests
 
         ulong opened = Ok(_world.Open("a")).OpenedVersion;
         Ok(_world.Move("a", "gold/a"));
-        Assert.Null(_world["gold/a"].Record.GetInvalidationReason(opened, "", ""));
+        Ok(_world.RegisterAgain("gold/a", Caller.Admin, opened));
         Ok(_world.Begin("gold/a", VolumeJobKind.Shrink, force: true));
-        Assert.NotNull(_world["gold/a"].Record.GetInvalidationReason(opened, "", ""));
+        ResultAssert.Is(ErrorCode.VolumeInvalidated, _world.RegisterAgain("gold/a", Caller.Admin, opened));
     }
 
     [Fact]

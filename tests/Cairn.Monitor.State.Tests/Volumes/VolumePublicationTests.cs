@@ -35,10 +35,11 @@ public sealed class VolumePublicationTests
     public void A_lock_request_that_was_authorized_before_the_volume_was_unpublished_is_refused()
     {
         Ok(Publish(Version));
-        ulong opened = Ok(_world.Open("v", _node)).OpenedVersion;
-        Ok(_world.Acquire(_world["v"].Key, _node, opened));
+        Ok(_world.OpenAndLock("v", _node));
+        Attachment writer = Assert.Single(_world["v"].Attended);
         Ok(Unpublish(Version));
-        Assert.Equal(ErrorCode.VolumeInvalidated, _world.Acquire(_world["v"].Key, _node, opened).Code);
+        Assert.Equal(ErrorCode.ConcurrentChange, _world.Acquire(_world["v"].Key, writer).Code);
+        Assert.Empty(_world.World.Map.Namespaces);
     }
 
     [Fact]
@@ -69,7 +70,7 @@ public sealed class VolumePublicationTests
             )
         );
         Ok(Publish(Version));
-        Ok(_world.Acquire(_world["v"].Key, _node, Ok(_world.Open("v", _node)).OpenedVersion));
+        Ok(_world.OpenAndLock("v", _node));
 
         ChangeResult removed = _world.World.Command(
             new()
@@ -91,7 +92,7 @@ public sealed class VolumePublicationTests
                 }
             )
         );
-        Ok(_world.Acquire(_world["v"].Key, other, Ok(_world.Open("v", other)).OpenedVersion));
+        Ok(_world.OpenAndLock("v", other));
     }
 
     [Fact]
@@ -124,7 +125,8 @@ public sealed class VolumePublicationTests
                 )
             );
         Share(_node);
-        ulong opened = Ok(_world.Open("v", _node)).OpenedVersion;
+        Ok(_world.Open("v", _node));
+        Attachment reader = Assert.Single(_world["v"].Attended);
         foreach (
             Caller other in Enumerable.Range(0, 70).Select(i => _world.AddClient($"other{i}", "profile volume-host"))
         )
@@ -141,15 +143,50 @@ public sealed class VolumePublicationTests
             );
         }
 
-        Ok(_world.Run("v", new() { Open = new() { OpenedVersion = opened } }, _node));
-        Assert.InRange(_world["v"].Record.Fences.Count, 1, 64);
+        Ok(_world.RegisterAgain("v", _node, reader.OpenedVersion, reader.Number));
+        Assert.All(_world["v"].Attachments, a => Assert.Equal(_node.Entity, a.Entity));
+    }
+
+    [Theory]
+    [InlineData("file system", "file system", null)]
+    [InlineData("file system", "reader", null)]
+    [InlineData("reader", "writer", null)]
+    [InlineData("file system", "writer", ErrorCode.VolumeInUse)]
+    [InlineData("writer", "file system", ErrorCode.VolumeInUse)]
+    public void A_read_only_file_system_is_shared_only_with_readers(string first, string second, ErrorCode? expected)
+    {
+        ChangeResult Share(Caller host, string use)
+        {
+            VolumePublish publish = new()
+            {
+                Entity = host.Entity,
+                Shared = true,
+                ReadOnly = use != "writer",
+                ExcludesWriters = use == "file system",
+                Version = Version,
+            };
+            return _world.Run("v", new() { Publish = publish });
+        }
+
+        Ok(Share(_node, first));
+        Assert.Equal(expected, Share(_world.AddClient("other", "profile volume-host"), second).Code);
+    }
+
+    [Fact]
+    public void Publishing_fences_a_silent_writer_on_another_host()
+    {
+        Ok(_world.OpenAndLock("v", Caller.Admin));
+        _world.Expire(Caller.Admin);
+        Ok(Publish(Version));
+        Assert.Empty(_world.World.Map.Namespaces[_world["v"].Key.Namespace].Writers);
+        ResultAssert.Is(ErrorCode.VolumeInUse, _world.OpenAndLock("v", Caller.Admin), _node.Entity);
     }
 
     [Fact]
     public void A_volume_is_not_published_while_another_client_writes_to_it()
     {
         Caller admin = new(7, "laptop");
-        Ok(_world.Acquire(_world["v"].Key, admin, Ok(_world.Open("v", admin)).OpenedVersion));
+        Ok(_world.OpenAndLock("v", admin));
         Assert.Equal(ErrorCode.VolumeInUse, Publish(Version).Code);
     }
 

@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Cairn.Maps.Wire;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Protocol;
 using Cairn.Nbd.Serving;
@@ -68,7 +69,7 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
         using (other)
         {
             _driver.SimulateExistingDevice(Backend.ToString(), left);
-            AttachedDevice.Resume(Host, FakeDriver.Device, Backend, CreateExport(), lockLostReason: null);
+            AttachedDevice.Resume(Host, FakeDriver.Device, Backend, CreateExport());
             using CancellationTokenSource limit = new(Limit);
             while (_driver.SocketsOffered < 3)
             {
@@ -161,16 +162,9 @@ public sealed class AttachedDeviceTests : IAsyncLifetime
     }
 
     private DeviceContext Host =>
-        new(
-            _driver,
-            new RequestBudget(1 << 20),
-            new LocalWriterRegistry(),
-            TimeProvider.System,
-            NullLogger.Instance,
-            _stopping.Token
-        );
+        new(_driver, new RequestBudget(1 << 20), TimeProvider.System, NullLogger.Instance, _stopping.Token);
 
-    private Export CreateExport() => new(_volume!);
+    private Export CreateExport() => new(_volume!, new GuestId { Kind = GuestKind.Device });
 
     private Task<AttachedDevice> ConnectAsync() =>
         AttachedDevice.ConnectAsync(Host, Backend, CreateExport()).WaitAsync(Limit);

@@ -17,30 +17,35 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     private readonly string _directory = Directory.CreateTempSubdirectory("cairn-nbd-").FullName;
     private readonly VolumeTestContext _world = new();
     private readonly FakeDriver _driver = new();
-    private readonly CancellationTokenSource _stopping = new();
-    private readonly LocalWriterRegistry _writers = new();
-    private Volume? _volume;
-    private FakeDeviceVolumeProvider? _cluster;
+    private readonly List<DeviceManager> _started = [];
+    private VolumeInfo _volume = null!;
+    private TestServer _server = null!;
+    private TestServer _otherHost = null!;
 
     public async ValueTask InitializeAsync()
     {
-        _volume = await _world.CreateAsync(1 << 20);
-        _cluster = new FakeDeviceVolumeProvider(_volume);
+        await using Volume volume = await _world.CreateAsync(1 << 20);
+        _volume = volume.Info;
+        _server = new TestServer(_world);
+        _otherHost = new TestServer(_world, "hv2");
     }
 
     public async ValueTask DisposeAsync()
     {
-        await _stopping.CancelAsync();
+        await _server.DisposeAsync();
+        await _otherHost.DisposeAsync();
         _driver.Dispose();
-        await _volume!.DisposeAsync();
         await _world.DisposeAsync();
+
+        // A resumed device is served before its symlink has been created.
+        await Task.WhenAll(_started.Select(devices => devices.WhenResumedAsync(_volume))).WaitAsync(Limit);
         Directory.Delete(_directory, recursive: true);
     }
 
     [Fact]
     public async Task Attaching_a_volume_repeatedly_creates_only_one_device()
     {
-        DeviceManager devices = Start(_cluster!);
+        DeviceManager devices = Start();
         DeviceStatus first = await AttachAsync(devices);
         Assert.Equal((Path.Combine(_directory, Name), 1 << 20, ""), (first.Path, first.Size, first.Problem));
         Assert.Equal(first, await AttachAsync(devices));
@@ -48,25 +53,98 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         Assert.Equal(1, _driver.SocketsOffered);
         AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, isReadOnly: true));
         ErrorAssert.Is(ErrorCode.VolumeAttached, error);
-        Assert.Equal(2, _cluster!.CloseCount); // It was opened three times, and the device keeps one reference.
+
+        await devices.DetachAsync(Name, force: false).WaitAsync(Limit);
+        Assert.Empty(await _world.GetUsersAsync());
     }
 
     [Fact]
     public async Task A_volume_locked_by_another_host_is_attached_only_with_take()
     {
-        DeviceManager devices = Start(_cluster!);
-        _cluster!.LockConflict = "is locked by client.b on b";
-        AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices));
-        ErrorAssert.Is(ErrorCode.VolumeInUse, error, $"{Name}", "client.b", "--break-lock");
-        Assert.Equal((0, 1), (_driver.SocketsOffered, _cluster.CloseCount));
+        DeviceManager devices = Start();
+        await LockOnOtherHostAsync();
+        await _otherHost.RestartSlowlyAsync();
+
+        await FailsAsync(ErrorCode.VolumeInUse, AttachAsync(devices), Name, "hv2", "break-lock");
+        Assert.Equal(0, _driver.SocketsOffered);
+        Assert.Empty(await _world.GetUsersAsync());
+
         await AttachAsync(devices, take: true);
         Assert.Equal(1, _driver.SocketsOffered);
+        await AssertLockedByThisProcessAsync();
+    }
+
+    [Fact]
+    public async Task A_rebooted_host_reclaims_its_own_lock_without_confirmation()
+    {
+        await LockAsync(_server.CreateDeviceVolumes("earlier boot"), Name);
+        await _server.RestartAsync();
+
+        await AttachAsync(Start());
+
+        await AssertLockedByThisProcessAsync();
+    }
+
+    [Fact]
+    public async Task The_lock_of_another_process_on_this_host_is_not_taken_without_confirmation()
+    {
+        await using Volume other = await _world.Pool.OpenAsync("v");
+        await other.AcquireLockAsync().WaitAsync(Limit);
+
+        await FailsAsync(ErrorCode.VolumeInUse, AttachAsync(Start()));
+    }
+
+    [Fact]
+    public async Task Two_hosts_attach_a_volume_only_if_both_share_it()
+    {
+        const string Shared = Name + ":shared";
+        DeviceManager devices = Start();
+        Task AttachSharedAsync() => devices.AttachAsync(Shared, isReadOnly: false, takeOver: false, default);
+
+        Export exclusive = await LockOnOtherHostAsync();
+        await FailsAsync(ErrorCode.VolumeInUse, AttachSharedAsync());
+        await _otherHost.Guests.DisconnectAsync(exclusive);
+
+        await LockOnOtherHostAsync(Shared);
+        await FailsAsync(ErrorCode.VolumeInUse, AttachAsync(devices));
+        await AttachSharedAsync();
+        Assert.Equal(2, (await _world.GetLockOwnersAsync()).Count);
+    }
+
+    [Fact]
+    public async Task Attaching_a_volume_displaces_an_NBD_client_that_has_not_reconnected()
+    {
+        Export client = await _server.OpenAndWriteAsync(Name, Remote);
+        await _server.Guests.InterruptAsync(client);
+        _world.SkipSeconds(40);
+        await _server.WhenAllExportsClosedAsync();
+        await _server.RestartAsync();
+
+        DeviceManager devices = Start();
+        await AttachAsync(devices);
+        await devices.DetachAsync(Name, force: false).WaitAsync(Limit);
+
+        await FailsAsync(ErrorCode.VolumeFenced, _server.OpenAndWriteAsync(Name, Remote));
+    }
+
+    /// <summary>Its server may only be cut off from the monitors.</summary>
+    [Fact]
+    public async Task The_NBD_client_of_a_silent_server_is_displaced_only_with_take()
+    {
+        await _server.OpenAndWriteAsync(Name, Local(1));
+        await _server.RestartSlowlyAsync();
+
+        DeviceManager devices = Start();
+        await FailsAsync(ErrorCode.VolumeInUse, AttachAsync(devices));
+        await AttachAsync(devices, take: true);
+
+        await FailsAsync(ErrorCode.VolumeFenced, _server.OpenAndWriteAsync(Name, Local(1)));
     }
 
     [Fact]
     public async Task A_device_in_use_is_detached_only_by_force_and_stays_detached()
     {
-        DeviceManager devices = Start(_cluster!);
+        DeviceManager devices = Start();
         await AttachAsync(devices);
         _driver.IsInUse = true;
         AttachException error = await Assert.ThrowsAsync<AttachException>(() =>
@@ -81,7 +159,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         await Assert.ThrowsAsync<AttachException>(() => devices.DetachAsync(Name, force: true).WaitAsync(Limit));
 
         // The next process does not revive it.
-        DeviceManager next = Start(_cluster!);
+        DeviceManager next = Start();
         Assert.Equal(ErrorCode.VolumeMounted, Assert.Single(next.List()).Code);
         Assert.Equal(1, _driver.SocketsOffered);
     }
@@ -89,7 +167,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     [Fact]
     public async Task A_device_stays_attached_if_the_caller_has_given_up()
     {
-        DeviceManager devices = Start(_cluster!);
+        DeviceManager devices = Start();
         await AttachAsync(devices);
         await Assert.ThrowsAsync<OperationCanceledException>(() =>
             devices.DetachAsync(Name, force: false, "", new(canceled: true))
@@ -101,147 +179,181 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public async Task A_device_can_be_detached_while_the_cluster_is_down()
     {
         _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
-        DeviceManager devices = Start(cluster: null);
+        DeviceManager devices = Start(cluster: new TaskCompletionSource<DeviceVolumeProvider>().Task);
         Assert.Equal(ErrorCode.Unavailable, Assert.Single(devices.List()).Code);
         await devices.DetachAsync(Name, force: true).WaitAsync(Limit);
         Assert.True(_driver.IsDisconnected);
         Assert.Empty(devices.List());
     }
 
-    /// <summary>Each would run its own file system, and the cluster would admit both as the same process.</summary>
+    /// <summary>Each would run its own file system.</summary>
     [Fact]
     public async Task An_attached_device_and_NBD_clients_cannot_write_to_the_same_volume()
     {
-        DeviceManager devices = Start(_cluster!);
-        VolumeClient client = new(_volume!, static () => null);
-        Assert.True(_writers.TryAddClient(client));
-        AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, take: true));
-        ErrorAssert.Is(ErrorCode.VolumeInUse, error, "NBD");
+        DeviceManager devices = Start();
+        Export client = await _server.OpenAndWriteAsync(Name, Local(1));
+        await FailsAsync(ErrorCode.VolumeInUse, AttachAsync(devices, take: true), "NBD");
         await AttachAsync(devices, isReadOnly: true);
         await devices.DetachAsync(Name, force: false).WaitAsync(Limit);
 
-        _writers.RemoveClient(client);
+        await _server.Guests.DisconnectAsync(client);
         await AttachAsync(devices);
         await AttachAsync(devices); // Attaching again changes nothing.
-        Assert.False(_writers.TryAddClient(client));
+        client = await _server.OpenAsync(Name, Local(1));
+        await FailsAsync(ErrorCode.VolumeAttached, WriteAsync(client), "cairn volume detach");
         await devices.DetachAsync(Name, force: false).WaitAsync(Limit);
-        Assert.True(_writers.TryAddClient(client));
+        await WriteAsync(client);
     }
 
     [Fact]
-    public void Devices_of_the_previous_process_exclude_NBD_clients_before_the_cluster_responds()
+    public async Task Devices_of_the_previous_process_exclude_NBD_clients_before_they_are_resumed()
     {
-        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
-        Start(cluster: null);
-        Assert.False(_writers.TryAddClient(new VolumeClient(_volume!, static () => null)));
+        await LeaveDeviceAsync();
+        TaskCompletionSource<DeviceVolumeProvider> cluster = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        DeviceManager devices = Start(cluster: cluster.Task);
+
+        // The device can be resumed only after the client has begun to wait for it.
+        Task WaitForDeviceAsync(VolumeInfo volume)
+        {
+            Task resumed = devices.WhenResumedAsync(volume);
+            Assert.False(resumed.IsCompleted);
+            cluster.SetResult(_server.CreateDeviceVolumes());
+            return resumed;
+        }
+
+        ExportManager exports = new(_server.Exports.Resolver, _server.Guests, NullLogger.Instance)
+        {
+            WaitForDeviceAsync = WaitForDeviceAsync,
+        };
+        Export client = await exports.OpenAsync(Name, Local(1), default).WaitAsync(Limit);
+
+        await FailsAsync(ErrorCode.VolumeAttached, WriteAsync(client));
+        Assert.Equal(NbdError.None, await WriteDeviceAsync());
     }
 
     [Fact]
     public async Task Detach_returns_only_after_the_lock_is_released()
     {
-        DeviceManager devices = Start(_cluster!);
+        DeviceManager devices = Start();
         await AttachAsync(devices);
         TaskCompletionSource released = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        _cluster!.ReleaseGate = released.Task;
+        Task closing = DelayCloses(until: released.Task);
         Task detached = devices.DetachAsync(Name, force: false);
-        await _cluster.Closing.WaitAsync(Limit);
+        await closing.WaitAsync(Limit);
         Assert.False(detached.IsCompleted);
         released.SetResult();
         await detached.WaitAsync(Limit);
-        Assert.Equal(1, _cluster.CloseCount);
+        Assert.Empty(await _world.GetLockOwnersAsync());
     }
 
     /// <summary>The clock stands still, so not even a timeout can end a wait for the cluster.</summary>
     [Fact]
     public async Task A_forced_detach_does_not_wait_for_the_lock_to_be_released()
     {
-        DeviceManager devices = Start(_cluster!, new FakeTimeProvider());
+        DeviceManager devices = Start(new FakeTimeProvider());
         await AttachAsync(devices);
         TaskCompletionSource released = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        _cluster!.ReleaseGate = released.Task;
+        _ = DelayCloses(until: released.Task);
 
         await devices.DetachAsync(Name, force: true).WaitAsync(Limit);
 
         Assert.True(_driver.IsDisconnected);
-        Assert.Equal(0, _cluster.CloseCount);
+        await AssertLockedByThisProcessAsync();
         released.SetResult();
     }
 
-    [Fact]
-    public async Task The_next_process_disconnects_a_device_whose_volume_was_removed()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_next_process_disconnects_a_device_whose_volume_was_removed_or_shrunk(bool isRemoved)
     {
-        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
+        await LeaveDeviceAsync();
         _driver.IsInUse = true;
-        _cluster!.IsRemoved = true;
-        DeviceManager devices = Start(_cluster);
-        using CancellationTokenSource limit = new(Limit);
-        while (!_driver.IsDisconnected)
+        if (isRemoved)
         {
-            limit.Token.ThrowIfCancellationRequested();
-            await Task.Yield();
+            await _world.Pool.RemoveAsync("v", force: true);
+        }
+        else
+        {
+            await _world.Pool.ResizeAsync("v", 1 << 19, allowShrink: true, force: true);
         }
 
+        DeviceManager devices = Start();
+
+        await UntilAsync(() => _driver.IsDisconnected);
         Assert.Equal(ErrorCode.VolumeMounted, Assert.Single(devices.List()).Code);
     }
 
     [Fact]
     public async Task The_next_process_resumes_existing_devices()
     {
-        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
-        DeviceManager devices = Start(_cluster!);
-        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error);
+        await LeaveDeviceAsync();
+
+        DeviceManager devices = Start();
+
+        Assert.Equal(NbdError.None, await ReadDeviceAsync());
+        await FailsAsync(ErrorCode.VolumeAttached, _server.OpenAndWriteAsync(Name, Local(1)));
+        Assert.Equal(NbdError.None, await WriteDeviceAsync());
         Assert.Equal(FakeDriver.Device, (await AttachAsync(devices)).Number);
+        await AssertLockedByThisProcessAsync();
     }
 
     /// <summary>The attempt is retried, and an export left open each time would never release the volume.</summary>
     [Fact]
-    public void The_export_is_closed_if_the_lock_cannot_be_acquired_yet()
+    public async Task A_failed_attempt_to_resume_a_device_keeps_its_lock_and_leaves_nothing_open()
     {
-        _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
-        _cluster!.Outage = new CairnException(CairnStatus.Unreachable, "no monitor is reachable");
-        Start(_cluster);
-        Assert.Equal((1, 0), (_cluster.CloseCount, _driver.SocketsOffered));
+        await LeaveDeviceAsync();
+        DeviceVolumeProvider volumes = _server.CreateDeviceVolumes();
+        CairnException outage = new(CairnStatus.Unreachable, "no monitor is reachable");
+        _world.BeforeCommand = command =>
+            command.Volume?.Open is null ? Task.CompletedTask : Task.FromException(outage);
+        await Assert.ThrowsAsync<CairnException>(() => volumes.ResumeAsync(CreateBackend(), default));
+
+        _world.BeforeCommand = static _ => Task.CompletedTask;
+        Export export = await volumes.ResumeAsync(CreateBackend(), default).WaitAsync(Limit);
+        await WriteAsync(export);
+        await volumes.CloseAsync(export).WaitAsync(Limit);
+
+        Assert.Empty(await _world.GetUsersAsync());
     }
 
     [Fact]
     public async Task A_device_fails_if_its_volume_was_taken_over_between_processes()
     {
+        await LeaveDeviceAsync();
+        await LockOnOtherHostAsync();
+
+        DeviceManager devices = Start();
+
+        Assert.Equal(NbdError.NotPermitted, await ReadDeviceAsync());
+        await FailsAsync(ErrorCode.VolumeFenced, AttachAsync(devices, take: true));
+        Assert.Equal(ErrorCode.VolumeFenced, Assert.Single(devices.List()).Code);
+        Assert.Equal("hv2", Assert.Single(await _world.GetLockOwnersAsync()).Host);
+    }
+
+    [Fact]
+    public async Task A_writable_device_fails_if_the_monitors_have_no_record_of_its_lock()
+    {
         _driver.SimulateExistingDevice(CreateBackend().ToString(), staleSocket: null);
-        _cluster!.LockConflict = "is locked by client.b on b";
-        DeviceManager devices = Start(_cluster);
-        Assert.Equal(
-            NbdError.NotPermitted,
-            (await _driver.SendRequestAsync(CommandCode.Read, 0, 4096).WaitAsync(Limit)).Error
-        );
-        DeviceStatus state = Assert.Single(devices.List());
-        ErrorAssert.Is(ErrorCode.VolumeFenced, state.Code, state.Problem, "client.b");
-        AttachException error = await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, take: true));
-        ErrorAssert.Is(ErrorCode.VolumeFenced, error);
-        Assert.NotNull(_cluster.LockConflict); // The lock was not reclaimed.
+        Start();
+        Assert.Equal(NbdError.NotPermitted, await ReadDeviceAsync());
     }
 
     /// <summary>By then the volume may be unlocked, or this same host may have locked it for another user.</summary>
     [Fact]
     public async Task A_device_that_lost_its_lock_stays_lost_in_the_next_process()
     {
-        DeviceManager devices = Start(_cluster!);
+        DeviceManager devices = Start();
         await AttachAsync(devices);
-        await _volume!.AcquireLockAsync().WaitAsync(Limit);
-        await _world.TakeOverAsync();
-        string mark = Path.Combine(_directory, "lost", $"nbd{FakeDriver.Device}");
-        using (CancellationTokenSource limit = new(Limit))
-        {
-            while (!File.Exists(mark))
-            {
-                limit.Token.ThrowIfCancellationRequested();
-                await Task.Yield();
-            }
-        }
+        Volume rival = await _world.TakeOverAsync();
+        await rival.DisposeAsync();
+        await _world.Pool.BreakLockAsync("v");
+        await StopAsync(devices);
 
-        Volume reopened = await _world.Pool.OpenAsync("v").WaitAsync(Limit);
-        DeviceManager next = Start(new FakeDeviceVolumeProvider(reopened));
-        Assert.Equal(ErrorCode.VolumeFenced, Assert.Single(next.List()).Code);
-        await reopened.DisposeAsync();
+        DeviceManager next = Start();
+
+        Assert.Equal(NbdError.NotPermitted, await ReadDeviceAsync());
+        await FailsAsync(ErrorCode.VolumeFenced, AttachAsync(next));
     }
 
     [Theory]
@@ -250,10 +362,8 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public async Task A_snapshot_is_attached_read_only_without_the_lock_and_detached_by_name_or_ID(bool byName)
     {
         VolumeSnapshot created = await _world.Pool.Snapshots.CreateAsync("v", "monday").WaitAsync(Limit);
-        await using Volume snapshot = await _world.Pool.Snapshots.OpenAsync("v", "monday").WaitAsync(Limit);
-        DeviceManager devices = Start(
-            new FakeDeviceVolumeProvider(snapshot) { LockConflict = "is locked by client.b on b" }
-        );
+        await LockOnOtherHostAsync();
+        DeviceManager devices = Start();
         DeviceStatus status = await devices
             .AttachAsync($"{Name}@monday", false, false, CancellationToken.None)
             .WaitAsync(Limit);
@@ -298,7 +408,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     [Fact]
     public async Task A_guests_device_is_neither_given_to_another_guest_nor_detached_by_one_or_by_hand()
     {
-        DeviceManager devices = Start(_cluster!);
+        DeviceManager devices = Start();
         await AttachAsync(devices, new Guest("a"));
         ErrorAssert.Is(
             ErrorCode.VolumeAttached,
@@ -318,19 +428,19 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     [Fact]
     public async Task A_guest_does_not_get_another_volume_that_has_taken_its_disks_name()
     {
-        DeviceManager devices = Start(_cluster!);
+        DeviceManager devices = Start();
         Guest guest = new("a", ExpectedId: "ffff");
         ErrorAssert.Is(
             ErrorCode.VolumeNotFound,
             await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, guest, true))
         );
-        await AttachAsync(devices, guest with { ExpectedId = _volume!.Info.Id[..20] });
+        await AttachAsync(devices, guest with { ExpectedId = _volume.Id[..20] });
     }
 
     [Fact]
     public async Task A_read_only_device_stays_until_its_last_guest_has_stopped()
     {
-        DeviceManager devices = Start(_cluster!);
+        DeviceManager devices = Start();
         await AttachAsync(devices, new Guest("a"), isReadOnly: true);
         await AttachAsync(devices, new Guest("b"), isReadOnly: true);
         await devices.ReleaseAsync("a", "");
@@ -342,39 +452,70 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     [Fact]
     public async Task A_guest_starts_only_if_no_other_host_runs_it_and_arrives_only_if_one_does()
     {
-        DeviceManager devices = Start(_cluster!);
-        ErrorAssert.Is(
-            ErrorCode.Refused,
-            await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a", true)))
-        );
-        _cluster!.OtherWriters = [new() { Client = new() { Host = "hv2" } }];
-        ErrorAssert.Is(
-            ErrorCode.VolumeInUse,
-            await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, new Guest("a"))),
-            "hv2"
-        );
-        _cluster.OtherWriters = [];
-        _cluster.LockConflict = "is locked by a host that has crashed";
+        DeviceManager devices = Start();
+        await FailsAsync(ErrorCode.Refused, AttachAsync(devices, new Guest("a", IsIncoming: true)));
+
+        await LockOnOtherHostAsync();
+        await FailsAsync(ErrorCode.VolumeInUse, AttachAsync(devices, new Guest("a")), "hv2");
+
+        await _otherHost.RestartSlowlyAsync();
         Assert.Equal("", (await AttachAsync(devices, new Guest("a"))).Problem);
     }
 
     [Theory]
-    [InlineData("")]
-    [InlineData("third")]
-    public async Task An_arriving_guest_takes_the_lock_at_its_first_write_but_only_from_its_old_host(string intruder)
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public async Task An_arriving_guest_takes_the_lock_at_its_first_write_but_only_from_its_old_host(
+        bool hasIntruder,
+        bool areServersRestarted
+    )
     {
-        await using Volume source = await _world.TakeOverAsync("source");
-        _cluster!.OtherWriters = [new()];
-        await AttachAsync(Start(_cluster), new Guest("a", IsIncoming: true));
-        Assert.Equal(NbdError.None, (await _driver.SendRequestAsync(CommandCode.Read, 0, 512)).Error);
-        await source.WriteAsync(0, new byte[512]);
-        await using Volume owner = intruder == "" ? source : await _world.TakeOverAsync(intruder);
+        Export source = await LockOnOtherHostAsync();
+        DeviceManager devices = Start();
+        await AttachAsync(devices, new Guest("a", IsIncoming: true));
+        if (areServersRestarted)
+        {
+            await StopAsync(devices);
+            await _otherHost.RestartAsync();
+            source = await _otherHost.CreateDeviceVolumes().ResumeAsync(CreateBackend(), default).WaitAsync(Limit);
+            Start();
+        }
 
-        NbdError error = (await _driver.SendRequestAsync(CommandCode.Write, 0, 512, new byte[512])).Error;
-        Assert.Equal(
-            (intruder == "", intruder),
-            (error == NbdError.None, _world.Pool.GetLockOwners(owner.Info)[0].Endpoint)
-        );
+        Assert.Equal(NbdError.None, await ReadDeviceAsync());
+        await WriteAsync(source);
+        Assert.Equal("hv2", Assert.Single(await _world.GetLockOwnersAsync()).Host);
+        if (hasIntruder)
+        {
+            await _world.TakeOverAsync();
+        }
+
+        Assert.Equal(hasIntruder ? NbdError.NotPermitted : NbdError.None, await WriteDeviceAsync());
+        Assert.Equal(hasIntruder ? "rival" : "host", Assert.Single(await _world.GetLockOwnersAsync()).Host);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_idle_arriving_guest_gets_the_lock_that_was_released_while_its_server_was_down(bool hasExpired)
+    {
+        Export source = await LockOnOtherHostAsync();
+        DeviceManager devices = Start();
+        await AttachAsync(devices, new Guest("a", IsIncoming: true));
+        CairnClient stopped = _server.Client;
+        await StopAsync(devices);
+        if (hasExpired)
+        {
+            _world.Expire(stopped);
+        }
+
+        await _otherHost.Guests.DisconnectAsync(source);
+        Start();
+
+        Assert.Equal(NbdError.None, await ReadDeviceAsync());
+        await AssertLockedByThisProcessAsync();
+        Assert.Equal(NbdError.None, await WriteDeviceAsync());
     }
 
     private static Task<DeviceStatus> AttachAsync(DeviceManager devices, Guest guest, bool isReadOnly = false) =>
@@ -383,31 +524,79 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     private static Task<DeviceStatus> AttachAsync(DeviceManager devices, bool isReadOnly = false, bool take = false) =>
         devices.AttachAsync(Name, isReadOnly, take, CancellationToken.None).WaitAsync(Limit);
 
-    private DeviceBackendId CreateBackend() => new(Name, VolumeTestContext.PoolId, _volume!.Info.Id, IsReadOnly: false);
+    private DeviceBackendId CreateBackend() => new(Name, VolumeTestContext.PoolId, _volume.Id, IsReadOnly: false);
 
-    /// <summary>Simulates starting a process that serves devices.</summary>
-    /// <param name="cluster">The cluster, or null if it does not respond.</param>
-    private DeviceManager Start(IDeviceVolumeProvider? cluster, TimeProvider? time = null)
+    private static async Task<Export> LockAsync(DeviceVolumeProvider volumes, string name)
+    {
+        ExportRequest request = await volumes.FindAsync(name, isReadOnly: false, default).WaitAsync(Limit);
+        Export export = await volumes.OpenAsync(request, default).WaitAsync(Limit);
+        await export.AdmitWriterAsync().WaitAsync(Limit);
+        return export;
+    }
+
+    private Task<Export> LockOnOtherHostAsync(string name = Name) => LockAsync(_otherHost.CreateDeviceVolumes(), name);
+
+    private async Task AssertLockedByThisProcessAsync()
+    {
+        NamespaceLockOwner owner = Assert.Single(await _world.GetLockOwnersAsync());
+        Assert.Equal(_server.Client.Id, owner.ClientId);
+    }
+
+    private async Task<NbdError> ReadDeviceAsync()
+    {
+        (NbdError error, _) = await _driver.SendRequestAsync(CommandCode.Read, 0, 512).WaitAsync(Limit);
+        return error;
+    }
+
+    private async Task<NbdError> WriteDeviceAsync()
+    {
+        (NbdError error, _) = await _driver.SendRequestAsync(CommandCode.Write, 0, 512, new byte[512]).WaitAsync(Limit);
+        return error;
+    }
+
+    /// <summary>Holds back the commands that close a volume.</summary>
+    /// <returns>A task that completes when the first one has been sent.</returns>
+    private Task DelayCloses(Task until)
+    {
+        TaskCompletionSource sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _world.BeforeCommand = async command =>
+        {
+            if (command.Volume?.Close is not null)
+            {
+                sent.TrySetResult();
+                await until;
+            }
+        };
+        return sent.Task;
+    }
+
+    /// <summary>Attaches the volume in a process that then stops.</summary>
+    private async Task LeaveDeviceAsync()
+    {
+        DeviceManager devices = Start();
+        await AttachAsync(devices);
+        await StopAsync(devices);
+    }
+
+    /// <summary>Replaces the process by one that has not started to serve devices yet.</summary>
+    private async Task StopAsync(DeviceManager devices)
+    {
+        await _server.RestartAsync();
+        await devices.WhenStoppedAsync();
+        _driver.BreakSocket();
+    }
+
+    /// <summary>Starts serving devices.</summary>
+    /// <param name="cluster">Completes when the cluster responds. By default, it does so at once.</param>
+    private DeviceManager Start(TimeProvider? time = null, Task<DeviceVolumeProvider>? cluster = null)
     {
         time ??= TimeProvider.System;
-        DeviceContext host = new(
-            _driver,
-            new RequestBudget(1 << 20),
-            _writers,
-            time,
-            NullLogger.Instance,
-            _stopping.Token
-        );
-        Task<IDeviceVolumeProvider> answer = cluster is null
-            ? new TaskCompletionSource<IDeviceVolumeProvider>().Task
-            : Task.FromResult(cluster);
-        DeviceManager devices = new(
-            host,
-            new DeviceSymlinkManager(host, _directory, "/no-udev"),
-            new DeviceMarkers(_directory),
-            answer
-        );
+        cluster ??= Task.FromResult(_server.CreateDeviceVolumes());
+        DeviceContext host = new(_driver, new RequestBudget(1 << 20), time, NullLogger.Instance, _server.Stopping);
+        DeviceSymlinkManager links = new(host, _directory, "/no-udev");
+        DeviceManager devices = new(host, links, new DeviceMarkers(_directory), cluster);
         devices.Start();
+        _started.Add(devices);
         return devices;
     }
 }

@@ -1,5 +1,5 @@
-using Cairn.Client;
 using Cairn.Linux;
+using Cairn.Maps.Wire;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -16,16 +16,23 @@ public sealed class HostFileTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
-    public void A_process_knows_its_predecessors_even_if_one_died_while_writing_the_file()
+    public void A_host_keeps_its_own_ID_even_if_a_process_died_while_writing_the_file()
     {
-        string path = Path.Combine(_directory, "nbd", "processes");
-        Assert.False(LocalClientIdSet.Register(path, 1).Contains(2));
-        LocalClientIdSet.Register(path, ulong.MaxValue);
-        File.WriteAllText(path + ".new", "left behind");
-        LocalClientIdSet own = LocalClientIdSet.Register(path, 3);
-        ulong[] known = [1, ulong.MaxValue, 3];
-        Assert.All(known, id => Assert.True(own.Contains(id)));
-        Assert.False(own.Contains(2));
+        WriteFile("nbd/host-id.new", "left behind");
+        string path = Path.Combine(_directory, "nbd", "host-id");
+
+        GuestId devices = EndpointId.IdentifyDevices(path);
+        GuestId ofOtherHost = EndpointId.IdentifyDevices(Path.Combine(_directory, "other", "host-id"));
+
+        Assert.Equal(devices, EndpointId.IdentifyDevices(path));
+        Assert.NotEqual(devices.Endpoint, ofOtherHost.Endpoint);
+    }
+
+    [Fact]
+    public void A_truncated_host_ID_is_refused()
+    {
+        string path = WriteFile("host-id", "short");
+        Assert.Throws<IOException>(() => EndpointId.IdentifyDevices(path));
     }
 
     [Theory]
@@ -33,8 +40,8 @@ public sealed class HostFileTests : IDisposable
     [InlineData("directory link")]
     public void A_file_that_is_reached_through_a_link_is_refused(string kind)
     {
-        string target = WriteFile("elsewhere/processes", "1");
-        string path = Path.Combine(_directory, "nbd", "processes");
+        string target = WriteFile("elsewhere/host-id", "0123456789abcdef");
+        string path = Path.Combine(_directory, "nbd", "host-id");
         if (kind == "directory link")
         {
             Directory.CreateSymbolicLink(Path.GetDirectoryName(path)!, Path.GetDirectoryName(target)!);
@@ -45,15 +52,15 @@ public sealed class HostFileTests : IDisposable
             File.CreateSymbolicLink(path, target);
         }
 
-        Assert.Throws<IOException>(() => LocalClientIdSet.Register(path, 2));
+        Assert.Throws<IOException>(() => EndpointId.IdentifyDevices(path));
     }
 
     [Fact]
     public void The_temporary_file_is_not_written_through_a_link()
     {
         string victim = WriteFile("victim", "precious");
-        File.CreateSymbolicLink(Path.Combine(_directory, "processes.new"), victim);
-        LocalClientIdSet.Register(Path.Combine(_directory, "processes"), 1);
+        File.CreateSymbolicLink(Path.Combine(_directory, "host-id.new"), victim);
+        EndpointId.IdentifyDevices(Path.Combine(_directory, "host-id"));
         Assert.Equal("precious", File.ReadAllText(victim));
     }
 
@@ -65,55 +72,6 @@ public sealed class HostFileTests : IDisposable
         return path;
     }
 
-    /// <summary>
-    /// A process on this host that serves a virtual machine may still be alive, as may any other host.
-    /// </summary>
-    [Fact]
-    public void A_lock_is_taken_over_without_confirmation_only_from_dead_processes_of_this_host()
-    {
-        string path = Path.Combine(_directory, "processes");
-        LocalClientIdSet.Register(path, 1);
-        LocalClientIdSet own = LocalClientIdSet.Register(path, 2);
-        NamespaceLockOwner before = new("client.host1", 1, "host1", default, 1, "", IsShared: false);
-        NamespaceLockOwner other = before with { ClientId = 5 };
-        Assert.Null(DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(), isShared: false, own));
-        Assert.Null(DeviceVolumeProvider.FindAcquireConflict(CreateLockedState(before), isShared: false, own));
-        string? conflict = DeviceVolumeProvider.FindAcquireConflict(
-            CreateLockedState(before, other),
-            isShared: true,
-            own
-        );
-        Assert.StartsWith("is locked by client.host1 on host1", conflict, StringComparison.Ordinal);
-        Assert.Null(
-            DeviceVolumeProvider.FindAcquireConflict(
-                CreateLockedState(before, other with { IsShared = true }),
-                isShared: true,
-                own
-            )
-        );
-        Assert.NotNull(
-            DeviceVolumeProvider.FindAcquireConflict(
-                CreateLockedState(before, other with { IsShared = true }),
-                isShared: false,
-                own
-            )
-        );
-
-        // An existing device can be resumed only if no other client has written to the volume since.
-        Assert.Null(DeviceVolumeProvider.FindResumeConflict(CreateLockedState(before), isShared: false, own));
-        Assert.Equal(
-            "was taken over by another process",
-            DeviceVolumeProvider.FindResumeConflict(CreateLockedState(), isShared: false, own)
-        );
-        Assert.StartsWith(
-            "is locked by",
-            DeviceVolumeProvider.FindResumeConflict(CreateLockedState(other), isShared: false, own),
-            StringComparison.Ordinal
-        );
-    }
-
-    private static NamespaceLock CreateLockedState(params NamespaceLockOwner[] owners) => new(1, owners, []);
-
     [Fact]
     public async Task Without_udev_the_symlink_is_created_directly_and_replaces_a_stale_one()
     {
@@ -121,7 +79,6 @@ public sealed class HostFileTests : IDisposable
         DeviceContext host = new(
             driver,
             new RequestBudget(1),
-            new LocalWriterRegistry(),
             TimeProvider.System,
             NullLogger.Instance,
             CancellationToken.None
@@ -149,7 +106,6 @@ public sealed class HostFileTests : IDisposable
         DeviceContext host = new(
             driver,
             new RequestBudget(1),
-            new LocalWriterRegistry(),
             TimeProvider.System,
             NullLogger.Instance,
             CancellationToken.None

@@ -1,9 +1,8 @@
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
-using Cairn.Nbd.Devices;
+using Cairn.Maps.Wire;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Cairn.Nbd.Tests.Serving;
 
@@ -13,8 +12,14 @@ public sealed class ExportManagerTests : IAsyncLifetime
     private const int Size = 128 << 10;
 
     private readonly VolumeTestContext _world = new();
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("cairn-");
-    private ExportManager _exports = null!;
+    private TestServer _server = null!;
+    private int _lastProcess = 100;
+
+    public static MatrixTheoryData<string, GuestKind> ContentChanges =>
+        new(
+            ["renamed", "removed", "purged", "restored", "fenced"],
+            [GuestKind.Process, GuestKind.Named, GuestKind.Unnamed]
+        );
 
     private VolumePool Pool => _world.Pool;
 
@@ -24,13 +29,13 @@ public sealed class ExportManagerTests : IAsyncLifetime
         await volume.WriteAsync(0, Enumerable.Repeat((byte)7, Size).ToArray());
         await Pool.Snapshots.CreateAsync("v", "s");
         await Pool.Clones.CreateAsync("v", "s", "c");
-        _exports = StartServer();
+        _server = new TestServer(_world);
     }
 
-    public ValueTask DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
-        _directory.Delete(recursive: true);
-        return _world.DisposeAsync();
+        await _server.DisposeAsync();
+        await _world.DisposeAsync();
     }
 
     [Fact]
@@ -45,6 +50,9 @@ public sealed class ExportManagerTests : IAsyncLifetime
         Export fresh = await OpenAsync("data/c");
         Assert.Equal(7, await ReadLastByteAsync(fresh));
         await fresh.Volume.WriteAsync(0, new byte[1]);
+
+        // Real OSDs would reject the idle client's read, which causes this refresh.
+        await idle.TryRefreshAsync();
         ErrorAssert.Is(
             ErrorCode.VolumeInvalidated,
             await Assert.ThrowsAsync<VolumeException>(() => ReadLastByteAsync(idle))
@@ -59,89 +67,26 @@ public sealed class ExportManagerTests : IAsyncLifetime
         string second
     )
     {
+        await Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true });
         Export reader = await OpenAsync(first);
         Export writer = await OpenAsync(second);
         Assert.Equal((first != "data/v", second != "data/v"), (reader.Volume.IsShared, writer.Volume.IsShared));
-        WriterAdmissionPolicy policy = _exports.WriterAdmissionPolicy;
-        Task AdmitAsync(Export export) =>
-            policy.AdmitAsync(policy.Register(export.Volume, static () => null)).WaitAsync(Hang.Limit);
-        await AdmitAsync(writer);
         await writer.Volume.WriteAsync(Size - 1, new byte[] { 9 });
         Assert.Equal(9, await ReadLastByteAsync(reader));
-        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeLockException>(() => AdmitAsync(reader)));
+        await FailsAsync(ErrorCode.VolumeInUse, WriteAsync(reader));
 
-        await _exports.CloseAsync(reader);
+        await _server.Guests.DisconnectAsync(reader);
         Assert.Single(Pool.GetLockOwners(writer.Volume.Info));
         await writer.Volume.WriteAsync(0, new byte[1]);
     }
 
     [Fact]
-    public async Task An_absent_writer_can_still_resume_after_a_reader_has_closed_the_volume()
-    {
-        Export writer = await OpenAsync("data/v");
-        Export reader = await OpenAsync("data/v");
-        await RecordWriterAsync(writer, "data/v");
-        await _exports.CloseAsync(writer, mayReconnect: true);
-        await _exports.CloseAsync(reader);
-        Assert.Contains("here", (await OpenAsync("data/v")).Volume.View.Objects.GetLock().ResumableEndpoints);
-    }
-
-    [Theory]
-    [InlineData("data/v", false)]
-    [InlineData("data/v", true)]
-    [InlineData("data/v:shared", false)]
-    [InlineData("data/v:shared", true)]
-    public async Task The_next_server_reclaims_the_lock_for_an_idle_writer_unless_it_was_broken(
-        string name,
-        bool isBroken
-    )
-    {
-        Export writer = await OpenAsync(name);
-        await RecordWriterAsync(writer, name);
-        await (isBroken ? Pool.BreakLockAsync("v") : _exports.CloseAsync(writer, mayReconnect: true));
-        await Pool.BreakLockAsync("v"); // On a volume that is not locked, this only erases the record of takeovers.
-
-        _exports = StartServer();
-        ReconnectRegistry registry = OpenRegistry();
-        using CancellationTokenSource stopping = new();
-        IdleClientProxy proxy = new(_exports, registry, registry.Inherited[0], TimeProvider.System);
-        Task running = proxy.RunAsync(stopping.Token);
-        await proxy.Ready.WaitAsync(Hang.Limit);
-        Assert.Equal(
-            isBroken ? (ClientRole.Displaced, 0) : (ClientRole.Writer, 1),
-            (registry.Inherited[0].Role, Pool.GetLockOwners(writer.Volume.Info).Count)
-        );
-        await stopping.CancelAsync();
-        await running.WaitAsync(Hang.Limit);
-    }
-
-    [Fact]
-    public async Task Attaching_a_volume_displaces_a_guest_that_has_not_reconnected()
-    {
-        Export writer = await OpenAsync("data/v");
-        await RecordWriterAsync(writer, "data/v");
-        await _exports.CloseAsync(writer, mayReconnect: true);
-
-        _exports = StartServer();
-        ReconnectRegistry registry = OpenRegistry();
-        DeviceVolumeProvider devices = new(
-            _exports,
-            LocalClientIdSet.Register(Path.Combine(_directory.FullName, "ids"), 1)
-        );
-        Assert.Null(
-            await devices
-                .AcquireLockOrGetConflictAsync(await OpenAsync("data/v"), force: false, default)
-                .WaitAsync(Hang.Limit)
-        );
-        Assert.Equal(ClientRole.Displaced, Assert.Single(registry.Inherited).Role);
-    }
-
-    [Fact]
     public async Task A_new_client_sees_neither_an_old_size_nor_what_was_cut_off()
     {
-        await OpenAsync("data/c");
+        await _server.OpenAsync("data/c", Local(1));
         await Pool.ResizeAsync("c", 2 * Size);
-        Assert.Equal(2 * Size, (await OpenAsync("data/c")).Info.Size);
+        Export secondConnection = await _server.OpenAsync("data/c", Local(1));
+        Assert.Equal(2 * Size, ExportManager.Describe(secondConnection).Size);
 
         await Pool.ResizeAsync("c", Size / 2, allowShrink: true, force: true);
         await Pool.ResizeAsync("c", Size);
@@ -201,72 +146,95 @@ public sealed class ExportManagerTests : IAsyncLifetime
     [Fact]
     public async Task A_client_that_may_reconnect_counts_as_a_user_across_a_restart_of_the_server()
     {
-        await _exports.CloseAsync(await OpenAsync("data/c"), mayReconnect: true);
-        ErrorAssert.Is(ErrorCode.VolumeInUse, await Assert.ThrowsAsync<VolumeException>(() => Pool.RemoveAsync("c")));
+        Export interrupted = await _server.OpenAsync("data/c", Local(1));
+        await _server.Guests.InterruptAsync(interrupted);
+        await FailsAsync(ErrorCode.VolumeInUse, Pool.RemoveAsync("c"));
 
-        _exports = StartServer();
-        Export resumed = await OpenAsync("data/c", isNewClient: false);
+        await _server.RestartAsync();
+        Export resumed = await _server.OpenAsync("data/c", Local(1));
         Assert.Single((await Pool.GetAsync("c")).Users);
-        await _exports.CloseAsync(resumed);
+        await _server.Guests.DisconnectAsync(resumed);
         await Pool.RemoveAsync("c");
     }
 
-    [Fact]
-    public async Task After_a_forced_restore_the_next_server_refuses_a_client_that_may_be_reconnecting()
-    {
-        await OpenAsync("data/v");
-        await Pool.Snapshots.RestoreAsync("v", "s", force: true);
-
-        _exports = StartServer();
-        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() =>
-            OpenAsync("data/v", isNewClient: false)
-        );
-        ErrorAssert.Is(ErrorCode.VolumeInvalidated, error, "restart this client");
-        await OpenAsync("data/v");
-    }
-
     [Theory]
-    [InlineData("data/v")]
-    [InlineData("data/v@s")]
-    public async Task A_reconnecting_client_follows_its_volume_through_a_rename(string name)
+    [InlineData("data/v", GuestKind.Process)]
+    [InlineData("data/v", GuestKind.Named)]
+    [InlineData("data/v", GuestKind.Unnamed)]
+    [InlineData("data/v@s", GuestKind.Process)]
+    [InlineData("data/v@s", GuestKind.Named)]
+    public async Task A_reconnecting_client_follows_its_volume_through_a_rename(string name, GuestKind kind)
     {
-        ExportBinding binding = await ConnectAsync(name);
+        Export before = await _server.OpenAsync(name, kind);
         await Pool.RenameAsync("v", "renamed");
-        Assert.Equal(binding, (await ReconnectAsync(binding)).Bind(default, name) with { Version = binding.Version });
+
+        for (int restart = 0; restart < 2; restart++)
+        {
+            await _server.RestartSlowlyAsync();
+            Export after = await _server.OpenAsync(name, kind);
+            Assert.Equal(before.Volume.Info.Id, after.Volume.Info.Id);
+            Assert.Equal(before.Volume.Info.SnapshotId, after.Volume.Info.SnapshotId);
+        }
+
+        await FailsAsync(ErrorCode.VolumeNotFound, OpenAsync(name));
+    }
+
+    [Fact]
+    public async Task Only_an_interrupted_connection_of_a_local_client_is_resumed()
+    {
+        Export export = await _server.OpenAsync("data/v", Local(1));
+        await Pool.RenameAsync("v", "renamed");
+        await FailsAsync(ErrorCode.VolumeNotFound, _server.OpenAsync("data/v", Local(1)));
+
+        await _server.Guests.InterruptAsync(export);
+        Assert.Same(export, await _server.OpenAsync("data/v", Local(1)));
+
+        await _server.Guests.DisconnectAsync(export);
+        await FailsAsync(ErrorCode.VolumeNotFound, _server.OpenAsync("data/v", Local(1)));
     }
 
     [Theory]
-    [InlineData("renamed")]
-    [InlineData("removed")]
-    [InlineData("restored")]
-    [InlineData("fenced")]
-    [InlineData("snapshot replaced")]
-    public async Task A_reconnecting_client_never_gets_other_content(string change)
+    [MemberData(nameof(ContentChanges))]
+    public async Task A_reconnecting_client_never_gets_other_content(string change, GuestKind kind)
     {
         await Pool.Snapshots.CreateAsync("c", "s");
-        ExportBinding binding = await ConnectAsync(change == "snapshot replaced" ? "data/c@s" : "data/c");
-        await (
-            change switch
-            {
-                "renamed" => Pool.RenameAsync("c", "old"),
-                "removed" => Pool.RemoveAsync("c", force: true),
-                "restored" => Pool.Snapshots.RestoreAsync("c", "s", force: true),
-                "fenced" => Pool.FenceAsync("c", "host"),
-                _ => (Task)Pool.Snapshots.RemoveAsync("c", ["s"], force: true),
-            }
-        );
-        if (change is "renamed" or "removed")
+        await _server.OpenAsync("data/c", kind);
+        await _server.RestartAsync();
+        await ChangeCloneAsync(change);
+        if (change is "renamed" or "removed" or "purged")
         {
             await Pool.CreateAsync("c", Size);
         }
 
-        if (change is "snapshot replaced")
-        {
-            await Pool.Snapshots.CreateAsync("c", "s");
-        }
+        // A new client is served, which does not erase what is known about the old one.
+        Export ofNewClient = await OpenAsync("data/c");
+        await _server.Guests.DisconnectAsync(ofNewClient);
+        await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync("data/c", kind), "restart this client");
 
-        VolumeException error = await Assert.ThrowsAsync<VolumeException>(() => ReconnectAsync(binding));
-        ErrorAssert.Is(ErrorCode.VolumeInvalidated, error, "restart this client");
+        // Breaking the lock readmits only a guest whose restart cannot be recognized.
+        await Pool.BreakLockAsync("c");
+        if (kind == GuestKind.Process)
+        {
+            await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync("data/c", kind));
+        }
+        else
+        {
+            await _server.OpenAndWriteAsync("data/c", kind);
+        }
+    }
+
+    [Theory]
+    [InlineData(GuestKind.Process)]
+    [InlineData(GuestKind.Named)]
+    public async Task A_reconnecting_client_never_gets_another_snapshot_of_the_same_name(GuestKind kind)
+    {
+        await Pool.Snapshots.CreateAsync("c", "s");
+        await _server.OpenAsync("data/c@s", kind);
+        await _server.RestartAsync();
+        await Pool.Snapshots.RemoveAsync("c", ["s"], force: true);
+        await Pool.Snapshots.CreateAsync("c", "s");
+
+        await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync("data/c@s", kind), "restart this client");
     }
 
     [Fact]
@@ -294,7 +262,7 @@ public sealed class ExportManagerTests : IAsyncLifetime
                 },
             }
         );
-        Assert.False(_exports.IsAuthorized(export.Volume, caller));
+        Assert.False(_server.Exports.Resolver.IsAuthorized(export.Volume, caller));
         await Assert.ThrowsAsync<ExportException>(() => OpenAsync("other/loot", caller));
     }
 
@@ -308,7 +276,7 @@ public sealed class ExportManagerTests : IAsyncLifetime
         foreach (string name in new[] { "data/v", "data/absent", "data/v@s", "data/v@absent", "absent/v" })
         {
             ExportException error = await Assert.ThrowsAsync<ExportException>(() =>
-                _exports.GetExportInfoAsync(name, caller, false, null, default)
+                _server.Exports.GetExportInfoAsync(name, Remote with { Caller = caller }, false, default)
             );
             answers.Add($"{error.Reply}: {error.Message.Replace(name, "", StringComparison.Ordinal)}");
         }
@@ -316,7 +284,7 @@ public sealed class ExportManagerTests : IAsyncLifetime
         Assert.Single(answers);
         Assert.DoesNotContain(
             "data/v",
-            (await _exports.ListAsync(caller, default).ToListAsync()).SelectMany(static page => page)
+            (await _server.Exports.Resolver.ListAsync(caller, default).ToListAsync()).SelectMany(static page => page)
         );
     }
 
@@ -329,11 +297,17 @@ public sealed class ExportManagerTests : IAsyncLifetime
         );
         await Task.WhenAll(Enumerable.Range(0, 48).Select(i => Pool.Clones.CreateAsync("v", "s", $"c{i}")));
         await OpenAsync("data/v"); // The server's client connects on first use.
-        await using IAsyncEnumerator<string[]> stalled = _exports.ListAsync(null, default).GetAsyncEnumerator();
+        await using IAsyncEnumerator<string[]> stalled = _server
+            .Exports.Resolver.ListAsync(null, default)
+            .GetAsyncEnumerator();
         Assert.True(await stalled.MoveNextAsync());
         Assert.InRange(stalled.Current.Length, 1, 49);
 
-        List<string[]> pages = await _exports.ListAsync(null, default).ToListAsync().AsTask().WaitAsync(Hang.Limit);
+        List<string[]> pages = await _server
+            .Exports.Resolver.ListAsync(null, default)
+            .ToListAsync()
+            .AsTask()
+            .WaitAsync(Hang.Limit);
         Assert.Equal(50, pages.SelectMany(static page => page).Distinct().Count());
     }
 
@@ -344,40 +318,22 @@ public sealed class ExportManagerTests : IAsyncLifetime
         return last[0];
     }
 
-    private ExportManager StartServer() =>
-        new(
-            _world.AddClient(),
-            [],
-            isReadOnly: false,
-            isShared: false,
-            "here",
-            new LocalWriterRegistry(),
-            NullLogger.Instance
-        );
-
-    private Task<Export> OpenAsync(string name, ClientPermissions? caller = null, bool isNewClient = true) =>
-        _exports.OpenAsync(name, caller, () => isNewClient, null, default).WaitAsync(Hang.Limit);
-
-    private ReconnectRegistry OpenRegistry() =>
-        _exports.WriterAdmissionPolicy.OpenRegistry(Path.Combine(_directory.FullName, "socket"), NullLogger.Instance);
-
-    private Task RecordWriterAsync(Export export, string name)
+    /// <summary>Opens an export for a local process that has just been started.</summary>
+    private Task<Export> OpenAsync(string name, ClientPermissions? caller = null)
     {
-        OpenRegistry()
-            .Add(
-                export.Bind(ClientProcess.Identify(Environment.ProcessId)!.Value, name) with
-                {
-                    Role = ClientRole.Writer,
-                }
-            );
-        return export.Volume.AcquireLockAsync().WaitAsync(Hang.Limit);
+        _lastProcess++;
+        return _server.OpenAsync(name, Local(_lastProcess) with { Caller = caller });
     }
 
-    private async Task<ExportBinding> ConnectAsync(string name) => (await OpenAsync(name)).Bind(default, name);
-
-    /// <summary>The monitors' check is bypassed, as it is after a new client has come and gone.</summary>
-    private Task<Export> ReconnectAsync(ExportBinding binding) =>
-        StartServer().OpenAsync(binding.Name, null, static () => true, binding, default).WaitAsync(Hang.Limit);
+    private Task ChangeCloneAsync(string change) =>
+        change switch
+        {
+            "renamed" => Pool.RenameAsync("c", "old"),
+            "removed" => Pool.RemoveAsync("c", force: true),
+            "purged" => Pool.RemoveAsync("c", TimeSpan.Zero, force: true),
+            "restored" => Pool.Snapshots.RestoreAsync("c", "s", force: true),
+            _ => Pool.FenceAsync("c", "host"),
+        };
 
     private ClientPermissions AddCaller(string osdCaps)
     {

@@ -30,20 +30,10 @@ public sealed class NbdServerTests
             CancellationToken.None
         );
         using CancellationTokenSource stopping = new();
-        // No export is looked up, so there is no need for a cluster.
-        ExportManager exports = new(
-            null!,
-            [],
-            isReadOnly: false,
-            isShared: false,
-            "",
-            new LocalWriterRegistry(),
-            NullLogger.Instance
-        );
-        Task running = new NbdServer(exports, new RequestBudget(1), identity, default, NullLogger.Instance).RunAsync(
-            [unix, tcp],
-            stopping.Token
-        );
+        await using VolumeTestContext world = new();
+        await using TestServer parts = new(world);
+        NbdServer server = new(parts.Exports, new RequestBudget(1), identity, default, NullLogger.Instance);
+        Task running = server.RunAsync([unix, tcp], stopping.Token);
 
         using NetworkStream local = await ConnectAsync(unix);
         using NetworkStream remote = await ConnectAsync(tcp);

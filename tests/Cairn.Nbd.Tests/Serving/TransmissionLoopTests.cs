@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
+using Cairn.Maps.Wire;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
 using Cairn.Nbd.Devices;
@@ -19,7 +20,7 @@ public sealed class TransmissionLoopTests
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
         RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
-        Export export = new(volume);
+        Export export = new(volume, new GuestId());
         ScriptedChannel channel = new(BuildWriteRequest(1 << 20)[..1000], isReset);
         ReplySender sender = new(channel, null, share.Release);
         TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () =>
@@ -42,7 +43,7 @@ public sealed class TransmissionLoopTests
         TaskCompletionSource swallowed = new(TaskCreationOptions.RunContinuationsAsynchronously);
         world.IsIgnored = op => op.IsWrite && swallowed.TrySetResult();
         RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
-        Export export = new(volume);
+        Export export = new(volume, new GuestId());
         ScriptedChannel channel = new(BuildWriteRequest(4096), isReset: false);
         ReplySender sender = new(channel, null, share.Release);
         Task serving = new TransmissionLoop(
@@ -67,7 +68,7 @@ public sealed class TransmissionLoopTests
         await using VolumeTestContext world = new();
         await using Volume volume = await world.CreateAsync(1 << 20);
         RequestBudget.Share share = new RequestBudget(1 << 30).CreateShare();
-        Export export = new(volume);
+        Export export = new(volume, new GuestId());
         ScriptedChannel channel = new(BuildWriteRequest(4096), isReset: false) { HasHungUp = true };
         ReplySender sender = new(channel, null, share.Release);
         TransmissionLoop loop = new(new BufferedChannelReader(channel), sender, export, default, share, static () =>
@@ -90,7 +91,7 @@ public sealed class TransmissionLoopTests
         TransmissionLoop loop = new(
             new BufferedChannelReader(channel),
             new(channel, null, share.Release),
-            new(volume),
+            new(volume, new GuestId()),
             default,
             share,
             static () => true,

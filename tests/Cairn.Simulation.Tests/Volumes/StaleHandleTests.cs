@@ -1,8 +1,11 @@
-using Cairn.Simulation.Clients;
+using Cairn.Nbd.Serving;
+using Cairn.Simulation.Attachments;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.History;
 using Cairn.Simulation.Network;
+using Cairn.Simulation.Randomness;
 using Cairn.Volumes;
+using ClientProcess = Cairn.Simulation.Clients.ClientProcess;
 
 namespace Cairn.Simulation.Tests.Volumes;
 
@@ -11,6 +14,8 @@ public sealed class StaleHandleTests
 {
     private const int Block = VolumePool.BlockBytes;
     private const int ObjectBytes = 64 << 10;
+
+    private static readonly NbdPeer RemotePeer = new("endpoint", "10.0.0.9") { IsRemote = true };
 
     private readonly SimCluster _cluster = new(
         seed: 1,
@@ -152,6 +157,90 @@ public sealed class StaleHandleTests
             Assert.Equal([end], offsets);
         });
     }
+
+    [Fact]
+    public void A_late_write_on_a_lost_connection_does_not_displace_the_next_connection()
+    {
+        ExportManager exports = StartServer(_other);
+        Run(_other, async pool =>
+        {
+            await pool.CreateAsync("v", ObjectBytes, ObjectBytes);
+            Export lost = await ConnectAsync(exports);
+            Export current = await ConnectAsync(exports);
+            await current.AdmitWriterAsync();
+
+            await Assert.ThrowsAsync<VolumeLockException>(lost.AdmitWriterAsync);
+            await current.Volume.WriteAsync(0, new byte[] { 7 });
+        });
+    }
+
+    [Fact]
+    public void The_newest_connection_can_write_while_one_is_half_open_and_an_older_one_is_awaited()
+    {
+        ExportManager exports = StartServer(_other);
+        Run(_other, async pool =>
+        {
+            await pool.CreateAsync("v", ObjectBytes, ObjectBytes);
+            Export awaited = await ConnectAsync(exports);
+            Export halfOpen = await ConnectAsync(exports);
+            await halfOpen.AdmitWriterAsync();
+            await exports.Guests.InterruptAsync(awaited);
+
+            Export newest = await ConnectAsync(exports);
+            await newest.Volume.WriteAsync(0, new byte[] { 7 });
+        });
+    }
+
+    [Fact]
+    public void A_late_open_by_a_killed_server_does_not_take_the_guest_from_its_successor()
+    {
+        ExportManager killed = StartServer(_stale);
+        Run(_stale, pool => pool.CreateAsync("v", ObjectBytes, ObjectBytes));
+        _stale.HoldResult = command =>
+        {
+            if (command.Volume?.Describe is not null)
+            {
+                _cluster.Network.Delay(_stale.Address, Address.Monitor, extraUs: 2_000_000);
+                _cluster.Events.Schedule(1_000, _stale.Kill);
+            }
+
+            return Task.CompletedTask;
+        };
+        Run(_stale, _ => ConnectAsync(killed));
+
+        ExportManager successor = StartServer(_other);
+        Run(_other, async _ =>
+        {
+            Export export = await ConnectAsync(successor);
+            await export.Volume.WriteAsync(0, new byte[] { 7 });
+            await _other.DelayAsync(5_000_000);
+            await export.Volume.WriteAsync(0, new byte[] { 8 });
+        });
+    }
+
+    [Fact]
+    public void A_volume_that_was_moved_before_a_monitor_recovery_does_not_appear_removed()
+    {
+        _cluster.Monitor.Submit(SimCommands.CreatePool("second", pgNum: 1, size: 3, minSize: 2));
+        Volume volume = null!;
+        Run(_stale, async pool => volume = await pool.OpenAsync(await pool.CreateAsync("v", Block, ObjectBytes)));
+        _stale.Freeze();
+        Run(_other, async pool => await pool.MoveAsync("v", await VolumePool.OpenAsync(_other.Client, "second")));
+
+        // With this seed, the old pool is loaded several seconds before the new one.
+        _cluster.Monitor.Recover(new SeededRandom(7), loadMaxUs: 20_000_000);
+        Run(_other, pool => Assert.ThrowsAsync<VolumeNotFoundException>(() => pool.GetAsync("other")));
+        Assert.False(_cluster.Monitor.State.Volumes.IsLoaded(volume.Info.PoolId + 1));
+
+        _stale.Thaw();
+        Run(_stale, async _ => await volume.ReadAsync(0, new byte[1]));
+    }
+
+    private static ExportManager StartServer(ClientProcess process) =>
+        new SimNbdServer(process, isRunning: static _ => true).Exports;
+
+    private static Task<Export> ConnectAsync(ExportManager exports) =>
+        exports.OpenAsync("sim/v", RemotePeer, CancellationToken.None);
 
     /// <summary>Runs the cluster only until the process has finished all its work.</summary>
     private void Run(ClientProcess process, Func<VolumePool, Task> work)

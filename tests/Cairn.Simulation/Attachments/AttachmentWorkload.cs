@@ -1,5 +1,6 @@
 using Cairn.Maps.Auth;
 using Cairn.Maps.Volumes;
+using Cairn.Maps.Wire;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
@@ -34,6 +35,11 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
     private AttachmentWorld? _world;
     private SeededRandom _random = null!;
 
+    /// <summary>The number of hosts with NBD servers. If there are any, they serve most of the guests.</summary>
+    public int Servers { get; init; }
+
+    public bool HasStrictLock { get; init; }
+
     public IReadOnlyList<Violation> Violations => _world?.History.Violations ?? [];
 
     public int Operations => _world?.Operations ?? 0;
@@ -51,7 +57,7 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         }
 
         ClientProcess process = simCluster.AddClient();
-        RunAndExit(process, () => CreateDiskAsync(process));
+        RunAndExit(process, () => PrepareDiskAsync(process));
         while (process.IsRunning)
         {
             if (!simCluster.Events.RunNext(PreparationMaxUs))
@@ -63,8 +69,18 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
 
     public void Start(SimCluster simCluster, SeededRandom random, long pool, long untilUs)
     {
-        _world = new AttachmentWorld(simCluster, new DiskHistory(_initialTags), untilUs);
+        _world = new AttachmentWorld(simCluster, new DiskHistory(_initialTags), untilUs)
+        {
+            HasStrictLock = HasStrictLock,
+        };
         _random = random;
+        for (int i = 0; i < Servers; i++)
+        {
+            NbdHost host = new(simCluster, $"nbd{i}");
+            World.Hosts.Add(host);
+            StartServer(host);
+        }
+
         for (int i = 0; i < guests; i++)
         {
             StartGuest();
@@ -104,9 +120,18 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         });
     }
 
-    private async Task CreateDiskAsync(ClientProcess process)
+    private async Task PrepareDiskAsync(ClientProcess process)
     {
         VolumePool pool = await VolumePool.OpenAsync(process.Client, FirstPool);
+        await CreateDiskAsync(pool);
+        if (HasStrictLock)
+        {
+            await pool.UpdateAsync(Disk, new VolumeSettings { HasStrictLock = true });
+        }
+    }
+
+    private async Task CreateDiskAsync(VolumePool pool)
+    {
         if (!isClone)
         {
             await pool.CreateAsync(Disk, InitialSize, Blocks.ObjectBytes);
@@ -135,6 +160,12 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
             return;
         }
 
+        if (Servers > 0 && _random.NextBool(0.85))
+        {
+            StartServedGuest();
+            return;
+        }
+
         bool isOnNode = commands.Contains(DiskCommand.Publish) && _random.NextBool(0.7);
         ClientProcess process = World.Cluster.AddClient(isOnNode ? PickNode() : ClientCaps.Administrator);
         long lifetimeUs = _random.NextInRange(SecondUs, _random.Pick([5, 15, 60]) * SecondUs);
@@ -147,6 +178,64 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         }
 
         ReplaceAfterExit(process);
+    }
+
+    private void StartServedGuest()
+    {
+        // Breaking a free lock readmits remote clients on purpose, whatever they have cached.
+        GuestKind kind = commands.Contains(DiskCommand.BreakLock)
+            ? _random.Pick([GuestKind.Process, GuestKind.Device])
+            : _random.Pick([GuestKind.Process, GuestKind.Named, GuestKind.Unnamed, GuestKind.Device, GuestKind.Device]);
+        ClientProcess process = World.Cluster.AddClient();
+        long lifetimeUs = _random.NextInRange(SecondUs, _random.Pick([10, 40, 120]) * SecondUs);
+        ServedGuest guest = new(World, _random.Fork(), process, kind, leavesAtUs: World.NowUs + lifetimeUs);
+        RunAndExit(process, guest.RunAsync);
+        ReplaceAfterExit(process);
+    }
+
+    /// <summary>
+    /// Starts a server, which is often interrupted after a random step, and is killed at a random time.
+    /// </summary>
+    private void StartServer(NbdHost host)
+    {
+        host.StartServer();
+        ClientProcess process = host.Server.Process;
+        World.Record(process, $"server started on {host.Name}");
+        if (_random.NextBool(0.5))
+        {
+            InterruptAfterSteps(process, steps: 1 + _random.NextBelow(10), isFirstStep: static _ => true);
+        }
+
+        if (_random.NextBool(0.2))
+        {
+            CongestLink(process);
+        }
+
+        ScheduleWithin(_random.Pick([3, 15, 100]) * SecondUs, () => Kill(process));
+        RestartAfterKill(host);
+    }
+
+    /// <summary>If the server is killed meanwhile, its last command may arrive after those of its successor.</summary>
+    private void CongestLink(ClientProcess server)
+    {
+        SimNetwork network = World.Cluster.Network;
+        network.Delay(server.Address, Address.Monitor, _random.NextInRange(SecondUs, 4 * SecondUs));
+        ScheduleWithin(20 * SecondUs, () => network.Delay(server.Address, Address.Monitor, extraUs: 0));
+    }
+
+    private void RestartAfterKill(NbdHost host)
+    {
+        ScheduleWithin(2 * SecondUs, () =>
+        {
+            if (host.Server.Process.IsRunning)
+            {
+                RestartAfterKill(host);
+                return;
+            }
+
+            host.Server.BreakConnections();
+            StartServer(host);
+        });
     }
 
     /// <summary>Starts another guest once this one has exited, or sometimes while it is only frozen.</summary>
@@ -211,6 +300,7 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
 
         DiskAdministrator administrator = new(World, _random.Fork(), process);
         DiskCommand command = _random.Pick(commands);
+        World.Administrators.Add(process);
         RunAndExit(process, () => administrator.RunAsync(command));
     }
 
@@ -256,8 +346,7 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
 
         if (_random.NextBool(0.3))
         {
-            World.Record(process, "killed");
-            process.Kill();
+            Kill(process);
             return;
         }
 
@@ -271,6 +360,15 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         else
         {
             DelayCommands(process, lengthUs);
+        }
+    }
+
+    private void Kill(ClientProcess process)
+    {
+        if (process.IsRunning && !World.IsOver)
+        {
+            World.Record(process, "killed");
+            process.Kill();
         }
     }
 

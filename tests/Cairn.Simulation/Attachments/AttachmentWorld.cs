@@ -33,8 +33,15 @@ internal sealed record AttachmentWorld(SimCluster Cluster, DiskHistory History, 
     /// <summary>The commands that may take the disk from its guests.</summary>
     public List<CallInterval> Evictions { get; } = [];
 
-    /// <summary>The writes of each guest, during which it may take the lock. Those that fail have an end too.</summary>
-    public List<(ClientProcess Guest, CallInterval Time)> WriteCalls { get; } = [];
+    public TakeoverLog Takeovers { get; } = new(Cluster);
+
+    /// <summary>The hosts that run NBD servers.</summary>
+    public List<NbdHost> Hosts { get; } = [];
+
+    /// <summary>The processes that have been started to run a command.</summary>
+    public List<ClientProcess> Administrators { get; } = [];
+
+    public bool HasStrictLock { get; init; }
 
     public bool MayHaveBeenPublished { get; set; }
 
@@ -78,6 +85,16 @@ internal sealed record AttachmentWorld(SimCluster Cluster, DiskHistory History, 
 
         return null;
     }
+
+    /// <summary>Objects are first written at different times, so that some are still absent at a takeover.</summary>
+    public bool CanWrite(int block)
+    {
+        int objectNumber = block / Blocks.PerObject;
+        bool isObjectInUse = NowUs >= UntilUs * objectNumber / (Blocks.MaxObjects + 1);
+        return isObjectInUse && History.HasUnusedTag(block);
+    }
+
+    public bool MayHaveEvictedSince(long timeUs) => Evictions.Exists(call => call.EndUs >= timeUs);
 
     public void Report(string property, string text) => History.Violations.Add(new Violation(property, text));
 

@@ -79,9 +79,7 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
             DiskCommand.Publish => EvictAsync(() => PublishAsync(pool)),
             DiskCommand.Unpublish => EvictAsync(() => pool.Provisioning.UnpublishAsync(Disk)),
             DiskCommand.BreakLock => EvictAsync(() => pool.BreakLockAsync(Disk)),
-
-            // A flatten takes the lock from a writer that has been silent for too long.
-            DiskCommand.Flatten => EvictAsync(() => pool.Clones.FlattenAsync(Disk)),
+            DiskCommand.Flatten => pool.Clones.FlattenAsync(Disk),
             DiskCommand.Snapshot => CreateSnapshotAsync(pool),
             DiskCommand.Grow => GrowAsync(pool),
             _ => throw new ArgumentOutOfRangeException(nameof(command)),

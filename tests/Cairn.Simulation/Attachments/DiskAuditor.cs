@@ -18,6 +18,9 @@ internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, 
 
     public async Task RunAsync()
     {
+        // A command that is waiting for a lease has nothing open, but would still race with the audit.
+        await WaitUntilAsync(() => !world.Administrators.Any(static other => other.IsRunning));
+
         // The handles of killed processes block commands until they expire.
         await WaitUntilAsync(() => Catalog.Sessions.IsEmpty);
         try

@@ -13,7 +13,7 @@ internal sealed class DiskGuest(AttachmentWorld world, SeededRandom random, Clie
 {
     private const int RequestsInFlight = 2;
 
-    private readonly CallInterval _lifetime = new(world.NowUs);
+    private readonly long _startUs = world.NowUs;
     private readonly long _pauseMaxUs = random.Pick([300_000L, 1_500_000L, 6_000_000L]);
     private readonly bool _isReadOnly = process.Entity == AttachmentWorld.ReadOnlyNode || random.NextBool(0.2);
     private bool _hasFailed;
@@ -43,6 +43,7 @@ internal sealed class DiskGuest(AttachmentWorld world, SeededRandom random, Clie
                 return null;
             }
 
+            world.Takeovers.Register(disk, process);
             world.Record(process, "guest started");
             return disk;
         }
@@ -79,10 +80,7 @@ internal sealed class DiskGuest(AttachmentWorld world, SeededRandom random, Clie
         world.Operations++;
         int objectNumber = random.NextBelow(Blocks.MaxObjects);
         int block = (objectNumber * Blocks.PerObject) + queue;
-
-        // Objects are first written at different times, so that some are still absent at a takeover or a move.
-        bool isObjectInUse = world.NowUs >= world.UntilUs * objectNumber / (Blocks.MaxObjects + 1);
-        bool canWrite = !_isReadOnly && isObjectInUse && world.History.HasUnusedTag(block);
+        bool canWrite = !_isReadOnly && world.CanWrite(block);
         return canWrite && random.NextBool(0.7) ? WriteAsync(disk, block) : ReadAsync(disk, block);
     }
 
@@ -90,9 +88,7 @@ internal sealed class DiskGuest(AttachmentWorld world, SeededRandom random, Clie
     {
         DiskWrite write = world.History.BeginWrite(process.Number, block, world.NowUs);
         byte[] data = Blocks.Encode([write.Tag]);
-        CallInterval call = new(world.NowUs);
-        world.WriteCalls.Add((process, call));
-        await world.TimeAsync(call, async () => await disk.WriteAsync(block * Blocks.Bytes, data));
+        await disk.WriteAsync(block * Blocks.Bytes, data);
 
         world.History.EndWrite(write, world.NowUs);
         world.Cluster.Trace($"{write} to {disk.Info} was acknowledged");
@@ -127,15 +123,13 @@ internal sealed class DiskGuest(AttachmentWorld world, SeededRandom random, Clie
     /// <summary>Checks that something can have taken the disk away. Faults, moves and mirrors must not.</summary>
     private void CheckFailure(CairnException error)
     {
-        bool MayOverlap(CallInterval call) => !call.Precedes(_lifetime);
-
-        bool mayBeEvicted = world.Evictions.Exists(MayOverlap);
-        bool hasRival = world.WriteCalls.Exists(write => write.Guest != process && MayOverlap(write.Time));
+        bool mayBeEvicted = world.MayHaveEvictedSince(_startUs);
+        bool hasRival = world.Takeovers.HasRival(process);
         bool isJustified = (error as VolumeException)?.Reason switch
         {
             ErrorCode.VolumeInvalidated => mayBeEvicted,
             ErrorCode.VolumeFenced => !_isReadOnly && (mayBeEvicted || hasRival),
-            ErrorCode.VolumeInUse => !_isReadOnly && world.MayHaveBeenPublished,
+            ErrorCode.VolumeInUse => !_isReadOnly && (world.MayHaveBeenPublished || world.HasStrictLock),
             _ => false,
         };
         if (!isJustified)

@@ -22,7 +22,7 @@ internal sealed class DiskHistory(IReadOnlyList<long> initialTags)
     private const string NoLostWrite = "no acknowledged write is lost";
     private const string NoInventedData = "a read returns what was written";
 
-    private const long LeaseUs = VolumeHandle.LeaseMs * 1000L;
+    private const long LeaseUs = Attachment.LeaseMs * 1000L;
 
     private readonly List<DiskWrite> _writes = [];
 

@@ -100,13 +100,18 @@ internal sealed class SimMonitorSession(
     private static NotSupportedException CreateNoGrpcError() =>
         new("the simulated monitors serve only commands and maps");
 
+    private static string Describe(Command command) =>
+        command.Volume is null
+            ? $"{command.ActionCase}"
+            : $"Volume{command.Volume.ActionCase} #{command.Volume.Handle}";
+
     private async Task<CommandResult> SendCommandAsync(Command command, CancellationToken cancellationToken)
     {
         CommandResult result = await CallAsync<CommandResult>(
             reply => simCluster.Monitor.Serve(command.Clone(), reply, process),
             cancellationToken
         );
-        simCluster.Trace($"{process.Address}: {command.ActionCase}: {result.Status} in e{result.Epoch}");
+        simCluster.Trace($"{process.Address}: {Describe(command)}: {result.Status} in e{result.Epoch}");
         return result;
     }
 

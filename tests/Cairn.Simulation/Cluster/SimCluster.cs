@@ -94,7 +94,7 @@ public sealed class SimCluster
 
     public AuthorizationChecker Authorization { get; } = new();
 
-    public TakeoverChecker Takeovers { get; } = new();
+    public PurgeChecker Purges { get; } = new();
 
     /// <summary>The newest report for each PG, as the monitor would have it.</summary>
     public SortedDictionary<PgId, PgStats> Stats { get; } = [];

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
@@ -10,6 +9,7 @@ using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Network;
+using Cairn.Volumes.Writing;
 using Google.Protobuf;
 using VolumeAction = Cairn.Maps.Volumes.VolumeCommand.ActionOneofCase;
 
@@ -38,6 +38,11 @@ internal sealed class CatalogModel
 
     /// <summary>When each process was last found frozen, or unable to reach a leading monitor.</summary>
     private readonly Dictionary<ClientProcess, long> _disturbedUs = [];
+
+    /// <summary>
+    /// The earliest time at which each process can have begun to wait for the PGs to enforce a fence.
+    /// </summary>
+    private readonly Dictionary<ClientProcess, long> _barrierStartsUs = [];
 
     private long _clock;
     private long _tag;
@@ -111,6 +116,13 @@ internal sealed class CatalogModel
         }
     }
 
+    /// <summary>
+    /// Whether a process whose fence has just returned may have given up on a PG. That PG then has to enforce the fence
+    /// only before it serves the next holder, which the periods of reads and writes check.
+    /// </summary>
+    public bool MayHaveTimedOut(ClientProcess process) =>
+        NowUs - _barrierStartsUs[process] >= ObjectBitmap.QueryTimeout.TotalMicroseconds;
+
     /// <param name="label">The snapshot's name, or its ID in decimal.</param>
     private static SnapshotModel FindSnapshot(VolumeHistory volume, string label) =>
         volume.Snapshots.Last(s => s.Name == label || s.Id.ToString(CultureInfo.InvariantCulture) == label);
@@ -119,11 +131,7 @@ internal sealed class CatalogModel
     private static SnapshotModel? FindNamedSnapshot(VolumeHistory volume, VolumeCommand command) =>
         command.Snapshot.Length > 0 ? FindSnapshot(volume, command.Snapshot) : null;
 
-    /// <summary>
-    /// Returns the handles that have acquired the lock and have not been displaced. They may have been closed since.
-    /// </summary>
-    private static List<HandleModel> GetOwners(VolumeHistory volume) =>
-        volume.Handles.FindAll(static h => h.Period != HandleModel.NoPeriod && h.Displaced is null);
+    private static List<HandleModel> GetOwners(VolumeHistory volume) => volume.Handles.FindAll(static h => h.OwnsLock);
 
     private static bool IsLiveWithName(VolumeHistory volume, VolumeTarget target) =>
         volume.Pool == target.Pool && volume.Name == target.Name && !volume.IsRemoved;
@@ -204,7 +212,7 @@ internal sealed class CatalogModel
         }
 
         bool mustHaveRegisteredAgain = NowUs - handle.DroppedUs.Value > RecoveryUs && IsUndisturbed(handle.Process);
-        return mustHaveRegisteredAgain && !handle.MayHaveLostSnapshot;
+        return mustHaveRegisteredAgain && !handle.MayHaveLostSnapshot && !handle.MayBeMistakenForFenced;
     }
 
     /// <summary>
@@ -242,10 +250,6 @@ internal sealed class CatalogModel
         {
             OnVolumeCommand(command.Volume, result, getState);
         }
-        else if (command?.NamespaceAcquire is not null)
-        {
-            Acquire(command.NamespaceAcquire, new Epoch(result.Epoch));
-        }
         else if (change.HandlesExpired is not null)
         {
             Expire(FindProcess(change.HandlesExpired.Client), change.HandlesExpired.JobsOnly);
@@ -274,10 +278,10 @@ internal sealed class CatalogModel
 
         ulong newSnapshot = result.Volume?.Snapshot ?? 0;
         Apply(process, command, volume, newSnapshot, getState);
-        if (command.BreakLock is not null)
+        if (command.BreakLock is not null || command.Remove is not null)
         {
-            var id = new NamespaceId(volume.Pool, VolumeNamespace.GetName(volume.Id));
-            _simCluster.Takeovers.OnBroken(id, new Epoch(result.Epoch));
+            long leaseWaitUs = result.Volume?.Evicted > 0 ? Attachment.LeaseMs * 1000 : 0;
+            _barrierStartsUs[process] = NowUs + leaseWaitUs;
         }
 
         Changed?.Invoke(process, volume);
@@ -303,10 +307,13 @@ internal sealed class CatalogModel
                 Undelete(volume, command.Undelete.NewName);
                 break;
             case VolumeAction.Open when command.Open.HasOpenedVersion:
-                RegisterAgain(process, command, volume);
+                RegisterAgain(process, command);
                 break;
             case VolumeAction.Open:
                 Open(process, command, volume);
+                break;
+            case VolumeAction.Acquire:
+                Acquire(FindHandles(process, command).Single(), command.Acquire.Intent);
                 break;
             case VolumeAction.Close:
                 Close(FindHandles(process, command));
@@ -395,10 +402,6 @@ internal sealed class CatalogModel
     {
         Invalidate(process, volume, static _ => true, isForced);
         volume.IsRemoved = true;
-        foreach (HandleModel handle in volume.Handles)
-        {
-            handle.WasInTrash = true;
-        }
     }
 
     private static void Undelete(VolumeHistory volume, string newName)
@@ -418,44 +421,29 @@ internal sealed class CatalogModel
             RequireWhole(volume, "opened");
         }
 
-        DropPredecessors(process, volume, command.Open.Endpoint);
         var handle = new HandleModel(process, command.Handle, volume, snapshot, NowUs)
         {
             IsWritable = command.Open.Writable,
-            Endpoint = command.Open.Endpoint,
+            IsShared = command.Open.Shared,
+            Guest = command.Open.Guest,
         };
+
+        // A guest has one attachment, which its new server takes from the previous one.
+        foreach (HandleModel predecessor in volume.Handles.Where(handle.HasSameHolder))
+        {
+            predecessor.DroppedUs = NowUs;
+        }
+
         volume.Handles.Add(handle);
     }
 
     /// <summary>Records that the monitors know a handle again that its process had opened earlier.</summary>
-    private void RegisterAgain(ClientProcess process, VolumeCommand command, VolumeHistory volume)
+    private void RegisterAgain(ClientProcess process, VolumeCommand command)
     {
         foreach (HandleModel handle in FindHandles(process, command))
         {
             handle.DroppedUs = null;
             handle.IsForgotten = false;
-        }
-
-        DropPredecessors(process, volume, command.Open.Endpoint);
-    }
-
-    /// <summary>
-    /// Drops the handles of other processes at the endpoint. Only one server listens at an endpoint, so the monitors
-    /// presume that the others there are dead.
-    /// </summary>
-    private void DropPredecessors(ClientProcess process, VolumeHistory volume, string endpoint)
-    {
-        if (endpoint.Length == 0)
-        {
-            return;
-        }
-
-        foreach (HandleModel handle in volume.Handles)
-        {
-            if (handle.Endpoint == endpoint && handle.Process != process)
-            {
-                handle.DroppedUs = NowUs;
-            }
         }
     }
 
@@ -659,6 +647,7 @@ internal sealed class CatalogModel
                 handle.IsInUse ? "open handle invalidated" : "closed handle invalidated"
             );
             handle.Invalidated = new HandleModel.Invalidation(Tick(), volume.Period, process);
+            handle.IsFenced |= handle.OwnsLock;
         }
     }
 
@@ -666,6 +655,10 @@ internal sealed class CatalogModel
     private void Fence(ClientProcess process, VolumeHistory volume, string host)
     {
         Invalidate(process, volume, IsFenced, isForced: true);
+        foreach (HandleModel handle in volume.Handles)
+        {
+            handle.PredatesFence = true;
+        }
 
         bool IsFenced(HandleModel handle)
         {
@@ -680,44 +673,32 @@ internal sealed class CatalogModel
         List<HandleModel> owners = GetOwners(volume);
         foreach (HandleModel handle in volume.Handles)
         {
-            if (handle.IsWritable && owners.Exists(owner => owner.Process == handle.Process))
+            if (owners.Exists(handle.HasSameHolder))
             {
                 handle.DroppedUs = NowUs;
             }
         }
 
-        volume.LockBreaks++;
-        Displace(process, owners);
+        Displace(process, owners, newOwner: null);
     }
 
-    private void Displace(ClientProcess process, IEnumerable<HandleModel> owners)
+    private void Displace(ClientProcess process, IEnumerable<HandleModel> owners, HandleModel? newOwner)
     {
         foreach (HandleModel owner in owners)
         {
             owner.Displaced = new HandleModel.Displacement(Tick(), NowUs, process);
+            owner.IsFenced |= newOwner is null || !newOwner.HasSameHolder(owner);
             _simCluster.Coverage.Count("path", owner.IsInUseAndValid ? "volume taken over" : "volume locked again");
         }
     }
 
-    /// <summary>Gives a volume's lock to the newest writable handle of a process, which starts a new period.</summary>
-    private void Acquire(NamespaceAcquire acquire, Epoch epoch)
+    /// <summary>Gives a volume's lock to a handle, which starts a new period unless it was only suspended.</summary>
+    private void Acquire(HandleModel handle, LockIntent intent)
     {
-        ClientProcess process = FindProcess(acquire.Incarnation);
-        VolumeHistory volume = Volumes.Single(v => VolumeNamespace.GetName(v.Id) == acquire.Namespace);
-        HandleModel handle = volume.Handles.Last(h => h.Process == process && h.IsWritable);
-        var id = new NamespaceId(acquire.Pool, acquire.Namespace);
-        _simCluster.Takeovers.OnAccepted(id, new Epoch(acquire.SeenEpoch), epoch);
-        _simCluster.Trace($"model {_clock}: {handle} has the lock in e{epoch.Value}, period {volume.Period + 1}");
-        if (handle.Invalidated is not null || handle.HasWritten)
-        {
-            Report("a handle that was invalidated or displaced does not acquire the lock", $"{handle} has acquired it");
-        }
+        VolumeHistory volume = handle.Volume;
+        CheckRightToAcquire(handle);
 
-        // The acquisition is repeated if its reply was lost, and the handle must not count as an earlier owner then.
-        handle.Period = HandleModel.NoPeriod;
-        handle.IsShared = acquire.Shared;
-
-        List<HandleModel> owners = GetOwners(volume);
+        List<HandleModel> owners = GetOwners(volume).FindAll(owner => owner != handle);
         List<HandleModel> joined = owners.FindAll(owner => CanShareLock(owner, handle));
         List<HandleModel> displaced = owners.FindAll(owner => !CanShareLock(owner, handle));
         if (volume.HasStrictLock)
@@ -730,28 +711,50 @@ internal sealed class CatalogModel
             _simCluster.Coverage.Count("volume", "shared writer joined");
         }
 
-        Displace(process, displaced);
+        if (intent == LockIntent.Borrow)
+        {
+            // A flatten does not change the content, so the writers must be able to continue afterward.
+            displaced.RemoveAll(static owner => !owner.RunsJob);
+        }
+
+        Displace(handle.Process, displaced, handle);
+        if (handle.OwnsLock)
+        {
+            return;
+        }
 
         volume.Period++;
         handle.Period = volume.Period;
         handle.Displaced = null;
+        handle.IsFenced = false;
         handle.WritesFailFrom = BlockVersion.Never;
         handle.OldestPeriod = joined.Select(static h => h.Period).Append(handle.Period).Min();
-        Changed?.Invoke(process, volume);
+        _simCluster.Trace($"model {_clock}: {handle} has the lock ({intent}), period {handle.Period}");
+    }
+
+    private void CheckRightToAcquire(HandleModel handle)
+    {
+        // A process repeats a request whose reply was lost, and the monitors may have forgotten that it was fenced.
+        bool mayRepeatFirstRequest = handle.Guest is null && !handle.HasWritten;
+        if (handle.Invalidated is not null || (handle.IsHolderFenced && !mayRepeatFirstRequest))
+        {
+            Report("a handle that was invalidated or displaced does not acquire the lock", $"{handle} has acquired it");
+        }
     }
 
     private static bool CanShareLock(HandleModel a, HandleModel b) =>
-        a.IsShared && b.IsShared && a.Endpoint != b.Endpoint;
+        a.IsShared && b.IsShared && a.Process.HostName != b.Process.HostName;
 
     /// <summary>
-    /// Checks that a strict lock has not been taken from a guest that has the volume open on another host.
+    /// Checks that a strict lock has not been taken from another guest that has the volume open.
     /// </summary>
     private void CheckStrictLock(HandleModel newOwner, List<HandleModel> displaced)
     {
         foreach (HandleModel owner in displaced)
         {
             bool isOpenByGuest = owner.Invalidated is null && !owner.RunsJob && MustCount(owner);
-            if (isOpenByGuest && owner.Process.HostName != newOwner.Process.HostName)
+            bool isRival = !owner.HasSameHolder(newOwner) && !(owner.IsShared && newOwner.IsShared);
+            if (isOpenByGuest && isRival)
             {
                 Report("a strict lock is not taken over", $"{newOwner} has taken it from {owner}");
                 return;

@@ -160,11 +160,9 @@ internal sealed class CheckedVolume
     /// <returns>False if the guest must be restarted, because its view of the volume is stale.</returns>
     public async Task<bool> ResumeAsync(HandleModel previous)
     {
-        bool wasChangedBefore = previous.Invalidated is not null && previous.Invalidated.By != Handle.Invalidated?.By;
-        bool isStale = wasChangedBefore && !WasLockBrokenSince(previous);
+        bool isStale = previous.Invalidated is not null && previous.Invalidated.By != Handle.Invalidated?.By;
 
-        // Recovered monitors have lost the tombstone. Only the map still shows a former writer, unless the volume was
-        // removed.
+        // Recovered monitors have lost the revocation. The map shows only that a former writer is fenced.
         if (isStale && !previous.IsForgotten)
         {
             _model.Report("a guest does not resume after a forced change", $"{Handle} has resumed {previous}");
@@ -175,25 +173,18 @@ internal sealed class CheckedVolume
             return true;
         }
 
-        bool MayFail() =>
-            previous.Displaced is not null || previous.Invalidated is not null || Handle.Displaced is not null;
-
-        bool hasLock = await TryAsync("resumed lock", AcquireLockUnlessTakenOverAsync, MayFail);
+        bool hasLock = await TryAsync("resumed lock", () => _volume.AcquireLockAsync(), () => Handle.IsHolderFenced);
         if (!hasLock)
         {
             return false;
         }
 
-        if (isStale && !previous.WasInTrash)
+        if (isStale)
         {
             _model.Report("a guest does not resume writing after a forced change", $"{Handle} has resumed {previous}");
         }
 
-        if (!isStale && !WasLockBrokenSince(previous))
-        {
-            CheckNoWriterSince(previous);
-        }
-
+        CheckNoWriterSince(previous);
         return true;
     }
 
@@ -241,14 +232,6 @@ internal sealed class CheckedVolume
         int currentSize = Handle.Snapshot?.Size ?? Handle.Volume.Size;
         return Size >= Handle.Size && Size <= currentSize;
     }
-
-    /// <summary>
-    /// Whether an administrator has broken the lock since a handle was opened, which may let a stale guest resume.
-    /// </summary>
-    private bool WasLockBrokenSince(HandleModel previous) => Handle.Volume.LockBreaks > previous.LockBreaks;
-
-    private Task AcquireLockUnlessTakenOverAsync() =>
-        _volume.AcquireLockAsync(state => state.TakenOverEndpoints.Contains(Handle.Endpoint) ? "taken over" : null);
 
     /// <summary>
     /// Checks that no other handle has written between the periods of a guest's previous handle and of this one, unless
@@ -381,7 +364,7 @@ internal sealed class CheckedVolume
         }
 
         Trace($"{kind} {first}+{tags.Length} with {tags[0]} at {started}");
-        bool succeeded = await TryAsync(kind, async () => await change(), mayFail: () => Handle.Displaced is not null);
+        bool succeeded = await TryAsync(kind, async () => await change(), mayFail: () => Handle.IsHolderFenced);
         if (!succeeded)
         {
             return;
@@ -453,7 +436,8 @@ internal sealed class CheckedVolume
             string code = (e as CairnException)?.Code ?? "closed";
             _simCluster.Coverage.Count("volume", $"{kind} failed: {code}");
 
-            bool isHandleIntact = Handle.IsInUseAndValid && !Handle.MayHaveLostSnapshot;
+            bool mayHaveLapsed = Handle.MayHaveLostSnapshot || Handle.MayBeMistakenForFenced;
+            bool isHandleIntact = Handle.IsInUseAndValid && !mayHaveLapsed;
             bool isInUseError = e is VolumeLockException { Reason: ErrorCode.VolumeInUse };
             bool isRefusedByStrictLock = needsLock && Handle.Volume.HadStrictLock && isInUseError;
             bool isExcusedByCaller = mayFail is not null && mayFail();

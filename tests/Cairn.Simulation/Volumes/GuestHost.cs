@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Maps.Volumes;
+using Cairn.Maps.Wire;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Randomness;
 using Cairn.Volumes;
@@ -27,13 +28,14 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
 
     private readonly string _name = VolumeWorld.GetHostName(number);
     private ClientProcess _process = null!;
+    private int _lastProcessId;
 
     private long MaxFaultGapUs => world.HasServers ? 12_000_000 : 30_000_000;
 
     /// <summary>Starts a new process. Guests that were using the endpoint of the previous one resume in it.</summary>
     public void Start()
     {
-        _interrupted.AddRange(_open.Select(static v => v.Handle).Where(static h => h.Endpoint.Length > 0));
+        _interrupted.AddRange(_open.Select(static v => v.Handle).Where(static h => h.Guest is not null));
         _open.Clear();
         _writable.Clear();
         _writable.UnionWith(_interrupted.Select(static h => h.Volume.Id));
@@ -258,8 +260,19 @@ internal sealed class GuestHost(VolumeWorld world, SeededRandom random, int numb
     {
         bool isShared = previous?.IsShared ?? random.NextBool(0.6);
         VolumeMode mode = isShared ? VolumeMode.Write | VolumeMode.Shared : VolumeMode.Write;
-        VolumeOpen open = new() { Endpoint = _name, Resuming = previous is not null };
+        VolumeOpen open = new() { Guest = previous?.Guest ?? CreateGuest() };
         return pool.OpenAsync(reference, "", mode, open, default);
+    }
+
+    private GuestId CreateGuest()
+    {
+        _lastProcessId++;
+        return new GuestId
+        {
+            Kind = GuestKind.Process,
+            Endpoint = _name,
+            Name = $"pid {_lastProcessId}",
+        };
     }
 
     /// <summary>Alternates between operations and pauses for a random time. Some guests start with a pause.</summary>

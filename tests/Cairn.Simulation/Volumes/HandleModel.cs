@@ -1,3 +1,4 @@
+using Cairn.Maps.Wire;
 using Cairn.Simulation.Clients;
 
 namespace Cairn.Simulation.Volumes;
@@ -31,14 +32,12 @@ internal sealed class HandleModel(
     /// <summary>The size in blocks when it was opened.</summary>
     public int Size { get; } = snapshot?.Size ?? volume.Size;
 
-    /// <summary>See <see cref="VolumeHistory.LockBreaks"/>, as of when it was opened.</summary>
-    public int LockBreaks { get; } = volume.LockBreaks;
-
     public bool IsWritable { get; init; }
 
-    public bool IsShared { get; set; }
+    public bool IsShared { get; init; }
 
-    public string Endpoint { get; init; } = "";
+    /// <summary>The guest for which a server has opened it, or null if its process is the holder.</summary>
+    public GuestId? Guest { get; init; }
 
     public bool RunsJob { get; init; }
 
@@ -63,7 +62,30 @@ internal sealed class HandleModel(
     /// <summary>Whether the monitors have been recovered since it was last registered.</summary>
     public bool IsForgotten { get; set; }
 
-    public bool WasInTrash { get; set; }
+    /// <summary>Whether any host has been fenced from the volume since it was opened.</summary>
+    public bool PredatesFence { get; set; }
+
+    /// <summary>Whether the monitors may have no record that shows that a fence was meant for another host.</summary>
+    public bool MayBeMistakenForFenced
+    {
+        get
+        {
+            bool outlivesSilence = Guest is not null || OwnsLock;
+            bool hasNoRecord = IsForgotten || (DroppedUs is not null && !outlivesSilence);
+            return PredatesFence && hasNoRecord && snapshot is null;
+        }
+    }
+
+    /// <summary>Whether it has acquired the lock and has not been displaced. It may have been closed since.</summary>
+    public bool OwnsLock => Period != NoPeriod && Displaced is null;
+
+    /// <summary>
+    /// Whether its holder has lost the lock, through this handle or through one of an earlier server.
+    /// </summary>
+    public bool IsHolderFenced => volume.Handles.Exists(h => HasSameHolder(h) && h.IsFenced);
+
+    /// <summary>Whether it has lost the lock other than to the next server of its own guest.</summary>
+    public bool IsFenced { get; set; }
 
     /// <summary>The period in which it acquired the lock, or <see cref="NoPeriod"/>.</summary>
     public int Period { get; set; } = NoPeriod;
@@ -86,6 +108,8 @@ internal sealed class HandleModel(
 
     /// <summary>Every write that starts after this time must fail.</summary>
     public long WritesFailFrom { get; set; } = BlockVersion.Never;
+
+    public bool HasSameHolder(HandleModel other) => other == this || (Guest is not null && Guest.Equals(other.Guest));
 
     public override string ToString() => $"handle {number} of client.{process.Number} on {(object?)snapshot ?? volume}";
 

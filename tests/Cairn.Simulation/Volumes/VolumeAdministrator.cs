@@ -197,6 +197,17 @@ internal sealed class VolumeAdministrator(
         world.ProvokeGuests(target);
     }
 
+    /// <summary>Reports the completion of a command that waits only a few seconds for each PG.</summary>
+    private void CompleteFence()
+    {
+        if (!world.Model.MayHaveTimedOut(process))
+        {
+            world.Model.Complete(process);
+        }
+
+        world.ProvokeGuests(target);
+    }
+
     private Task ResumeTargetAsync()
     {
         bool undoes = random.NextBool(0.3);
@@ -355,7 +366,7 @@ internal sealed class VolumeAdministrator(
         await _pool.RemoveAsync(_reference, retention, _force);
         if (_force)
         {
-            Complete();
+            CompleteFence();
         }
     }
 
@@ -381,14 +392,14 @@ internal sealed class VolumeAdministrator(
     private async Task BreakLockAsync()
     {
         await _pool.BreakLockAsync(_reference);
-        Complete();
+        CompleteFence();
     }
 
     private async Task FenceAsync()
     {
         string host = target.Handles.FindLast(static h => h.IsInUse)?.Process.HostName ?? VolumeWorld.GetHostName(0);
         await _pool.FenceAsync(_reference, host);
-        Complete();
+        CompleteFence();
     }
 
     /// <summary>Sets a snapshot schedule, or removes it.</summary>

@@ -156,7 +156,7 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
     {
         List<VolumeHistory> removed = world.Model.Volumes.FindAll(static v => v.IsRemoved);
         string[] namespaces = [.. removed.Select(static v => VolumeNamespace.GetName(v.Id))];
-        world.Cluster.Takeovers.Removed.AddRange(namespaces);
+        world.Cluster.Purges.Removed.AddRange(namespaces);
         return WaitAsync("removed volumes are deleted", () => IsTrashEmpty() && !IsAnyInMap());
 
         bool IsTrashEmpty() => world.Cluster.Monitor.State.Volumes.Pools.Values.All(static p => p.Trash.IsEmpty);

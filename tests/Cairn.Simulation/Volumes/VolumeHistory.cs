@@ -28,9 +28,6 @@ internal sealed class VolumeHistory(long pool, string id, string name)
     /// <summary>Whether it has ever had a strict lock.</summary>
     public bool HadStrictLock { get; set; }
 
-    /// <summary>The number of break-lock commands. Each of them may allow stale guests to resume.</summary>
-    public int LockBreaks { get; set; }
-
     public bool IsRemoved { get; set; }
 
     /// <summary>Whether an import or a restore has begun and not finished.</summary>

@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Network;
 using Cairn.Volumes.Writing;
 
@@ -184,6 +185,68 @@ public sealed class ExclusiveLockTests
             await world.Pool.BreakLockAsync("v");
             await WriteAsync(third, 0, 7);
             await FailsAsync(ErrorCode.VolumeFenced, WriteAsync(second, 0, 8));
+        });
+
+    /// <summary>The owner does not learn of the break, so only the OSDs can stop it when they return.</summary>
+    [Fact]
+    public void A_lock_can_be_broken_while_the_PGs_are_down() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(1, objects: 1);
+            VolumeProcess host = await world.AddHostAsync("host1");
+            Volume stale = await host.Pool.OpenAsync("v");
+            await WriteAsync(stale, 0, 1);
+            world.BlockMonitors(host.Process);
+            foreach (SimOsd osd in world.Cluster.Osds)
+            {
+                osd.Pause();
+            }
+
+            Task staleWrite = WriteAsync(stale, 0, 2);
+            await world.Pool.BreakLockAsync("v");
+            Assert.Empty(world.Pool.GetLockOwners(stale.Info));
+
+            foreach (SimOsd osd in world.Cluster.Osds)
+            {
+                osd.Resume();
+            }
+
+            await world.FillAsync(3);
+            Task lateWrite = WriteAsync(stale, 1, 2);
+            await world.DelayAsync(1);
+            world.UnblockAll();
+
+            // The first write may have been applied before its PG had the new epoch, but not after the next owner's.
+            await world.UntilAsync(() => staleWrite.IsCompleted);
+            await FailsAsync(ErrorCode.VolumeFenced, lateWrite);
+            AssertBytes(Bytes(3, ObjectSize), await world.ReadAsync());
+        });
+
+    /// <summary>The writer's object map says that the objects which the flatten has created do not exist.</summary>
+    [Fact]
+    public void A_stalled_writer_continues_after_another_process_has_flattened_its_clone() =>
+        Simulate(async world =>
+        {
+            await world.CreateCloneAsync();
+            VolumeProcess host = await world.AddHostAsync("host1");
+            await using Volume clone = await host.Pool.OpenAsync("c");
+            await WriteAsync(clone, 0, 1);
+            host.Process.Freeze();
+            await world.Pool.Clones.FlattenAsync("c");
+            await world.Pool.RemoveAsync("v", TimeSpan.Zero);
+            await world.DelayAsync(30);
+
+            Task writing = WriteAsync(clone, ObjectSize, 2);
+            Task zeroing = clone.WriteZeroesAsync((3 * ObjectSize) - Block, ObjectSize + Block).ToTask();
+            host.Process.Thaw();
+            await writing;
+            await zeroing;
+
+            byte[] expected = [.. Bytes(7, (3 * ObjectSize) - Block), .. Bytes(0, ObjectSize + Block)];
+            expected[0] = 1;
+            expected[ObjectSize] = 2;
+            AssertBytes(expected, await ReadAllAsync(clone));
+            AssertBytes(expected, await world.ReadAsync("c"));
         });
 
     /// <summary>Its object map says that the second object does not exist.</summary>

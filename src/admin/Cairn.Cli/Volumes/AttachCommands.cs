@@ -198,7 +198,9 @@ internal static class AttachCommands
     private static Command DefineServe() =>
         Define(
             "serve",
-            "Run an NBD server that exports volumes, for example to QEMU.",
+            "Run an NBD server that exports volumes, for example to QEMU. "
+                + "A client that writes through several processes or TCP connections "
+                + "must use the export name POOL/NAME:guest=GUEST.",
             Texts("volume", "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools.")
                 .Optional(),
             Texts(

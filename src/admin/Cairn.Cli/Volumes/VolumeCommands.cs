@@ -346,8 +346,8 @@ internal static class VolumeCommands
             "break-lock",
             "Break a volume's exclusive lock, for example after the owner's host has failed. "
                 + "The owner is fenced, and the next writer acquires the lock. "
-                + "If the volume is not locked, this command instead readmits virtual machines that were rejected "
-                + "because another client wrote to the volume. Restart them first: their caches may be stale.",
+                + "If the volume is not locked, this command instead readmits remote or named NBD clients that were "
+                + "rejected because the volume had changed. Restart them first: their caches may be stale.",
             Volume,
             Text(
                 "--host NAME",

@@ -164,14 +164,14 @@ internal sealed record VolumeStatusView(
         else
         {
             lines.Add("");
-            lines.AddRange(TextTable.Format("HOST|CLIENT|PROCESS|SINCE|SNAPSHOT|MODE", Users, GetCells));
+            lines.AddRange(TextTable.Format("HOST|CLIENT|PROCESS|GUEST|SINCE|SNAPSHOT|MODE", Users, GetCells));
         }
 
         return lines;
     }
 
     private static object?[] GetCells(VolumeUserView user) =>
-        [user.Host, user.Entity, user.Process, FormatTimestamp(user.SinceUnixMs), user.Snapshot, user.Mode];
+        [user.Host, user.Entity, user.Process, user.Guest, FormatTimestamp(user.SinceUnixMs), user.Snapshot, user.Mode];
 
     private static string FormatLockOwner(NamespaceLockOwner owner) =>
         $"{owner.Entity} on {owner.Host} since {FormatTimestamp(owner.Since.ToUnixTimeMilliseconds())}";
@@ -180,7 +180,8 @@ internal sealed record VolumeStatusView(
     {
         long sinceUnixMs = user.Since.ToUnixTimeMilliseconds();
         string? snapshot = user.SnapshotId == 0 ? null : GetSnapshotLabel(report, user.SnapshotId);
-        return new VolumeUserView(user.Host, user.Entity, user.Process, sinceUnixMs, snapshot, GetMode(user));
+        string? guest = user.Guest.Length > 0 ? user.Guest : null;
+        return new VolumeUserView(user.Host, user.Entity, user.Process, guest, sinceUnixMs, snapshot, GetMode(user));
     }
 
     private static string GetSnapshotLabel(VolumeReport report, long snapshotId)
@@ -208,15 +209,27 @@ internal sealed record VolumeStatusView(
             return "writer";
         }
 
+        if (user.IsFenced)
+        {
+            return "fenced";
+        }
+
+        if (user.IsIncoming)
+        {
+            return "incoming";
+        }
+
         return user.IsWritable ? "read-write" : "read-only";
     }
 }
 
+/// <param name="Guest">The NBD client or block device that the process serves, or null.</param>
 /// <param name="Snapshot">The snapshot that the process has open, or null for the volume itself.</param>
 internal sealed record VolumeUserView(
     string Host,
     string Entity,
     string Process,
+    string? Guest,
     long SinceUnixMs,
     string? Snapshot,
     string Mode

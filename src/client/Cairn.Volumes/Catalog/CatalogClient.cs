@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Maps.Commands;
@@ -35,11 +34,6 @@ internal sealed class CatalogClient
     private static readonly TimeSpan LoadingTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>
-    /// How long a closed handle stays registered if its clients may reconnect. Equal to the monitors' session timeout.
-    /// </summary>
-    private static readonly TimeSpan ReconnectGrace = TimeSpan.FromSeconds(40);
-
     private static readonly ConditionalWeakTable<CairnClient, CatalogClient> Instances = [];
     private static readonly string ProcessName =
         $"{File.ReadAllText("/proc/self/comm").Trim()}[{Environment.ProcessId}]";
@@ -49,8 +43,6 @@ internal sealed class CatalogClient
     /// <summary>The handles by number. The value is null while the handle is being opened.</summary>
     private readonly SortedDictionary<ulong, OpenHandle?> _handles = [];
 
-    /// <summary>When each handle that is within its <see cref="ReconnectGrace"/> was closed.</summary>
-    private readonly Dictionary<ulong, long> _closedAt = [];
     private ulong _lastNumber;
     private bool _isSendingHeartbeats;
 
@@ -59,9 +51,6 @@ internal sealed class CatalogClient
     public CairnClient Client { get; }
 
     public TimeProvider Time => Client.Time;
-
-    /// <summary>The lock owner of each volume in this client, which the cluster sees as one writer.</summary>
-    public ConcurrentDictionary<(long Pool, string Namespace), object> LockOwners { get; } = [];
 
     /// <summary>The handles, except those that are still being opened. The caller must hold the lock.</summary>
     private IEnumerable<OpenHandle> OpenedHandles => _handles.Values.OfType<OpenHandle>();
@@ -77,10 +66,19 @@ internal sealed class CatalogClient
         return reply;
     }
 
+    /// <summary>Sends a command once, in this client's name.</summary>
     /// <returns>The result, which may be a refusal.</returns>
-    public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken)
+    public async Task<CommandResult> SubmitAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
-        byte[] result = await Client.SendCommandAsync(command.ToByteArray(), cancellationToken).NoContext();
+        command.Client = new VolumeClientInfo
+        {
+            Id = Client.Id,
+            Host = Client.HostName,
+            Process = ProcessName,
+        };
+
+        Command envelope = new() { Volume = command };
+        byte[] result = await Client.SendCommandAsync(envelope.ToByteArray(), cancellationToken).NoContext();
         return CommandResult.Parser.ParseFrom(result);
     }
 
@@ -132,19 +130,32 @@ internal sealed class CatalogClient
     }
 
     /// <summary>Stops the heartbeats for a handle.</summary>
-    /// <param name="mayReconnect">
-    /// Whether the handle should stay open for a grace period, so that NBD clients can reconnect.
-    /// </param>
-    public void Forget(ulong number, bool mayReconnect = false)
+    public void Forget(ulong number)
     {
         lock (_lock)
         {
             _handles.Remove(number);
-            if (mayReconnect)
-            {
-                _closedAt[number] = Time.GetTimestamp();
-            }
         }
+    }
+
+    /// <summary>
+    /// Closes a handle that the monitors still have on record, if this client has already closed it. A guest keeps its
+    /// attachment, because the reason for which it was closed is no longer known.
+    /// </summary>
+    public async Task CloseIfStrayAsync(VolumeTarget volume, ulong number)
+    {
+        if (IsOpen(number))
+        {
+            return;
+        }
+
+        VolumeCommand close = new()
+        {
+            Volumes = { volume },
+            Handle = number,
+            Close = new VolumeClose { KeepsGuest = true },
+        };
+        await SendAsync(close, CancellationToken.None).NoContext();
     }
 
     /// <summary>
@@ -285,15 +296,9 @@ internal sealed class CatalogClient
     {
         foreach (HandleStatus status in heartbeatReply.Handles)
         {
-            if (status.Stray is not null && IsClosed(status.Number))
+            if (status.Stray is not null)
             {
-                VolumeCommand close = new()
-                {
-                    Volumes = { status.Stray },
-                    Handle = status.Number,
-                    Close = new VolumeClose(),
-                };
-                await SendAsync(close, CancellationToken.None).NoContext();
+                await CloseIfStrayAsync(status.Stray, status.Number).NoContext();
             }
         }
     }
@@ -304,17 +309,10 @@ internal sealed class CatalogClient
     /// </summary>
     public async Task<VolumeReply> SendWithRetryAsync(VolumeCommand command, CancellationToken cancellationToken)
     {
-        command.Client = new VolumeClientInfo
-        {
-            Id = Client.Id,
-            Host = Client.HostName,
-            Process = ProcessName,
-        };
-
         long started = Time.GetTimestamp();
         while (true)
         {
-            CommandResult result = await SubmitAsync(new Command { Volume = command }, cancellationToken).NoContext();
+            CommandResult result = await SubmitAsync(command, cancellationToken).NoContext();
             if (result.Status == CommandStatus.Ok)
             {
                 return result.Volume ?? new VolumeReply();
@@ -326,15 +324,6 @@ internal sealed class CatalogClient
             }
 
             await Task.Delay(RetryDelay, Time, cancellationToken).NoContext();
-        }
-    }
-
-    /// <summary>Whether a handle is neither open nor within its <see cref="ReconnectGrace"/>.</summary>
-    private bool IsClosed(ulong number)
-    {
-        lock (_lock)
-        {
-            return !_handles.ContainsKey(number) && !_closedAt.ContainsKey(number);
         }
     }
 
@@ -373,7 +362,6 @@ internal sealed class CatalogClient
     {
         lock (_lock)
         {
-            RemoveExpiredGracePeriods();
             OpenHandle[] handles = [.. OpenedHandles.Where(static h => h.Error is null)];
             if (handles.Length == 0)
             {
@@ -381,16 +369,6 @@ internal sealed class CatalogClient
             }
 
             return handles;
-        }
-    }
-
-    /// <summary>Forgets the closed handles whose grace period has ended. The caller holds the lock.</summary>
-    private void RemoveExpiredGracePeriods()
-    {
-        ulong[] expired = [.. _closedAt.Keys.Where(number => Time.GetElapsedTime(_closedAt[number]) > ReconnectGrace)];
-        foreach (ulong number in expired)
-        {
-            _closedAt.Remove(number);
         }
     }
 }

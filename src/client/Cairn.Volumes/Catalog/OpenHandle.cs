@@ -9,8 +9,10 @@ namespace Cairn.Volumes.Catalog;
 /// </summary>
 internal sealed class OpenHandle
 {
-    /// <inheritdoc cref="VolumeHandle.LeaseMs"/>
-    public static readonly TimeSpan Lease = TimeSpan.FromMilliseconds(VolumeHandle.LeaseMs);
+    /// <inheritdoc cref="Attachment.LeaseMs"/>
+    public static readonly TimeSpan Lease = TimeSpan.FromMilliseconds(Attachment.LeaseMs);
+
+    private static readonly TimeSpan CloseRetryDelay = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
 
@@ -41,6 +43,11 @@ internal sealed class OpenHandle
         Snapshot = reply.Snapshot;
         Record = Description.Record;
         VerifiedEpoch = reply.VerifiedEpoch;
+        ConfirmedVersion = reply.OpenedVersion;
+        InheritsLock = reply.Mode != AttachmentMode.Read;
+        IsFenced = reply.Fenced;
+        IsInherited = reply.Continued;
+        WasAttended = reply.WasAttended;
 
         // Only the handle of a new snapshot can refer to several volumes, because a group snapshot covers them at once.
         bool isNewSnapshot = command.SnapshotCreate is not null;
@@ -53,17 +60,16 @@ internal sealed class OpenHandle
             _targets = [new VolumeTarget { Pool = Description.Pool, Id = Record.Id }];
         }
 
-        _reopenAction = CreateReopenAction(command, reply);
+        _reopenAction = CreateReopenAction(command);
     }
 
     /// <summary>Returns the action that registers a command's handle again if the monitors drop it.</summary>
-    private static VolumeOpen CreateReopenAction(VolumeCommand command, VolumeReply reply)
+    private static VolumeOpen CreateReopenAction(VolumeCommand command)
     {
         // A command without an Open action of its own either creates a snapshot, which is read-only, or else belongs
         // to a job, whose handle is writable.
         bool isNewSnapshot = command.SnapshotCreate is not null;
         VolumeOpen open = command.Open?.Clone() ?? new() { Writable = !isNewSnapshot, RunsJob = !isNewSnapshot };
-        open.OpenedVersion = reply.OpenedVersion;
         open.Resuming = false;
         return open;
     }
@@ -77,10 +83,20 @@ internal sealed class OpenHandle
     /// <summary>The snapshot that is open, or 0.</summary>
     public ulong Snapshot { get; }
 
-    public ulong OpenedVersion => _reopenAction.OpenedVersion;
+    /// <summary>See <see cref="HandleReport.KnownVersion"/>.</summary>
+    public ulong ConfirmedVersion { get; private set; }
 
-    /// <summary>See <see cref="VolumeOpen.Endpoint"/>.</summary>
-    public string Endpoint => _reopenAction.Endpoint;
+    /// <summary>Whether the handle continues the attachment of a guest that is the writer or its successor.</summary>
+    public bool InheritsLock { get; }
+
+    /// <summary>Whether the handle continues an attachment that its guest already had.</summary>
+    public bool IsInherited { get; }
+
+    /// <summary>Whether that attachment still counted as open.</summary>
+    public bool WasAttended { get; }
+
+    /// <summary>Whether the holder has lost the lock, through this handle or an earlier one.</summary>
+    public bool IsFenced { get; set; }
 
     /// <summary>The volume as it was opened.</summary>
     public VolumeDescription Description { get; }
@@ -131,8 +147,7 @@ internal sealed class OpenHandle
             Number = Number,
             Volume = _targets[0],
             Snapshot = Snapshot,
-            OpenedVersion = OpenedVersion,
-            KnownVersion = Record.Version,
+            KnownVersion = ConfirmedVersion,
             WaitReason = _getWaitReason?.Invoke() ?? "",
         };
 
@@ -194,7 +209,7 @@ internal sealed class OpenHandle
         if (status is null)
         {
             Pace = null;
-            Confirm(record: null, epoch, sentAt);
+            Confirm(record: null, ConfirmedVersion, epoch, sentAt);
             return true;
         }
 
@@ -202,11 +217,17 @@ internal sealed class OpenHandle
         {
             case HandleStatus.StatusOneofCase.Record:
                 Pace = status.Pace;
-                Confirm(status.Record, epoch, sentAt);
+                Confirm(status.Record, status.Record.Version, epoch, sentAt);
                 return true;
             case HandleStatus.StatusOneofCase.Moved:
                 Pace = status.Pace;
-                Confirm(status.Moved.Record, epoch, sentAt, movedToPool: status.Moved.Pool);
+                Confirm(
+                    status.Moved.Record,
+                    status.Moved.Record.Version,
+                    epoch,
+                    sentAt,
+                    movedToPool: status.Moved.Pool
+                );
                 return true;
             case HandleStatus.StatusOneofCase.Invalid:
                 Invalidate(status.Invalid);
@@ -218,25 +239,47 @@ internal sealed class OpenHandle
         }
     }
 
-    /// <summary>Closes the handle. If the monitors cannot be reached, it expires.</summary>
-    /// <inheritdoc cref="CatalogClient.Forget"/>
-    public async Task CloseAsync(bool mayReconnect = false)
+    /// <summary>Closes the handle. If the monitors cannot be reached, that continues in the background.</summary>
+    /// <param name="keepsGuest">See <see cref="VolumeClose.KeepsGuest"/>.</param>
+    public async Task CloseAsync(bool keepsGuest = false)
     {
-        _catalog.Forget(Number, mayReconnect);
-        if (mayReconnect)
-        {
-            return;
-        }
+        _catalog.Forget(Number);
 
         VolumeCommand close = CreateCommand();
-        close.Close = new VolumeClose();
+        close.Close = new VolumeClose { KeepsGuest = keepsGuest };
+        bool isSettled = await TryCloseAsync(close).NoContext();
+        if (!isSettled)
+        {
+            _ = RetryCloseAsync(close);
+        }
+    }
+
+    /// <summary>The attachment of a writer or a guest does not expire, so it has to be closed after an outage.</summary>
+    private async Task RetryCloseAsync(VolumeCommand close)
+    {
+        bool isSettled = false;
+        while (!isSettled)
+        {
+            await Task.Delay(CloseRetryDelay, _catalog.Time).NoContext();
+            isSettled = await TryCloseAsync(close).NoContext();
+        }
+    }
+
+    /// <returns>False if the command may not have reached the monitors, and is worth repeating.</returns>
+    private async Task<bool> TryCloseAsync(VolumeCommand close)
+    {
         try
         {
             await CloseWithAsync(close, CancellationToken.None).NoContext();
+            return true;
         }
-        catch (Exception e) when (e is CairnException or ObjectDisposedException)
+        catch (CairnException e)
         {
-            // The handle will expire. Until then, it only delays destructive commands.
+            return e.Status is not (CairnStatus.Unreachable or CairnStatus.TimedOut or CairnStatus.OutcomeUnknown);
+        }
+        catch (ObjectDisposedException)
+        {
+            return true; // The attachment will become unattended, as after a crash.
         }
     }
 
@@ -258,10 +301,11 @@ internal sealed class OpenHandle
 
     /// <summary>Records that the monitors have found the handle valid, which renews its lease.</summary>
     /// <param name="record">The volume's record, or null if it is unchanged.</param>
+    /// <param name="version">The version at which the handle was valid. The record may be newer.</param>
     /// <param name="epoch">The epoch in which the monitors verified the handle.</param>
     /// <param name="sentAt">The timestamp from before the request was sent, at which the renewed lease starts.</param>
     /// <param name="movedToPool">The volume's new pool, or null if it has not been moved.</param>
-    private void Confirm(VolumeRecord? record, long epoch, long sentAt, long? movedToPool = null)
+    private void Confirm(VolumeRecord? record, ulong version, long epoch, long sentAt, long? movedToPool = null)
     {
         lock (_lock)
         {
@@ -279,6 +323,7 @@ internal sealed class OpenHandle
 
             // Replies may arrive out of order. Each is self-consistent, so the newest record is valid in the newest
             // epoch.
+            ConfirmedVersion = Math.Max(ConfirmedVersion, version);
             VerifiedEpoch = Math.Max(VerifiedEpoch, epoch);
             _onChanged?.Invoke();
 
@@ -304,11 +349,11 @@ internal sealed class OpenHandle
     }
 
     /// <summary>Registers a valid handle that the monitors have dropped.</summary>
-    /// <returns>True if the handle was registered or has been closed, and false if the registration failed.</returns>
+    /// <returns>False if the handle is still neither registered, invalid nor closed.</returns>
     private async Task<bool> RegisterAgainAsync()
     {
         VolumeCommand open = CreateCommand();
-        open.Open = _reopenAction;
+        open.Open = new VolumeOpen(_reopenAction) { OpenedVersion = ConfirmedVersion, Fenced = IsFenced };
         open.Snapshot = Snapshot == 0 ? "" : Snapshot.ToString(CultureInfo.InvariantCulture);
 
         await _registrationGate.WaitAsync().NoContext();
@@ -327,14 +372,19 @@ internal sealed class OpenHandle
             // The handle of a group snapshot has several volumes, and no single record to confirm.
             if (reply.Volumes.Count == 1)
             {
-                Confirm(reply.Volumes[0].Record, reply.VerifiedEpoch, sentAt);
+                Confirm(reply.Volumes[0].Record, reply.OpenedVersion, reply.VerifiedEpoch, sentAt);
             }
 
             return reply.Volumes.Count > 0;
         }
+        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInvalidated)
+        {
+            Invalidate(e.Message);
+            return true;
+        }
         catch (VolumeException)
         {
-            return false; // If the handle has become invalid in the meantime, the next heartbeat will report that.
+            return false; // The next heartbeat will try again.
         }
         finally
         {

@@ -26,7 +26,8 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
         Volume volume = await pool.OpenAsync(command, GetMode(kind), cancellationToken).NoContext();
         try
         {
-            await volume.AcquireLockAsync().WaitAsync(cancellationToken).NoContext();
+            LockIntent intent = kind == VolumeJobKind.Flatten ? LockIntent.Borrow : LockIntent.TakeOver;
+            await volume.AcquireLockAsync(intent).WaitAsync(cancellationToken).NoContext();
 
             // Acquiring the lock has refreshed the record, which shows whether the job is still the current one.
             OpenHandle handle = volume.RequiredHandle;
@@ -68,7 +69,6 @@ internal sealed class RunningJob(Volume volume, OpenHandle handle, VolumeJob job
         {
             // A restore and a shrink only roll back and remove the volume's own objects.
             VolumeJobKind.Restore or VolumeJobKind.Shrink => JobMode | VolumeMode.WithoutParent,
-            VolumeJobKind.Flatten => JobMode | VolumeMode.PreservesContent,
             _ => JobMode,
         };
     }

@@ -112,7 +112,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         }
 
         // Other clients can read the write before it is acknowledged, so this client must be able to read it too.
-        exclusiveLock.MarkObjectExists(number);
+        exclusiveLock.ObjectMap.MarkObjectExists(number);
         ObjectOperation write = new ObjectOperation().Write(offsetInObject, data);
         await volume.ModifyObjectAsync(number, write).NoContext();
 
@@ -135,7 +135,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         long next = from;
         await foreach (long inherited in inheritedObjects.NoContext())
         {
-            await foreach (long own in exclusiveLock.ListExistingObjectsAsync(next, inherited).NoContext())
+            await foreach (long own in exclusiveLock.ObjectMap.ListExistingObjectsAsync(next, inherited).NoContext())
             {
                 yield return own;
             }
@@ -146,7 +146,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
             next = inherited + 1;
         }
 
-        await foreach (long own in exclusiveLock.ListExistingObjectsAsync(next, to).NoContext())
+        await foreach (long own in exclusiveLock.ObjectMap.ListExistingObjectsAsync(next, to).NoContext())
         {
             yield return own;
         }
@@ -179,7 +179,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         {
             // An empty object masks all of the parent's data in its range, so nothing needs to be copied. The lock's
             // owner keeps a map of the objects that exist, which must include the new one.
-            exclusiveLock.MarkObjectExists(number);
+            exclusiveLock.ObjectMap.MarkObjectExists(number);
             ObjectOperation writeEmpty = new ObjectOperation().WriteFull(ReadOnlyMemory<byte>.Empty);
             await volume.ModifyObjectAsync(number, writeEmpty, isHint).NoContext();
             MarkCopiedUp(number);
@@ -218,7 +218,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
 
     private void MarkCopiedUp(long number)
     {
-        exclusiveLock.Objects.Add(number);
+        exclusiveLock.ObjectMap.Objects.Add(number);
         if (!_owned.IsLoaded(number))
         {
             _owned.LoadChunk(ObjectBitmap.GetChunkIndex(number), new BitArray(ObjectBitmap.ChunkObjects));
@@ -239,7 +239,7 @@ internal sealed class CloneLayer(Volume volume, ParentLayer parent, ExclusiveLoc
         );
 
         // The local map of existing objects has false positives, so the OSD is asked to confirm that the object exists.
-        if (exclusiveLock.Objects.MayExist(number))
+        if (exclusiveLock.ObjectMap.Objects.MayExist(number))
         {
             long? size = await volume.Changes.GetObjectSizeAsync(number).WaitAsync(cancellationToken).NoContext();
             bool exists = size is not null;

@@ -71,7 +71,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         async Task RestoreObjectAsync(long number)
         {
             await volume.ExclusiveLock.EnsureAcquiredAsync(first: number, last: number).NoContext();
-            volume.ExclusiveLock.MarkObjectExists(number);
+            volume.ExclusiveLock.ObjectMap.MarkObjectExists(number);
             try
             {
                 await volume.ModifyObjectAsync(number, new ObjectOperation().Restore(snapshot)).NoContext();

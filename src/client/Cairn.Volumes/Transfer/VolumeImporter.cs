@@ -332,7 +332,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         await UndoInterruptedAsync(found.Record, force, cancellationToken).NoContext();
 
         // The record predates the undo. If it has a job, the content may be half written and is not checked in advance.
-        bool willEvictUsers = force && found.Record.Job is null && found.Handles.Count > 0;
+        bool willEvictUsers = force && found.Record.Job is null && found.Attachments.Count > 0;
         if (willEvictUsers)
         {
             // The job would disconnect the volume's users before it could find out that the diff does not apply, so the

@@ -309,7 +309,7 @@ internal sealed class VolumeMover(
 
         // A snapshot that a handle owns is temporary. It may yet become permanent, and snapshots can only be copied in
         // order, so it can be neither copied nor skipped.
-        VolumeHandle? temporaryOwner = state.Handles.FirstOrDefault(h =>
+        Attachment? temporaryOwner = state.Attachments.FirstOrDefault(h =>
             h.OwnsSnapshot && AwaitsCopy(h.Snapshot, present)
         );
         if (temporaryOwner is not null)

@@ -61,6 +61,10 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
                 {
                     // The whole request is repeated once the lock has been acquired again.
                 }
+                catch (CairnException error) when (exclusiveLock.IsParentMissing(error))
+                {
+                    await exclusiveLock.RecoverFromMissingParentAsync(error).NoContext();
+                }
 
                 await exclusiveLock.Resumed.NoContext();
             }
@@ -143,7 +147,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
             return clone.ListOwnOrInheritedObjectsAsync(firstObject, endObject);
         }
 
-        return exclusiveLock.ListExistingObjectsAsync(firstObject, endObject);
+        return exclusiveLock.ObjectMap.ListExistingObjectsAsync(firstObject, endObject);
     }
 
     /// <summary>
@@ -196,7 +200,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
             await volume.ModifyObjectAsync(number, new ObjectOperation().Remove()).NoContext();
 
             // Unless the volume is shared, the lock's owner caches which objects exist.
-            exclusiveLock.MarkObjectRemoved(number);
+            exclusiveLock.ObjectMap.MarkObjectRemoved(number);
             return;
         }
 

@@ -66,6 +66,10 @@ internal sealed class VolumeWriter(
                 // The whole write is repeated once the lock is acquired again, possibly in another pool. Its ticket
                 // keeps later writes from overtaking it.
             }
+            catch (CairnException error) when (exclusiveLock.IsParentMissing(error))
+            {
+                await exclusiveLock.RecoverFromMissingParentAsync(error).NoContext();
+            }
 
             await exclusiveLock.Resumed.NoContext();
         }
@@ -178,7 +182,7 @@ internal sealed class VolumeWriter(
         }
 
         long number = layout.GetObjectNumber(offset);
-        exclusiveLock.MarkObjectExists(number);
+        exclusiveLock.ObjectMap.MarkObjectExists(number);
 
         ObjectOperation write = new ObjectOperation().Write(layout.GetOffsetInObject(offset), data);
         return ModifyObjectAsync(number, write);

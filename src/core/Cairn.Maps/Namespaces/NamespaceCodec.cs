@@ -19,6 +19,7 @@ internal static class NamespaceCodec
         };
 
         wire.Writers.AddRange(state.Writers.Select(ToWire));
+        wire.FencedGuests.AddRange(state.FencedGuests.Select(ToWire));
         wire.PreviousServers.AddRange(state.PreviousServers.Select(ToWire));
         wire.Publications.AddRange(state.Publications);
         if (state.Removal is not null)
@@ -65,6 +66,7 @@ internal static class NamespaceCodec
         {
             Generation = new Epoch(wire.ChangedIn),
             Writers = [.. wire.Writers.Select(FromWire)],
+            FencedGuests = [.. wire.FencedGuests.Select(FromWire)],
             PreviousServers = [.. wire.PreviousServers.Select(FromWire)],
             Publications = [.. wire.Publications],
             Removal = wire.Removal is null ? null : FromWire(wire.Removal),
@@ -81,6 +83,8 @@ internal static class NamespaceCodec
             Endpoint = writer.Endpoint,
             Shared = writer.IsShared,
             HasHandle = writer.HasHandle,
+            Attachment = writer.Attachment,
+            Guest = writer.Guest,
         };
 
     private static NamespaceWriter FromWire(Wire.NamespaceWriter wire) =>
@@ -89,6 +93,8 @@ internal static class NamespaceCodec
             Endpoint = wire.Endpoint,
             IsShared = wire.Shared,
             HasHandle = wire.HasHandle,
+            Attachment = wire.Attachment,
+            Guest = wire.Guest,
         };
 
     private static Wire.PreviousServerEntry ToWire(PreviousServer server) =>

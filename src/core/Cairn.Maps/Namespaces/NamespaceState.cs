@@ -23,7 +23,10 @@ public sealed record NamespaceState(NamespaceId Id)
     /// </summary>
     public ImmutableArray<NamespaceWriter> Writers { get; init; } = [];
 
-    /// <summary>The endpoints at which clients of previous writers may reconnect, newest first.</summary>
+    /// <summary>The guests that have lost the lock of a volume, and must not get it again.</summary>
+    public ImmutableArray<NamespaceWriter> FencedGuests { get; init; } = [];
+
+    /// <summary>What release 0.1 recorded instead of <see cref="FencedGuests"/>.</summary>
     public ImmutableArray<PreviousServer> PreviousServers { get; init; } = [];
 
     /// <summary>
@@ -35,7 +38,8 @@ public sealed record NamespaceState(NamespaceId Id)
     public NamespaceTrashInfo? Removal { get; init; }
 
     /// <summary>Whether the state holds no information and can be dropped.</summary>
-    public bool IsEmpty => Writers.IsEmpty && PreviousServers.IsEmpty && Publications.IsEmpty && Removal is null;
+    public bool IsEmpty =>
+        Writers.IsEmpty && FencedGuests.IsEmpty && PreviousServers.IsEmpty && Publications.IsEmpty && Removal is null;
 
     /// <summary>
     /// This state's part of the map encoding. It is cached, because an epoch changes only a few of thousands of
@@ -56,27 +60,24 @@ public sealed record NamespaceState(NamespaceId Id)
         }
     }
 
-    /// <summary>
-    /// Whether another writer has taken over the namespace from the server at this endpoint. Clients that reconnect
-    /// there are unaware of the takeover.
-    /// </summary>
-    public bool WasTakenOverFrom(string endpoint) =>
-        PreviousServers.Any(server => server.IsTakenOver && server.Name == endpoint);
-
     /// <summary>The number of bytes that this state adds to the map.</summary>
     public int GetEncodedSize() => Encoding.Length;
 
+    /// <summary>
+    /// Returns the entry of a process, or null. If several of its attachments share the lock, it returns the oldest.
+    /// </summary>
     public NamespaceWriter? FindWriter(string entity, ulong incarnation)
     {
+        NamespaceWriter? oldest = null;
         foreach (NamespaceWriter writer in Writers)
         {
-            if (writer.Matches(entity, incarnation))
+            if (writer.Matches(entity, incarnation) && (oldest is null || writer.Since < oldest.Since))
             {
-                return writer;
+                oldest = writer;
             }
         }
 
-        return null;
+        return oldest;
     }
 
     /// <param name="snapshot">The snapshot that a published clone depends on, or 0 for the volume itself.</param>

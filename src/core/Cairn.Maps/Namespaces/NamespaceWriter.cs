@@ -16,10 +16,13 @@ public sealed record NamespaceWriter(string Entity, ulong Incarnation, string Ho
     /// </summary>
     public static Epoch Suspended { get; } = new(uint.MaxValue);
 
-    /// <summary>
-    /// For a server, the endpoint at which its clients reconnect after losing it. The next process at that endpoint
-    /// continues to serve them. Empty if the writer is not a server.
-    /// </summary>
+    /// <summary>For a volume, the number of the process's attachment. Otherwise 0.</summary>
+    public ulong Attachment { get; init; }
+
+    /// <summary>The guest on whose behalf the process writes, or null. The message is never modified.</summary>
+    public Wire.GuestId? Guest { get; init; }
+
+    /// <summary>In a map of release 0.1, the address of a server. Otherwise empty.</summary>
     public string Endpoint { get; init; } = "";
 
     /// <summary>Whether other processes are allowed to write concurrently.</summary>

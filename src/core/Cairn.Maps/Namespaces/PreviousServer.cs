@@ -5,7 +5,7 @@ namespace Cairn.Maps.Namespaces;
 /// <summary>
 /// A server that exited or lost its lock on a namespace while it had clients. Those clients may reconnect and continue
 /// writing as if nothing had happened, so the next server at that endpoint uses this record to find out whether another
-/// writer intervened.
+/// writer intervened. Only the maps and the log of release 0.1 have these records.
 /// </summary>
 /// <param name="Name">See <see cref="NamespaceWriter.Endpoint"/>.</param>
 /// <param name="IsShared">Whether its clients expect concurrent writers.</param>

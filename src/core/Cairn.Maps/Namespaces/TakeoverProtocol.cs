@@ -16,7 +16,6 @@ public static class TakeoverProtocol
 {
     /// <param name="seen">The epoch of the map that the caller based its decision on.</param>
     /// <param name="join">Whether to join the current writers rather than replace them.</param>
-    /// <param name="endpoint">See <see cref="NamespaceWriter.Endpoint"/>.</param>
     /// <param name="isShared">Whether other processes are allowed to write concurrently.</param>
     public static Command CreateAcquireCommand(
         NamespaceId id,
@@ -25,7 +24,6 @@ public static class TakeoverProtocol
         ulong incarnation,
         string host,
         bool join,
-        string endpoint = "",
         bool isShared = false
     ) =>
         new()
@@ -39,7 +37,6 @@ public static class TakeoverProtocol
                 Incarnation = incarnation,
                 Host = host,
                 KeepWriters = join,
-                Endpoint = endpoint,
                 Shared = isShared,
             },
         };

@@ -21,44 +21,6 @@ public sealed partial class VolumeRecord
 
     /// <summary>Whether the volume is a copy of a mirrored volume that is not the primary one.</summary>
     public bool IsSecondary => Mirror is { Role: not VolumeMirrorRole.Primary };
-
-    /// <summary>
-    /// Returns why an open handle can no longer be used, or null if it can. The handle was opened at the given version
-    /// of this record. A fence revokes the earlier handles of one host or client.
-    /// </summary>
-    public string? GetInvalidationReason(ulong openedVersion, string entity, string host)
-    {
-        if (Trash is not null)
-        {
-            return $"volume '{Name}' has been removed";
-        }
-
-        if (openedVersion < ValidFrom)
-        {
-            return $"volume '{Name}' was restored, shrunk, overwritten by an import or removed after it was opened";
-        }
-
-        foreach (HostFence fence in Fences)
-        {
-            bool appliesToHandle = fence.Host == host || fence.Host == entity;
-            if (appliesToHandle && fence.Version > openedVersion)
-            {
-                return $"{fence.Host} was fenced from volume '{Name}' after opening the volume";
-            }
-        }
-
-        return null;
-    }
-}
-
-public sealed partial class VolumeHandle
-{
-    /// <summary>
-    /// How long a confirmation allows a process to answer reads from its own knowledge, without asking an OSD. Clients
-    /// and monitors of all releases must agree on it, because a forced change waits exactly this long for the processes
-    /// that it evicts.
-    /// </summary>
-    public const long LeaseMs = 5_000;
 }
 
 public sealed partial class SnapshotRecord

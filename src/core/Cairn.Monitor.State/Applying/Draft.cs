@@ -81,6 +81,9 @@ internal sealed class Draft
     /// <summary>The feature level that applies to the entry. See <see cref="Maps.FeatureLevel"/>.</summary>
     public uint FeatureLevel { get; }
 
+    /// <summary>Whether release 0.1 wrote the entry, which must then be replayed by that release's rules.</summary>
+    public bool IsFromRelease01 => FeatureLevel < Maps.FeatureLevel.Release02;
+
     public ImmutableSortedDictionary<OsdId, OsdRecord> Osds { get; set; }
 
     public ImmutableSortedDictionary<ConfigKey, string> Config { get; set; }

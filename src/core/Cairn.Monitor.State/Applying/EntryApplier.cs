@@ -5,6 +5,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Conversion;
 using Cairn.Monitor.State.Crashes;
@@ -76,6 +77,9 @@ internal sealed class EntryApplier
             UnsupportedFeatureLevelException.ThrowIfUnknown(featureLevel);
         }
 
+        bool endsRelease01 =
+            state.ActiveFeatureLevel < FeatureLevel.Release02 && featureLevel >= FeatureLevel.Release02;
+
         // ClockMs is the cluster time, which never goes backward. StampUnixMs is the leader's wall clock, except that
         // entries at the provisional level use the cluster time for it too.
         long clock = Math.Max(state.ClockMs, entry.ClockMs);
@@ -92,6 +96,11 @@ internal sealed class EntryApplier
         }
 
         EntryApplier applier = new(state, state.Map, entry, featureLevel);
+        if (endsRelease01)
+        {
+            AttachmentConverter.Convert(applier._draft);
+        }
+
         return applier.ApplyChanges();
     }
 
@@ -396,7 +405,7 @@ internal sealed class EntryApplier
             Change.KindOneofCase.CatalogEnable => CatalogLoader.Enable(draft),
             Change.KindOneofCase.CatalogFreeze => CatalogLoader.Freeze(draft, change.CatalogFreeze),
             Change.KindOneofCase.CatalogLoad => CatalogLoader.Load(draft, change.CatalogLoad),
-            Change.KindOneofCase.HandlesExpired => VolumeOpenHandler.Expire(draft, change.HandlesExpired),
+            Change.KindOneofCase.HandlesExpired => DetachHandler.Expire(draft, change.HandlesExpired),
             Change.KindOneofCase.OperationStep => OperationHandler.Advance(draft, change.OperationStep),
             Change.KindOneofCase.TrimMaps => RequestMapTrim(draft, change.TrimMaps),
             Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has already been created"),

@@ -202,6 +202,11 @@ internal static class MapEventWriter
             return $"{name} published, and not locked";
         }
 
+        if (state.Writers.IsEmpty && !state.FencedGuests.IsEmpty)
+        {
+            return $"{name} has fenced guests, and is not locked";
+        }
+
         return $"{name} locked for writing by {string.Join(", ", state.Writers)}";
     }
 

@@ -3,6 +3,8 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 
@@ -47,12 +49,12 @@ internal static class CatalogInvariants
             "exactly the removed snapshots without clones must be released"
         );
         Invariant.Require(
-            catalog.HandleCounts.SequenceEqual(rebuilt.HandleCounts),
-            "the handle counts must agree with the handles"
+            catalog.AttendedCounts.SequenceEqual(rebuilt.AttendedCounts),
+            "the counts of attended attachments must be exact"
         );
         Invariant.Require(
-            catalog.TombstoneCounts.SequenceEqual(rebuilt.TombstoneCounts),
-            "the tombstone counts must agree with the handles"
+            catalog.UnattendedCounts.SequenceEqual(rebuilt.UnattendedCounts),
+            "the counts of unattended attachments must be exact"
         );
 
         foreach ((long id, PoolCatalog pool) in catalog.Pools)
@@ -79,6 +81,38 @@ internal static class CatalogInvariants
             {
                 CheckVolume(volume, pool, after.Map);
             }
+
+            if (after.ActiveFeatureLevel >= FeatureLevel.Release02)
+            {
+                CheckAttachments(new CatalogView(after.Map, after.Volumes), pool);
+            }
+        }
+    }
+
+    private static void CheckAttachments(CatalogView view, PoolCatalog pool)
+    {
+        foreach (CatalogVolume volume in pool.Volumes.Values)
+        {
+            Invariant.Require(
+                AttachmentProjection.IsCurrent(view, volume),
+                $"the map must agree with the attachments of volume {volume.Key}"
+            );
+
+            Attachment[] writers = [.. volume.Attachments.Where(static a => a.IsWriter)];
+            Invariant.Require(
+                !writers.Any(static a => a.Fenced || a.IsRevoked),
+                $"a fenced holder must not own the lock of volume {volume.Key}"
+            );
+
+            Attachment[] active = [.. writers.Where(static a => a.Generation != Attachment.SuspendedGeneration)];
+            Invariant.Require(
+                active.Length <= 1 || active.All(static a => a.Shared),
+                $"volume {volume.Key} must have one writer, unless all of them share it"
+            );
+            Invariant.Require(
+                volume.Attachments.Count(static a => a.IsIncoming) <= 1,
+                $"volume {volume.Key} must have at most one incoming holder"
+            );
         }
     }
 

@@ -94,11 +94,10 @@ internal static class MapInvariants
         );
         foreach (NamespaceWriter writer in state.Writers)
         {
-            int sameProcess = state.Writers.Count(other => other.Matches(writer.Entity, writer.Incarnation));
-            Invariant.Require(sameProcess == 1, $"{writer} must hold the lock on {state.Id} only once");
-
-            int sameEndpoint = state.Writers.Count(other => other.HasEndpoint(writer.Endpoint));
-            Invariant.Require(sameEndpoint <= 1, $"at most one writer of {state.Id} may be at '{writer.Endpoint}'");
+            int entries = state.Writers.Count(other =>
+                other.Matches(writer.Entity, writer.Incarnation) && other.Attachment == writer.Attachment
+            );
+            Invariant.Require(entries == 1, $"{writer} must hold the lock on {state.Id} only once");
         }
     }
 

@@ -104,7 +104,7 @@ internal static class OpenVolumeGuard
                 CatalogVolume volume = draft.Volumes.Find(key)!;
 
                 // A session is one process of a client (entity). This also lists the client's other affected processes.
-                foreach (VolumeHandle handle in FindAffectedHandles(volume, process.Entity, isAffected))
+                foreach (Attachment handle in FindAffectedHandles(volume, process.Entity, isAffected))
                 {
                     open.Add($"{view.GetPath(volume)} on {handle.Client.Host}");
                 }
@@ -115,13 +115,13 @@ internal static class OpenVolumeGuard
     }
 
     /// <summary>Returns the handles by which the affected processes of one client have a volume open.</summary>
-    private static IEnumerable<VolumeHandle> FindAffectedHandles(
+    private static IEnumerable<Attachment> FindAffectedHandles(
         CatalogVolume volume,
         string client,
         Func<VolumeSession, VolumeKey, bool> isAffected
     )
     {
-        IEnumerable<VolumeHandle> ofClient = volume.LiveHandles.Where(handle => handle.Entity == client);
+        IEnumerable<Attachment> ofClient = volume.Attended.Where(handle => handle.Entity == client);
         return ofClient.Where(handle => isAffected(VolumeSession.Of(handle), volume.Key));
     }
 
@@ -171,7 +171,7 @@ internal static class OpenVolumeGuard
         }
 
         // A client without a handle is assumed to use the current content, which is snapshot 0.
-        IEnumerable<VolumeHandle> handles = volume.LiveHandles.Where(handle => handle.Entity == client);
+        IEnumerable<Attachment> handles = volume.Attended.Where(handle => handle.Entity == client);
         IEnumerable<ulong> snapshots = handles.Select(static handle => handle.Snapshot).DefaultIfEmpty(0UL);
 
         foreach (ulong snapshot in snapshots)

@@ -14,9 +14,6 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal sealed class CatalogEditor : CatalogView
 {
-    /// <summary>The limit is per entity, so that one client cannot displace the tombstones of another.</summary>
-    private const int MaxTombstonesPerVolume = 32;
-
     private CatalogEditor(Draft draft, string entity)
         : base(draft.Map, draft.Volumes, entity) => Draft = draft;
 
@@ -98,84 +95,6 @@ internal sealed class CatalogEditor : CatalogView
     public void FenceReaders(CatalogVolume volume) =>
         Map = Map with { VolumeFences = Map.VolumeFences!.Add(Draft.NextEpoch, volume.Key.Namespace) };
 
-    /// <returns>The number of writers that were fenced.</returns>
-    public int FenceWriters(CatalogVolume volume, Func<NamespaceWriter, bool> predicate)
-    {
-        NamespaceWriter[] fenced = [.. GetLock(volume).Writers.Where(predicate)];
-        foreach (NamespaceWriter writer in fenced)
-        {
-            NamespaceState state = GetLock(volume);
-            NamespaceState released = state with
-            {
-                Writers = state.Writers.Remove(writer),
-                PreviousServers = PreviousServer.UpdateAfterRelease(state, writer, isForced: true),
-            };
-            SetLock(released);
-        }
-
-        return fenced.Length;
-    }
-
-    /// <summary>
-    /// Counts an owner whose lock has just been broken as evicted, so that the caller waits for the owner's lease to
-    /// expire.
-    /// </summary>
-    public void CountBrokenLock(CatalogVolume volume)
-    {
-        // During the grace period after a recovery, the catalog may not know that a lock was broken.
-        bool mayHaveLease = IsInGracePeriod(volume.Pool) || volume.Handles.Any(IsRecentlyBrokenLock);
-        if (mayHaveLease)
-        {
-            Reply.Evicted = Math.Max(Reply.Evicted, 1);
-        }
-    }
-
-    /// <summary>
-    /// Makes every handle on the current content invalid, including those that the monitors no longer know of.
-    /// </summary>
-    public CatalogVolume Invalidate(CatalogVolume volume)
-    {
-        CountBrokenLock(volume);
-        VolumePublishHandler.Withdraw(this, volume);
-        FenceWriters(volume, static _ => true);
-        FenceReaders(volume);
-
-        volume = Update(volume, static record => record.ValidFrom = record.Version);
-        return DropHandles(volume, static h => h.Snapshot == 0, mayReconnect: true);
-    }
-
-    /// <summary>
-    /// Drops the selected handles, removes the temporary snapshots that they own, and returns the stored volume.
-    /// </summary>
-    /// <param name="mayReconnect">
-    /// Whether a server's clients may reconnect. If so, the server's handle is kept as a tombstone, which is
-    /// a handle that is marked as lapsed.
-    /// </param>
-    public CatalogVolume DropHandles(
-        CatalogVolume volume,
-        Func<VolumeHandle, bool> predicate,
-        bool mayReconnect = false
-    )
-    {
-        VolumeHandle[] dropped = [.. volume.Handles.Where(predicate)];
-        VolumeHandle[] kept = [.. volume.Handles.Where(h => !predicate(h))];
-
-        // LimitTombstones prefers those at the front, so the new tombstones precede the old ones among the kept
-        // handles.
-        List<VolumeHandle> tombstones = [];
-        if (mayReconnect)
-        {
-            tombstones.AddRange(CreateServerTombstones(dropped));
-        }
-
-        tombstones.AddRange(kept.Where(static h => h.Lapsed));
-
-        IEnumerable<VolumeHandle> live = kept.Where(static h => !h.Lapsed);
-        volume = Put(volume with { Handles = [.. live, .. LimitTombstones(tombstones)] });
-
-        return RemoveOwnedSnapshots(volume, dropped);
-    }
-
     /// <summary>
     /// Whether the monitors are still waiting for the pool's clients to register their handles again.
     /// </summary>
@@ -202,15 +121,25 @@ internal sealed class CatalogEditor : CatalogView
     }
 
     /// <summary>
+    /// Requires that the owners of a volume's lock have had time to register again after a monitor recovery. The owner
+    /// of a strict lock has a full session timeout for that.
+    /// </summary>
+    public void RequireKnownOwners(CatalogVolume volume)
+    {
+        long extraMs = volume.Record.StrictLock ? VolumeService.SessionTimeoutMs - CatalogLoader.GraceMs : 0;
+        RequireKnownUsers(volume.Pool, extraMs);
+    }
+
+    /// <summary>
     /// Requires that no open handle matches the predicate, unless the change is forced. In that case, this adds the
     /// matching handles to <c>Reply.Evicted</c>, and the caller must drop them.
     /// </summary>
     /// <param name="action">The refused action, such as "remove volume 'vms/db'".</param>
-    public void RequireClosed(CatalogVolume volume, Func<VolumeHandle, bool> predicate, bool force, string action)
+    public void RequireClosed(CatalogVolume volume, Func<Attachment, bool> predicate, bool force, string action)
     {
         // Just after a monitor recovery, the catalog may not list all handles yet. Only then does this call refuse.
         RequireKnownUsers(volume.Pool);
-        VolumeHandle[] users = [.. GetUsers(volume).Where(predicate)];
+        Attachment[] users = [.. GetUsers(volume).Where(predicate)];
         if (users.Length == 0)
         {
             return;
@@ -340,7 +269,7 @@ internal sealed class CatalogEditor : CatalogView
         }
 
         return !Catalog.GetChildren(volume.Key, snapshot).IsEmpty
-            || volume.LiveHandles.Any(h => h.Snapshot == snapshot)
+            || volume.Attended.Any(h => h.Snapshot == snapshot)
             || volume.IsUsedByJob(snapshot);
     }
 
@@ -390,7 +319,7 @@ internal sealed class CatalogEditor : CatalogView
     }
 
     /// <summary>Removes the temporary snapshots that the dropped handles own, and returns the stored volume.</summary>
-    private CatalogVolume RemoveOwnedSnapshots(CatalogVolume volume, VolumeHandle[] dropped)
+    public CatalogVolume RemoveOwnedSnapshots(CatalogVolume volume, Attachment[] dropped)
     {
         // A catalog that is not loaded comes from a backup. Its snapshot may have been committed since, and any change
         // would make it look newer than the volume directory. Loading removes the snapshots that are still temporary.
@@ -401,29 +330,6 @@ internal sealed class CatalogEditor : CatalogView
 
         ulong[] ownedSnapshots = [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)];
         return RemoveSnapshots(volume, ownedSnapshots);
-    }
-
-    /// <summary>Returns a tombstone for each handle with which a server exports the current content.</summary>
-    private static IEnumerable<VolumeHandle> CreateServerTombstones(VolumeHandle[] dropped)
-    {
-        IEnumerable<VolumeHandle> ofServers = dropped.Where(static h => h.Snapshot == 0 && h.Endpoint.Length > 0);
-        return ofServers.Select(static h => new VolumeHandle(h) { Lapsed = true });
-    }
-
-    /// <summary>Keeps only the first tombstone of each endpoint, and only a limited number for each entity.</summary>
-    private static IEnumerable<VolumeHandle> LimitTombstones(IEnumerable<VolumeHandle> tombstones) =>
-        tombstones
-            .GroupBy(static h => h.Entity)
-            .SelectMany(static ofEntity => ofEntity.DistinctBy(static h => h.Endpoint).Take(MaxTombstonesPerVolume));
-
-    /// <summary>
-    /// Whether the handle is the tombstone of a lock owner whose lease may not have expired. Such a tombstone has no
-    /// endpoint, and records the cluster time at which the lock was broken.
-    /// </summary>
-    private bool IsRecentlyBrokenLock(VolumeHandle handle)
-    {
-        bool isBrokenLock = handle.Lapsed && handle.Endpoint.Length == 0;
-        return isBrokenLock && Draft.ClockMs - handle.SinceUnixMs < VolumeHandle.LeaseMs;
     }
 
     private string DescribeClone(CatalogVolume clone)

@@ -6,6 +6,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -401,6 +402,8 @@ public static class CatalogLoader
             {
                 ReconcileSnapshots(editor, volume);
             }
+
+            AttachmentProjection.Rebuild(editor, editor.Catalog.Find(volume.Key)!);
         }
     }
 
@@ -479,7 +482,7 @@ public static class CatalogLoader
         foreach (SnapshotRecord record in volume.Snapshots.Values)
         {
             bool needsHandle = record.Temporary && !record.Removed;
-            bool isAbandoned = needsHandle && !volume.Handles.Any(h => h.Snapshot == record.Snapshot);
+            bool isAbandoned = needsHandle && !volume.Attachments.Any(h => h.Snapshot == record.Snapshot);
             if (isAbandoned || !live.Contains(record.Snapshot))
             {
                 obsolete.Add(record.Snapshot);

@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Cairn.Common;
 using Cairn.Maps;
@@ -6,6 +5,8 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Attachments;
+using Cairn.Monitor.State.Conversion;
 using Publication = Cairn.Maps.Wire.Publication;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -15,7 +16,6 @@ namespace Cairn.Monitor.State.Volumes;
 internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = "")
 {
     private const int MaxListed = 10;
-    private const string RemovedReason = "the volume has been removed";
 
     private readonly MonCaps _caps = MonCaps.Parse(IsClient(entity) ? ClientCaps.Get(map, entity).Mon : "allow *");
 
@@ -37,7 +37,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     public static string FormatTime(long unixMs, string format) =>
         DateTimeOffset.FromUnixTimeMilliseconds(unixMs).ToString(format, CultureInfo.InvariantCulture);
 
-    public static string FormatUsers(IReadOnlyCollection<VolumeHandle> users) =>
+    public static string FormatUsers(IReadOnlyCollection<Attachment> users) =>
         FormatList(users.Select(FormatUser), users.Count);
 
     public string GetPoolName(long pool) => Map.Pools.GetValueOrDefault(pool)?.Name ?? $"pool {pool}";
@@ -61,11 +61,14 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     public Publication? FindPublication(CatalogVolume? volume) =>
         IsVolumeHost && volume is not null ? GetLock(volume).FindPublication(entity) : null;
 
-    public string DescribePublications(CatalogVolume volume)
+    public string DescribePublications(CatalogVolume volume) =>
+        DescribePublications(GetPublications(volume), GetPath(volume));
+
+    public static string DescribePublications(IEnumerable<Publication> publications, string path)
     {
-        string[] hosts = [.. GetPublications(volume).Select(static p => p.Entity)];
+        string[] hosts = [.. publications.Select(static p => p.Entity)];
         return $"it is published to {FormatList(hosts, hosts.Length)}; "
-            + $"stop using it there, or fence those hosts with 'cairn volume unpublish {GetPath(volume)}'";
+            + $"stop using it there, or fence those hosts with 'cairn volume unpublish {path}'";
     }
 
     /// <summary>Returns the catalog of a pool, which must exist and be loaded.</summary>
@@ -241,13 +244,12 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     }
 
     /// <summary>
-    /// Returns the open handles. A writer that has never had a handle is included until its lock is broken. One whose
-    /// handle has expired is not, although it can still write.
+    /// Returns the attended attachments. In the log of release 0.1, a writer without one also counts as a user.
     /// </summary>
-    public IEnumerable<VolumeHandle> GetUsers(CatalogVolume volume)
+    public IEnumerable<Attachment> GetUsers(CatalogVolume volume)
     {
         IEnumerable<NamespaceWriter> withoutHandle = GetLock(volume).Writers.Where(static w => !w.HasHandle);
-        return volume.LiveHandles.Concat(withoutHandle.Select(CreatePlaceholderHandle));
+        return volume.Attended.Concat(withoutHandle.Select(LegacyCatalogEdits.CreatePlaceholderHandle));
     }
 
     /// <summary>
@@ -360,14 +362,14 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <summary>
     /// Returns the handles that run a volume's unfinished job. The owner of a clone's lock runs its flatten.
     /// </summary>
-    public VolumeHandle[] GetJobRunners(CatalogVolume volume)
+    public Attachment[] GetJobRunners(CatalogVolume volume)
     {
         NamespaceState state = GetLock(volume);
         bool isRunByOwner = volume.Record.Job?.Kind == VolumeJobKind.Flatten && volume.Record.ReadsFromParent;
 
         // The handle with which a move paces its source is marked as a job's, but that job is recorded in the copy.
-        IEnumerable<VolumeHandle> candidates = volume.LiveHandles.Where(static h => h.Pace is null);
-        return [.. candidates.Where(h => h.RunsJob || (isRunByOwner && VolumeLockHandler.IsOwner(state, h)))];
+        IEnumerable<Attachment> candidates = volume.Attended.Where(static h => h.Pace is null);
+        return [.. candidates.Where(h => h.RunsJob || (isRunByOwner && AttachmentProjection.IsOwner(state, h)))];
     }
 
     /// <summary>Describes a volume's unfinished job, including the command that completes the job.</summary>
@@ -375,7 +377,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     {
         string path = GetPath(volume);
         JobText job = GetJobText(volume);
-        VolumeHandle[] runners = GetJobRunners(volume);
+        Attachment[] runners = GetJobRunners(volume);
         return runners.Length > 0
             ? $"the {job.Name} of volume '{path}' is in progress on {FormatUsers(runners)}"
             : $"the {job.Name} of volume '{path}' was interrupted; {job.Advice}";
@@ -403,39 +405,6 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         }
     }
 
-    /// <summary>Requires that a handle that was opened at this version has not been invalidated.</summary>
-    public void RequireValidHandle([NotNull] CatalogVolume? volume, ulong snapshot, ulong openedVersion, string host)
-    {
-        if (volume is null)
-        {
-            throw new VolumeRefusedException(ErrorCode.VolumeInvalidated, RemovedReason);
-        }
-
-        string? reason = GetInvalidationReason(volume, snapshot, openedVersion, host);
-        VolumeRefusedException.ThrowIf(reason, ErrorCode.VolumeInvalidated);
-    }
-
-    /// <summary>Returns why a handle is permanently invalid, or null if it is valid.</summary>
-    public string? GetInvalidationReason(CatalogVolume? volume, ulong snapshot, ulong openedVersion, string host)
-    {
-        if (volume is null)
-        {
-            return RemovedReason;
-        }
-
-        if (snapshot == 0 || volume.Record.Trash is not null)
-        {
-            return volume.Record.GetInvalidationReason(openedVersion, entity, host);
-        }
-
-        if (!GetSnapshots(volume).Contains(snapshot))
-        {
-            return $"the snapshot of volume '{GetPath(volume)}' has been removed";
-        }
-
-        return null;
-    }
-
     /// <param name="includeSnapshot">Selects the snapshots to list, or null for none.</param>
     public VolumeDescription Describe(CatalogVolume volume, Func<SnapshotRecord, bool>? includeSnapshot = null)
     {
@@ -447,7 +416,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             Ancestors = { ancestry.All.Select(ancestor => Redact(ancestor).Record) },
             Origin = DescribeOrigin(volume, ancestry),
             Damage = ancestry.Damage,
-            Handles = { GetUsers(volume) },
+            Attachments = { GetUsers(volume) },
             Publications = { GetPublications(volume) },
         };
         if (includeSnapshot is not null)
@@ -459,7 +428,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     }
 
     /// <summary>Requires that the volumes of all pools are known, apart from those of the given pool.</summary>
-    protected void RequireAllPoolsLoaded(long? exceptPool = null)
+    public void RequireAllPoolsLoaded(long? exceptPool = null)
     {
         foreach (Pool pending in Catalog.GetPendingPools(Map).Where(pool => pool.Id != exceptPool))
         {
@@ -505,27 +474,11 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
     private static bool IsClient(string entity) => entity.StartsWith("client.", StringComparison.Ordinal);
 
-    private static string FormatUser(VolumeHandle handle)
+    private static string FormatUser(Attachment handle)
     {
         string since = Timestamp.FormatUtc(handle.SinceUnixMs);
         return $"{handle.Client.Host} ({handle.Entity}, {handle.Client.Process}, since {since})";
     }
-
-    /// <summary>Describes a writer that has no handle as if it had one.</summary>
-    private static VolumeHandle CreatePlaceholderHandle(NamespaceWriter writer) =>
-        new()
-        {
-            Entity = writer.Entity,
-            Client = new VolumeClientInfo
-            {
-                Id = writer.Incarnation,
-                Host = writer.Host,
-                Process = "an unknown process",
-            },
-            Writable = true,
-            Endpoint = writer.Endpoint,
-            SinceUnixMs = writer.SinceUnixMs,
-        };
 
     /// <summary>The error says where a moved volume is now, if the caller may read it there.</summary>
     private VolumeRefusedException CreateNotFoundError(VolumeTarget target, string name)

@@ -17,13 +17,19 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
     /// <summary>The IDs of the snapshots that are kept only for their clones.</summary>
     public ImmutableSortedSet<ulong> RemovedSnapshots { get; private init; } = [];
 
-    public ImmutableArray<VolumeHandle> Handles { get; init; } = [];
+    public ImmutableArray<Attachment> Attachments { get; init; } = [];
 
-    /// <summary>The handles that count as open.</summary>
-    public IEnumerable<VolumeHandle> LiveHandles => Handles.Where(static h => !h.Lapsed);
+    /// <summary>See <see cref="VolumeState.LeaseEndsMs"/>.</summary>
+    public long LeaseEndsMs { get; init; }
+
+    /// <summary>See <see cref="VolumeState.LastRevocation"/>.</summary>
+    public string LastRevocation { get; init; } = "";
+
+    /// <summary>The attachments that a running process serves, and that therefore count as open.</summary>
+    public IEnumerable<Attachment> Attended => Attachments.Where(static h => !h.Unattended);
 
     /// <summary>The restrictions of a move that is in progress, or null.</summary>
-    public VolumeMovePace? Pace => LiveHandles.FirstOrDefault(static h => h.Pace is not null)?.Pace;
+    public VolumeMovePace? Pace => Attended.FirstOrDefault(static h => h.Pace is not null)?.Pace;
 
     /// <summary>The encoded size of the volume's record and of its snapshot records.</summary>
     public long Bytes => Record.CalculateSize() + SnapshotBytes;
@@ -36,7 +42,9 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
             Snapshots = wire.Snapshots.ToImmutableSortedDictionary(static s => s.Snapshot, static s => s),
             RemovedSnapshots = [.. wire.Snapshots.Where(static s => s.Removed).Select(static s => s.Snapshot)],
             SnapshotBytes = wire.Snapshots.Sum(GetBytes),
-            Handles = [.. wire.Handles],
+            Attachments = [.. wire.Attachments],
+            LeaseEndsMs = wire.LeaseEndsMs,
+            LastRevocation = wire.LastRevocation,
         };
 
     public VolumeState ToWire() =>
@@ -45,7 +53,9 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
             Pool = Pool,
             Record = Record,
             Snapshots = { Snapshots.Values },
-            Handles = { Handles },
+            Attachments = { Attachments },
+            LeaseEndsMs = LeaseEndsMs,
+            LastRevocation = LastRevocation,
         };
 
     /// <summary>Returns the record of a snapshot, or an empty record if the snapshot has no metadata.</summary>

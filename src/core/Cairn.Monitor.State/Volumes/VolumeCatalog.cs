@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -33,7 +34,7 @@ public sealed record VolumeCatalog
         ImmutableSortedDictionary<VolumeSession, ImmutableSortedSet<VolumeKey>>.Empty;
 
     /// <summary>
-    /// The volumes that servers have exported under each name, according to their handles and tombstones.
+    /// The volumes that servers have exported under each name, according to the attachments of their guests.
     /// </summary>
     public ImmutableSortedDictionary<string, ImmutableSortedSet<VolumeKey>> Exports { get; private init; } =
         ImmutableSortedDictionary.Create<string, ImmutableSortedSet<VolumeKey>>(StringComparer.Ordinal);
@@ -48,13 +49,15 @@ public sealed record VolumeCatalog
     public ImmutableSortedDictionary<string, ImmutableSortedSet<VolumeKey>> FormerPaths { get; private init; } =
         ImmutableSortedDictionary.Create<string, ImmutableSortedSet<VolumeKey>>(StringComparer.Ordinal);
 
-    /// <summary>The number of open handles of each entity that has any.</summary>
-    public ImmutableSortedDictionary<string, int> HandleCounts { get; private init; } =
+    /// <summary>The number of attended attachments of each entity that has any.</summary>
+    public ImmutableSortedDictionary<string, int> AttendedCounts { get; private init; } =
         ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
 
-    /// <summary>The number of lapsed handles of each entity that has any.</summary>
-    public ImmutableSortedDictionary<string, int> TombstoneCounts { get; private init; } =
+    /// <summary>The number of unattended attachments of each entity that has any.</summary>
+    public ImmutableSortedDictionary<string, int> UnattendedCounts { get; private init; } =
         ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
+
+    public OrphanedAttachments Orphans { get; init; } = OrphanedAttachments.Empty;
 
     public CatalogVolume? Find(VolumeKey key) => Pools.GetValueOrDefault(key.Pool)?.Volumes.GetValueOrDefault(key.Id);
 
@@ -85,7 +88,7 @@ public sealed record VolumeCatalog
     /// <summary>Rebuilds the catalog and its indexes from a Raft snapshot.</summary>
     internal static VolumeCatalog FromWire(MonitorSnapshot snapshot)
     {
-        VolumeCatalog catalog = Empty;
+        VolumeCatalog catalog = Empty with { Orphans = new OrphanedAttachments([.. snapshot.OrphanedAttachments]) };
         foreach (VolumeState volume in snapshot.Volumes)
         {
             catalog = catalog.With(CatalogVolume.FromWire(volume));
@@ -109,6 +112,7 @@ public sealed record VolumeCatalog
 
     internal void WriteTo(MonitorSnapshot snapshot)
     {
+        snapshot.OrphanedAttachments.AddRange(Orphans.All);
         foreach ((long id, PoolCatalog pool) in Pools)
         {
             snapshot.Catalogs.Add(
@@ -128,6 +132,13 @@ public sealed record VolumeCatalog
     internal VolumeCatalog With(CatalogVolume volume) => Replace(volume.Key, volume);
 
     internal VolumeCatalog Without(VolumeKey key) => Replace(key, null);
+
+    /// <summary>Keeps the attachments of the guests of volumes that are about to leave the catalog.</summary>
+    internal VolumeCatalog WithOrphansOf(IEnumerable<CatalogVolume> volumes) =>
+        this with
+        {
+            Orphans = Orphans.With(volumes.SelectMany(static volume => volume.Attachments)),
+        };
 
     /// <param name="change">Takes the pool's catalog, or an empty one if the pool has none.</param>
     internal VolumeCatalog WithPool(long pool, Func<PoolCatalog, PoolCatalog> change)
@@ -155,7 +166,7 @@ public sealed record VolumeCatalog
     /// </summary>
     internal VolumeCatalog Unload(OsdMap map)
     {
-        VolumeCatalog next = this;
+        VolumeCatalog next = this with { Orphans = OrphanedAttachments.Empty };
         foreach (long id in Pools.Keys.Union(map.Pools.Keys))
         {
             Pool? pool = map.Pools.GetValueOrDefault(id);
@@ -199,10 +210,8 @@ public sealed record VolumeCatalog
     }
 
     /// <summary>Returns the handles that are only in the first sequence. They are compared by reference.</summary>
-    private static VolumeHandle[] ExceptByReference(
-        IEnumerable<VolumeHandle> first,
-        IEnumerable<VolumeHandle> second
-    ) => [.. first.Except<VolumeHandle>(second, ReferenceEqualityComparer.Instance)];
+    private static Attachment[] ExceptByReference(IEnumerable<Attachment> first, IEnumerable<Attachment> second) =>
+        [.. first.Except<Attachment>(second, ReferenceEqualityComparer.Instance)];
 
     /// <param name="after">The volume, or null to remove it.</param>
     private VolumeCatalog Replace(VolumeKey key, CatalogVolume? after)
@@ -292,7 +301,7 @@ public sealed record VolumeCatalog
         }
 
         VolumeKey key = (before ?? after)?.Key ?? default;
-        return next.ReindexHandles(key, before?.Handles ?? [], after?.Handles ?? []);
+        return next.ReindexHandles(key, before?.Attachments ?? [], after?.Attachments ?? []);
     }
 
     /// <summary>
@@ -301,14 +310,14 @@ public sealed record VolumeCatalog
     /// </summary>
     private VolumeCatalog ReindexHandles(
         VolumeKey volume,
-        ImmutableArray<VolumeHandle> before,
-        ImmutableArray<VolumeHandle> after
+        ImmutableArray<Attachment> before,
+        ImmutableArray<Attachment> after
     )
     {
         // Both arrays usually start with the same handles, which need no comparison.
         int prefixLength = before.AsSpan().CommonPrefixLength(after.AsSpan(), ReferenceEqualityComparer.Instance);
-        VolumeHandle[] removed = ExceptByReference(before.Skip(prefixLength), after.Skip(prefixLength));
-        VolumeHandle[] added = ExceptByReference(after.Skip(prefixLength), before.Skip(prefixLength));
+        Attachment[] removed = ExceptByReference(before.Skip(prefixLength), after.Skip(prefixLength));
+        Attachment[] added = ExceptByReference(after.Skip(prefixLength), before.Skip(prefixLength));
 
         VolumeCatalog next = ApplyHandleChanges(volume, removed, added);
 
@@ -324,15 +333,15 @@ public sealed record VolumeCatalog
     }
 
     /// <summary>Updates the handle counts and the indexes for each removed and each added handle.</summary>
-    private VolumeCatalog ApplyHandleChanges(VolumeKey volume, VolumeHandle[] removed, VolumeHandle[] added)
+    private VolumeCatalog ApplyHandleChanges(VolumeKey volume, Attachment[] removed, Attachment[] added)
     {
         VolumeCatalog next = this;
-        foreach (VolumeHandle handle in removed)
+        foreach (Attachment handle in removed)
         {
             next = next.CountHandle(handle, isAdded: false).IndexHandle(volume, handle, isAdded: false);
         }
 
-        foreach (VolumeHandle handle in added)
+        foreach (Attachment handle in added)
         {
             next = next.CountHandle(handle, isAdded: true).IndexHandle(volume, handle, isAdded: true);
         }
@@ -345,11 +354,11 @@ public sealed record VolumeCatalog
     /// </summary>
     private VolumeCatalog ReindexSharedSessions(
         VolumeKey volume,
-        VolumeHandle[] removed,
-        ImmutableArray<VolumeHandle> remaining
+        Attachment[] removed,
+        ImmutableArray<Attachment> remaining
     )
     {
-        IEnumerable<VolumeSession> liveSessions = remaining.Where(static h => !h.Lapsed).Select(VolumeSession.Of);
+        IEnumerable<VolumeSession> liveSessions = remaining.Where(static h => !h.Unattended).Select(VolumeSession.Of);
         var sessions = Sessions;
         foreach (VolumeSession session in liveSessions.Intersect(removed.Select(VolumeSession.Of)))
         {
@@ -367,8 +376,8 @@ public sealed record VolumeCatalog
     /// </summary>
     private VolumeCatalog ReindexSharedExportNames(
         VolumeKey volume,
-        VolumeHandle[] removed,
-        ImmutableArray<VolumeHandle> remaining
+        Attachment[] removed,
+        ImmutableArray<Attachment> remaining
     )
     {
         IEnumerable<string> removedNames = removed.Select(static h => h.ExportName).Where(static n => n.Length > 0);
@@ -408,10 +417,10 @@ public sealed record VolumeCatalog
     }
 
     /// <summary>Adds or removes the index entries for a handle's session and export name.</summary>
-    private VolumeCatalog IndexHandle(VolumeKey volume, VolumeHandle handle, bool isAdded)
+    private VolumeCatalog IndexHandle(VolumeKey volume, Attachment handle, bool isAdded)
     {
         var sessions = Sessions;
-        if (!handle.Lapsed)
+        if (!handle.Unattended)
         {
             sessions = UpdateIndex(sessions, VolumeSession.Of(handle), volume, isAdded);
         }
@@ -429,16 +438,16 @@ public sealed record VolumeCatalog
         };
     }
 
-    private VolumeCatalog CountHandle(VolumeHandle handle, bool isAdded)
+    private VolumeCatalog CountHandle(Attachment handle, bool isAdded)
     {
-        if (handle.Lapsed)
+        if (handle.Unattended)
         {
-            return this with { TombstoneCounts = UpdateCount(TombstoneCounts, handle.Entity, isAdded) };
+            return this with { UnattendedCounts = UpdateCount(UnattendedCounts, handle.Entity, isAdded) };
         }
 
         return this with
         {
-            HandleCounts = UpdateCount(HandleCounts, handle.Entity, isAdded),
+            AttendedCounts = UpdateCount(AttendedCounts, handle.Entity, isAdded),
         };
     }
 }

@@ -101,6 +101,8 @@ public static class VolumeCommandFormatter
             Action.Purge => $"trash purge {path}",
             Action.MoveBegin or Action.MoveCommit => FormatMove(view, paths, command),
             Action.SetMirror => FormatSetMirror(view, path, command),
+            Action.Acquire => FormatAcquire(path, command),
+            Action.Close => ReleasesLock(view, command) ? $"unlock {path}" : "",
             Action.BreakLock => FormatBreakLock(path, command.BreakLock),
             Action.BeginJob => FormatBeginJob(path, command),
             Action.RequestFlatten => $"flatten {path} (left to its writer)",
@@ -111,6 +113,23 @@ public static class VolumeCommandFormatter
             Action.SnapshotSchedule => FormatSchedule(path, command.SnapshotSchedule),
             _ => "",
         };
+    }
+
+    private static string FormatAcquire(string path, VolumeCommand command)
+    {
+        string text = $"lock {path} on {command.Client?.Host}";
+        return command.Acquire.Intent == LockIntent.Succeed ? $"{text} (incoming)" : text;
+    }
+
+    private static bool ReleasesLock(CatalogView view, VolumeCommand close)
+    {
+        CatalogVolume? volume = view.Catalog.Find(new VolumeKey(close.Volumes[0].Pool, close.Volumes[0].Id));
+        if (volume is null || close.Close.KeepsGuest)
+        {
+            return false;
+        }
+
+        return volume.Attachments.Any(a => a.IsWriter && a.Number == close.Handle && a.Client.Id == close.Client?.Id);
     }
 
     /// <summary>Returns the current path of the volume with the target's ID, or else the requested path.</summary>

@@ -2,6 +2,8 @@ using System.Buffers.Binary;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Attachments;
+using Cairn.Monitor.State.Conversion;
 using Action = Cairn.Maps.Volumes.VolumeCommand.ActionOneofCase;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -38,7 +40,9 @@ internal static class VolumeCommandHandler
         {
             VolumeRefusedException.ThrowIf(Validate(command));
             string newVolumeId = CreateVolumeId(envelope.Id.Span, salt);
-            string message = Dispatch(editor, command, newVolumeId);
+            ulong stamp = envelope.Session?.Stamp?.Count ?? 0;
+            string? replayed = draft.IsFromRelease01 ? AttachmentConverter.Replay(editor, command) : null;
+            string message = replayed ?? Dispatch(editor, command, newVolumeId, stamp);
             RequireCatalogCapacity(editor, command);
             return message;
         });
@@ -74,9 +78,9 @@ internal static class VolumeCommandHandler
     /// <returns>The validation error, or null.</returns>
     private static string? ValidateTargetCount(VolumeCommand command)
     {
-        // A heartbeat needs no target, and snapshots can be listed for only one volume at a time.
+        // Two queries need no target, and snapshots can be listed for only one volume at a time.
         int targets = command.Volumes.Count;
-        int minTargets = command.Heartbeat is null ? 1 : 0;
+        int minTargets = command.Heartbeat is null && command.FindGuests is null ? 1 : 0;
         int maxTargets = command.Describe is { Snapshots: true } ? 1 : MaxTargets;
         if (targets < minTargets || targets > maxTargets)
         {
@@ -112,13 +116,15 @@ internal static class VolumeCommandHandler
 
     private static bool HasValidNames(VolumeCommand command)
     {
-        // An export name has the form POOL/NAME, and the limit applies to each part.
-        string[] exportNameParts = command.Open?.ExportName.Split('/', 2) ?? [];
+        // An export name has the form POOL/NAME[@SNAPSHOT], and the limit applies to each part.
+        string[] exportNameParts = command.Open?.ExportName.Split(['/', '@'], 3) ?? [];
         string?[] names =
         [
             command.Client.Host,
             command.Client.Process,
             command.Open?.Endpoint,
+            command.Open?.Guest?.Endpoint,
+            command.Open?.Guest?.Name,
             command.BreakLock?.Host,
             command.Snapshot,
             command.Publish?.Entity,
@@ -130,7 +136,7 @@ internal static class VolumeCommandHandler
 
     /// <param name="newVolumeId">The ID to use if the command creates a volume.</param>
     /// <returns>The result message.</returns>
-    private static string Dispatch(CatalogEditor editor, VolumeCommand command, string newVolumeId) =>
+    private static string Dispatch(CatalogEditor editor, VolumeCommand command, string newVolumeId, ulong stamp) =>
         command.ActionCase switch
         {
             Action.Create => VolumeCreateHandler.Create(editor, command, command.Create, newVolumeId),
@@ -142,9 +148,10 @@ internal static class VolumeCommandHandler
             Action.Remove or Action.RemoveDeferred => VolumeTrashHandler.Remove(editor, command),
             Action.Undelete => VolumeTrashHandler.Undelete(editor, command),
             Action.Purge => VolumeTrashHandler.Purge(editor, command),
-            Action.Open => VolumeOpenHandler.Open(editor, command),
-            Action.Close => VolumeOpenHandler.Close(editor, command),
-            Action.BreakLock => VolumeLockHandler.BreakLock(editor, command),
+            Action.Open => AttachHandler.Open(editor, command, stamp),
+            Action.Close => DetachHandler.Close(editor, command),
+            Action.Acquire when !editor.Draft.IsFromRelease01 => LockHandler.Acquire(editor, command),
+            Action.BreakLock => LockHandler.BreakLock(editor, command),
             Action.BeginJob => VolumeJobHandler.Begin(editor, command),
             Action.RequestFlatten => VolumeJobHandler.RequestFlatten(editor, command),
             Action.FinishJob => VolumeJobHandler.Finish(editor, command),

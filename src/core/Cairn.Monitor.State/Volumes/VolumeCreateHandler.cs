@@ -230,9 +230,9 @@ internal static class VolumeCreateHandler
         }
 
         CatalogVolume parent = editor.Find(target, VolumeAccess.Use, "clone this volume");
-        VolumeHandle handle = VolumeSnapshotHandler.FindOwningHandle(editor, command, parent);
+        Attachment handle = VolumeSnapshotHandler.FindOwningHandle(editor, command, parent);
         parent = VolumeSnapshotHandler.MarkRemoved(parent, [handle.Snapshot]);
-        parent = editor.Put(parent with { Handles = parent.Handles.Remove(handle) });
+        parent = editor.Put(parent with { Attachments = parent.Attachments.Remove(handle) });
         return (parent, handle.Snapshot);
     }
 }

@@ -1,6 +1,7 @@
 using Cairn.Common;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Attachments;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -26,7 +27,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
         VolumeSession session = new(view.Entity, command.Client.Id);
         IEnumerable<HandleReport> reports = command.Heartbeat.Handles.Where(static h => h.Volume is not null);
         ReportedHandle[] handles = [.. reports.Select(report => Resolve(view.Catalog, session, report))];
-        VolumeReply reply = CreateReply(view, handles, command.Client.Host);
+        VolumeReply reply = CreateReply(view, handles);
 
         // A confirmation lists only some of the handles, so it says nothing about the others.
         if (command.Heartbeat.Confirm)
@@ -34,7 +35,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return reply;
         }
 
-        // A handle is registered if the catalog lists it.
+        // A handle is registered if its attachment is attended.
         ReportedHandle[] registered = [.. handles.Where(static h => h.IsRegistered)];
         foreach (ReportedHandle handle in registered)
         {
@@ -51,14 +52,14 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     }
 
     /// <summary>Creates a reply with a status for each handle that is not both valid and up to date.</summary>
-    private static VolumeReply CreateReply(CatalogView view, ReportedHandle[] handles, string host)
+    private static VolumeReply CreateReply(CatalogView view, ReportedHandle[] handles)
     {
         VolumeReply reply = new() { VerifiedEpoch = view.Map.Epoch.Value };
         long recordBytes = 0;
         foreach (ReportedHandle handle in handles)
         {
             bool isReplyFull = recordBytes >= MaxRecordBytes;
-            HandleStatus? status = FindProblem(view, handle, host) ?? CheckForUpdate(handle, isReplyFull);
+            HandleStatus? status = FindProblem(view, handle) ?? CheckForUpdate(handle, isReplyFull);
             if (status is not null)
             {
                 status.Number = handle.Report.Number;
@@ -92,11 +93,11 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
         }
 
         CatalogVolume? volume = catalog.Find(key);
-        bool isRegistered =
-            volume is not null
-            && volume.LiveHandles.Any(h => h.Number == report.Number && VolumeSession.Of(h) == session);
+        Attachment? attachment = volume?.Attachments.FirstOrDefault(a =>
+            a.Number == report.Number && VolumeSession.Of(a) == session
+        );
         VolumeMovePace? pace = report.Snapshot == 0 ? volume?.Pace : null;
-        return new ReportedHandle(report, key, volume, pace, isRegistered);
+        return new ReportedHandle(report, key, volume, pace, attachment);
     }
 
     /// <summary>
@@ -104,7 +105,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     /// <c>Unknown</c> makes it ask again later, and <c>Unregistered</c> makes it add the handle to the catalog again.
     /// </summary>
     /// <returns>The problem, or null if there is none.</returns>
-    private static HandleStatus? FindProblem(CatalogView view, in ReportedHandle handle, string host)
+    private static HandleStatus? FindProblem(CatalogView view, in ReportedHandle handle)
     {
         // Until the pool's catalog has been loaded, a missing volume proves nothing.
         if (view.IsLoading(handle.Key.Pool))
@@ -112,14 +113,27 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
             return new HandleStatus { Unknown = true };
         }
 
-        // A registered handle is one that the catalog lists. Any other would be added, which requires access.
+        // A volume that seems to have been removed may have been moved to a pool that is still being loaded.
+        bool seemsRemoved = handle.Volume?.Record is not { Trash: null };
+        if (seemsRemoved && view.Map.Pools.Keys.Any(view.IsLoading))
+        {
+            return new HandleStatus { Unknown = true };
+        }
+
+        // A registered handle has an attended attachment. Any other would be added, which requires access.
         if (!handle.IsRegistered && IsDenied(view, handle))
         {
             return CreateDeniedStatus(view);
         }
 
         HandleReport report = handle.Report;
-        string? reason = view.GetInvalidationReason(handle.Volume, report.Snapshot, report.OpenedVersion, host);
+        string? reason = AttachHandler.GetRevocation(
+            view,
+            handle.Volume,
+            handle.Attachment,
+            report.Snapshot,
+            report.KnownVersion
+        );
         if (reason is not null)
         {
             return new HandleStatus { Invalid = reason };
@@ -208,7 +222,7 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
         HashSet<ulong> reported = [.. heartbeat.Handles.Select(static h => h.Number)];
         foreach (VolumeKey key in catalog.Sessions[session])
         {
-            foreach (VolumeHandle handle in catalog.Find(key)!.LiveHandles)
+            foreach (Attachment handle in catalog.Find(key)!.Attended)
             {
                 if (VolumeSession.Of(handle) == session && !reported.Contains(handle.Number))
                 {
@@ -223,15 +237,17 @@ internal sealed class VolumeHeartbeatHandler(VolumeSessionTracker sessions, Volu
     /// <param name="Key">The present key of its volume.</param>
     /// <param name="Volume">The volume, or null if it is not in the catalog.</param>
     /// <param name="Pace">The restrictions that a move puts on the handle, or null.</param>
-    /// <param name="IsRegistered">Whether the catalog lists the handle as open.</param>
+    /// <param name="Attachment">Its attachment, or null if the catalog has none.</param>
     private readonly record struct ReportedHandle(
         HandleReport Report,
         VolumeKey Key,
         CatalogVolume? Volume,
         VolumeMovePace? Pace,
-        bool IsRegistered
+        Attachment? Attachment
     )
     {
+        public bool IsRegistered => Attachment is { Unattended: false };
+
         public bool HasMoved => Key.Id != Report.Volume.Id;
 
         public bool IsPausedForMove => Pace is { Paused: true };

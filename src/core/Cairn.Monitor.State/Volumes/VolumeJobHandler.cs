@@ -3,6 +3,8 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Attachments;
+using Cairn.Monitor.State.Conversion;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -123,10 +125,10 @@ internal static class VolumeJobHandler
         string action = $"{verb} volume '{editor.GetPath(volume)}'";
         editor.RequireUnpublished(volume, command.Force, action);
         editor.RequireClosed(volume, static h => h.Snapshot == CurrentContent, command.Force, action);
-        return editor.Invalidate(volume);
+        return editor.RevokeAll(volume);
     }
 
-    /// <summary>Finds the volume whose job is to be completed. The caller's handle on it must still be valid.</summary>
+    /// <summary>Finds the volume whose job is to be completed.</summary>
     private static CatalogVolume FindVolumeToFinish(CatalogEditor editor, VolumeCommand command)
     {
         // A host that can use the volume only through a publication may still flatten it in the background.
@@ -137,7 +139,11 @@ internal static class VolumeJobHandler
             "change this volume",
             orIfPublished: finish.Kind == VolumeJobKind.Flatten
         );
-        editor.RequireValidHandle(volume, CurrentContent, finish.OpenedVersion, command.Client.Host);
+        if (editor.Draft.IsFromRelease01)
+        {
+            editor.RequireValidHandle(volume, CurrentContent, finish.OpenedVersion, command.Client.Host);
+        }
+
         return volume;
     }
 
@@ -184,13 +190,18 @@ internal static class VolumeJobHandler
         NamespaceWriter caller
     )
     {
-        bool hasJobHandle = volume.Handles.Any(h => h.RunsJob && VolumeOpenHandler.IsSame(editor, command, h));
-        if (hasJobHandle)
+        bool hasJobHandle = volume.Attachments.Any(h => h.RunsJob && AttachHandler.IsSame(editor, command, h));
+        if (!hasJobHandle)
         {
-            NamespaceState state = editor.GetLock(volume);
-            editor.SetLock(state with { Writers = state.Writers.Remove(caller) });
-            editor.DropHandles(volume, h => VolumeOpenHandler.IsSame(editor, command, h));
+            return;
         }
+
+        if (editor.Draft.IsFromRelease01)
+        {
+            LegacyCatalogEdits.ReleaseLock(editor, volume, caller);
+        }
+
+        editor.Detach(volume, h => AttachHandler.IsSame(editor, command, h));
     }
 
     /// <summary>Checks the preconditions that the kinds of job have in common.</summary>
@@ -287,7 +298,7 @@ internal static class VolumeJobHandler
     private static void Start(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job)
     {
         volume = editor.Update(volume, record => record.Job = job);
-        VolumeOpenHandler.Register(editor, command, volume, new VolumeHandle { Writable = true, RunsJob = true });
+        AttachHandler.Register(editor, command, volume, new Attachment { Writable = true, RunsJob = true });
     }
 
     /// <summary>
@@ -423,9 +434,9 @@ internal static class VolumeJobHandler
     private static void RequireNoWritersForFlatten(CatalogEditor editor, CatalogVolume volume)
     {
         NamespaceState state = editor.GetLock(volume);
-        VolumeHandle[] writers =
+        Attachment[] writers =
         [
-            .. editor.GetUsers(volume).Where(h => h.RunsJob || VolumeLockHandler.IsOwner(state, h)),
+            .. editor.GetUsers(volume).Where(h => h.RunsJob || AttachmentProjection.IsOwner(state, h)),
         ];
 
         // The client retries briefly on VolumeBusy, because the handle of a killed job expires within seconds.

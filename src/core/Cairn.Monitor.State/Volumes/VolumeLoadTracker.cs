@@ -78,7 +78,7 @@ internal sealed class VolumeLoadTracker
         foreach (VolumeKey key in _volumes.Keys.ToArray())
         {
             CatalogVolume? volume = catalog.Find(key);
-            if (volume is null || !volume.LiveHandles.Any())
+            if (volume is null || !volume.Attended.Any())
             {
                 _volumes.Remove(key);
             }

@@ -4,6 +4,8 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Attachments;
+using Cairn.Monitor.State.Conversion;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -34,7 +36,7 @@ internal static class VolumeMoveHandler
         CatalogVolume source = FindSource(editor, command.Volumes[0], destination.Pool);
 
         // Once the mover's own earlier handle has been dropped, any remaining pace belongs to another move.
-        source = editor.DropHandles(source, h => VolumeOpenHandler.IsSame(editor, command, h));
+        source = editor.Detach(source, h => AttachHandler.IsSame(editor, command, h));
         if (source.Pace is not null)
         {
             throw new VolumeRefusedException(
@@ -47,7 +49,7 @@ internal static class VolumeMoveHandler
 
         if (requested.Paused)
         {
-            Pause(editor, command, source, destination);
+            source = Pause(editor, command, source, destination);
         }
 
         // A read lease lets a client read from its cache. It must end before the volume is written in another pool.
@@ -56,13 +58,13 @@ internal static class VolumeMoveHandler
             source = CloneReadLeases.EndForMove(editor, source);
         }
 
-        VolumeHandle moverHandle = new() { RunsJob = true, Pace = CopyKnownFields(requested) };
-        VolumeOpenHandler.Register(editor, command, source, moverHandle);
+        Attachment moverHandle = new() { RunsJob = true, Pace = CopyKnownFields(requested) };
+        AttachHandler.Register(editor, command, source, moverHandle);
         return "";
     }
 
     /// <summary>Stops all I/O to the source. That is refused if the move could not be committed afterward.</summary>
-    private static void Pause(
+    private static CatalogVolume Pause(
         CatalogEditor editor,
         VolumeCommand command,
         CatalogVolume source,
@@ -73,7 +75,7 @@ internal static class VolumeMoveHandler
             !IsCallersTemporarySnapshot(editor, command, h)
         );
         VolumeCreateHandler.RequireUnusedName(editor, destination.Pool, destination.Name);
-        SuspendClients(editor, source);
+        return SuspendClients(editor, source);
     }
 
     /// <summary>Copies a pace, so that unknown fields in the caller's message do not enter the catalog.</summary>
@@ -152,17 +154,22 @@ internal static class VolumeMoveHandler
         // Claiming the name can change the source's record, if the source had that name before an earlier move.
         string oldPath = editor.GetPath(source);
         source = ClaimDestinationName(editor, source, copy);
-        source = DropHandlesThatCannotFollow(editor, source);
+        source = EndAttachmentsThatCannotFollow(editor, source);
         RemoveUnmatchedSnapshots(editor, copy, snapshots);
 
         // The source's handles stay open on the copy. The new pool's catalog version must therefore not be below the
         // versions at which they were opened, and their lock must move with them.
         RaisePoolVersion(editor, newPool: copy.Pool, oldPool: source.Pool);
-        CopyLock(editor, source, copy);
+        if (editor.Draft.IsFromRelease01)
+        {
+            LegacyCatalogEdits.CopyLock(editor, source, copy);
+        }
+
         MoveSchedule(editor, source.Key.Namespace, copy.Key.Namespace, snapshots);
 
         TrashSource(editor, source);
         CatalogVolume moved = ReplaceCopyRecord(editor, source, copy, snapshots, oldPath);
+        AttachmentProjection.Update(editor, moved);
         editor.Reply.Id = moved.Key.Id;
         return $"moved volume '{oldPath}' to '{editor.GetPath(moved)}'";
     }
@@ -178,9 +185,12 @@ internal static class VolumeMoveHandler
         return stored;
     }
 
-    /// <summary>Drops the handles on snapshots, and the mover's own handle, which is the one with a pace.</summary>
-    private static CatalogVolume DropHandlesThatCannotFollow(CatalogEditor editor, CatalogVolume source) =>
-        editor.DropHandles(source, static h => h.Pace is not null || h.Snapshot != 0);
+    /// <summary>Ends the attachments to snapshots, and the mover's own, which is the one with a pace.</summary>
+    private static CatalogVolume EndAttachmentsThatCannotFollow(CatalogEditor editor, CatalogVolume source)
+    {
+        source = editor.Detach(source, static a => a.Pace is not null);
+        return editor.RevokeSnapshotReaders(source, static _ => true);
+    }
 
     /// <summary>
     /// Requires that no client loses access by the move, even if it does not have the volume open, such as an NBD
@@ -198,7 +208,9 @@ internal static class VolumeMoveHandler
     /// </summary>
     private static void TrashSource(CatalogEditor editor, CatalogVolume source)
     {
-        CatalogVolume remains = editor.Update(source with { Handles = [] }, static record => record.Former.Clear());
+        CatalogVolume remains = editor.Update(source with { Attachments = [], LeaseEndsMs = 0 }, static record =>
+            record.Former.Clear()
+        );
         VolumeTrashHandler.MoveToTrash(editor, remains, RetentionMs);
     }
 
@@ -232,20 +244,18 @@ internal static class VolumeMoveHandler
         });
     }
 
-    /// <summary>
-    /// Makes all I/O wait. The writers keep the lock, but must acquire it again before they can write.
-    /// </summary>
-    private static void SuspendClients(CatalogEditor editor, CatalogVolume source)
+    /// <summary>Makes all I/O wait. The writers keep the lock, but must claim it again before they can write.</summary>
+    /// <returns>The stored source.</returns>
+    private static CatalogVolume SuspendClients(CatalogEditor editor, CatalogVolume source)
     {
-        NamespaceState state = editor.GetLock(source);
-        IEnumerable<NamespaceWriter> suspended = state.Writers.Select(static w =>
-            w with
-            {
-                Since = NamespaceWriter.Suspended,
-            }
-        );
-        editor.SetLock(state with { Writers = [.. suspended] });
+        if (editor.Draft.IsFromRelease01)
+        {
+            LegacyCatalogEdits.SuspendClients(editor, source);
+            return source;
+        }
+
         editor.FenceReaders(source);
+        return editor.ChangeAttachments(source, static a => a.IsWriter, AttachmentChanges.AsSuspended);
     }
 
     /// <summary>Creates an empty volume with the geometry of the source, and begins an import into it.</summary>
@@ -327,7 +337,7 @@ internal static class VolumeMoveHandler
             !IsCallersTemporarySnapshot(editor, command, h)
         );
 
-        bool isPaused = source.LiveHandles.Any(h => h.Pace is { Paused: true } && BelongsToCaller(editor, command, h));
+        bool isPaused = source.Attended.Any(h => h.Pace is { Paused: true } && BelongsToCaller(editor, command, h));
         bool hasAllSnapshots = snapshots.All(static s => s.IsCopied);
         if (!isPaused || !hasAllSnapshots)
         {
@@ -355,14 +365,6 @@ internal static class VolumeMoveHandler
         editor.EditCatalog(catalog => catalog.WithPool(newPool, p => p with { Version = version }));
     }
 
-    private static void CopyLock(CatalogEditor editor, CatalogVolume source, CatalogVolume copy)
-    {
-        NamespaceState state = editor.GetLock(source);
-        editor.SetLock(
-            new NamespaceState(copy.Key.Namespace) { Writers = state.Writers, PreviousServers = state.PreviousServers }
-        );
-    }
-
     /// <summary>
     /// Builds the volume as it is after the move: the source's record, handles and snapshot records under the key of
     /// the copy. The copy has all of the data, so the result has no parent.
@@ -381,7 +383,9 @@ internal static class VolumeMoveHandler
         {
             Pool = key.Pool,
             Record = record,
-            Handles = { source.Handles },
+            Attachments = { source.Attachments },
+            LeaseEndsMs = source.LeaseEndsMs,
+            LastRevocation = source.LastRevocation,
         };
         foreach (SnapshotCopy snapshot in snapshots)
         {
@@ -465,11 +469,11 @@ internal static class VolumeMoveHandler
     }
 
     /// <summary>Whether the handle belongs to the process that sent the command.</summary>
-    private static bool BelongsToCaller(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
+    private static bool BelongsToCaller(CatalogView view, VolumeCommand command, Attachment handle) =>
         VolumeSession.Of(handle) == new VolumeSession(view.Entity, command.Client.Id);
 
     /// <summary>Whether the handle is on a temporary snapshot from which the mover copies.</summary>
-    private static bool IsCallersTemporarySnapshot(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
+    private static bool IsCallersTemporarySnapshot(CatalogView view, VolumeCommand command, Attachment handle) =>
         handle.OwnsSnapshot && BelongsToCaller(view, command, handle);
 
     /// <summary>
@@ -483,7 +487,7 @@ internal static class VolumeMoveHandler
         CatalogEditor editor,
         CatalogVolume source,
         long pool,
-        Func<VolumeHandle, bool> isBlockingHandle
+        Func<Attachment, bool> isBlockingHandle
     )
     {
         string action = $"move volume '{editor.GetPath(source)}'";
@@ -504,7 +508,7 @@ internal static class VolumeMoveHandler
             );
         }
 
-        VolumeHandle[] snapshotReaders = [.. source.LiveHandles.Where(h => h.Snapshot != 0 && isBlockingHandle(h))];
+        Attachment[] snapshotReaders = [.. source.Attended.Where(h => h.Snapshot != 0 && isBlockingHandle(h))];
         if (snapshotReaders.Length > 0)
         {
             throw new VolumeRefusedException(
@@ -513,7 +517,7 @@ internal static class VolumeMoveHandler
             );
         }
 
-        IEnumerable<VolumeHandle> users = editor.GetUsers(source).Where(static h => h.Snapshot == 0);
+        IEnumerable<Attachment> users = editor.GetUsers(source).Where(static h => h.Snapshot == 0);
         RequireClientsKeepAccess(editor, source, pool, users.Select(static h => h.Entity), advice: "");
     }
 

@@ -1,16 +1,17 @@
-using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Maps.Wire;
+using Cairn.Monitor.State.Attachments;
+using Cairn.Monitor.State.Conversion;
 using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// Publishes volumes to hosts that have no other access to them, as a container orchestrator does. Publications are in
-/// the map, where the OSDs enforce them. Unpublishing takes away a host's access and its lock in one epoch, so it does
-/// not depend on that host's cooperation.
+/// Publishes volumes to hosts that have no other access to them, as a container orchestrator does. A publication is an
+/// attachment whose holder is the host. Unpublishing revokes it together with those of the host's processes, in one
+/// epoch, so it does not depend on that host's cooperation.
 /// </summary>
 internal static class VolumePublishHandler
 {
@@ -45,6 +46,7 @@ internal static class VolumePublishHandler
         RequireCanAddPublication(editor, volume, publish);
 
         Publication added = CreatePublication(editor, volume, publish);
+        added.ExcludesWriters = publish.ExcludesWriters && !editor.Draft.IsFromRelease01;
         NamespaceState next = state with { Publications = state.Publications.Add(added) };
         if (!MapBudget.AllowsLockChange(editor.Map, state, next))
         {
@@ -54,44 +56,21 @@ internal static class VolumePublishHandler
             );
         }
 
-        editor.SetLock(next);
-        string fencingNotice = FenceSilentWriters(editor, volume);
-
-        // If the volume is a clone, the host also needs access to the snapshots that it reads from.
-        UpdateCloneCounts(editor, added, change: +1);
+        string fencingNotice = Attach(editor, volume, added);
         return $"published volume '{path}' to {host}{fencingNotice}";
     }
 
     public static string Unpublish(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = FindAndIncreaseVersion(editor, command, command.Unpublish.Version);
-        string[] hosts = Withdraw(editor, volume, command.Unpublish.Entity);
+        string[] hosts = FindHosts(editor, volume, command.Unpublish.Entity);
         if (hosts.Length == 0)
         {
             return $"volume '{editor.GetPath(volume)}' was not published to that host";
         }
 
-        VolumeLockHandler.FenceUnpublished(editor, volume, hosts);
+        RevokeHosts(editor, volume, hosts);
         return $"unpublished volume '{editor.GetPath(volume)}' from {CatalogView.FormatList(hosts, hosts.Length)}";
-    }
-
-    /// <summary>Removes publications from the map. The caller fences the hosts.</summary>
-    /// <param name="entity">The host, or an empty string for all.</param>
-    /// <returns>The hosts that have lost access.</returns>
-    public static string[] Withdraw(CatalogEditor editor, CatalogVolume volume, string entity = "")
-    {
-        Publication[] withdrawn = editor
-            .GetPublications(volume)
-            .Where(p => entity.Length == 0 || p.Entity == entity)
-            .ToArray();
-        foreach (Publication publication in withdrawn)
-        {
-            NamespaceState state = editor.GetLock(volume);
-            editor.SetLock(state with { Publications = state.Publications.Remove(publication) });
-            UpdateCloneCounts(editor, publication, change: -1);
-        }
-
-        return [.. withdrawn.Select(static p => p.Entity)];
     }
 
     /// <summary>
@@ -131,6 +110,53 @@ internal static class VolumePublishHandler
         return "";
     }
 
+    /// <summary>Stores the attachment of a new publication, unless it conflicts with others.</summary>
+    /// <returns>The text to append to the result message, which may be empty.</returns>
+    private static string Attach(CatalogEditor editor, CatalogVolume volume, Publication publication)
+    {
+        if (editor.Draft.IsFromRelease01)
+        {
+            AttachmentProjection.AddPublication(editor, volume, publication);
+            return "";
+        }
+
+        AttachmentPolicy policy = new(volume.Attachments, volume.Record.StrictLock, editor.GetPath(volume));
+        editor.SetAttachments(volume, policy.Publish(publication));
+
+        string[] fencedHosts =
+        [
+            .. volume.Attachments.Where(policy.IsUnpublishedWriter).Select(static a => a.Client.Host),
+        ];
+        if (fencedHosts.Length == 0)
+        {
+            return "";
+        }
+
+        editor.RequireKnownOwners(volume);
+        return $", and fenced its unresponsive writer(s) on {CatalogView.FormatList(fencedHosts, fencedHosts.Length)}";
+    }
+
+    /// <summary>Returns the hosts to which a volume is published.</summary>
+    /// <param name="entity">The only host of interest, or an empty string for all.</param>
+    private static string[] FindHosts(CatalogView view, CatalogVolume volume, string entity)
+    {
+        IEnumerable<string> hosts = view.GetPublications(volume).Select(static p => p.Entity);
+        return [.. hosts.Where(host => entity.Length == 0 || host == entity)];
+    }
+
+    private static void RevokeHosts(CatalogEditor editor, CatalogVolume volume, string[] hosts)
+    {
+        if (editor.Draft.IsFromRelease01)
+        {
+            LegacyPublications.Unpublish(editor, volume, hosts);
+            return;
+        }
+
+        string names = CatalogView.FormatList(hosts, hosts.Length);
+        string reason = $"volume '{volume.Record.Name}' is no longer published to {names}";
+        editor.Revoke(volume, a => hosts.Contains(a.Entity), reason);
+    }
+
     /// <summary>
     /// Unpublishes each of these volumes that is in the catalog, as a command would, and fences the client.
     /// </summary>
@@ -144,11 +170,11 @@ internal static class VolumePublishHandler
                 continue;
             }
 
-            string[] hosts = Withdraw(editor, volume, entity);
+            string[] hosts = FindHosts(editor, volume, entity);
             if (hosts.Length > 0)
             {
                 volume = editor.IncreaseVersion(volume);
-                VolumeLockHandler.FenceUnpublished(editor, volume, hosts);
+                RevokeHosts(editor, volume, hosts);
             }
         }
     }
@@ -194,7 +220,11 @@ internal static class VolumePublishHandler
     /// </summary>
     private static void RequireCanAddPublication(CatalogEditor editor, CatalogVolume volume, VolumePublish publish)
     {
-        RequireNoConflictingUse(editor, volume, publish);
+        if (editor.Draft.IsFromRelease01)
+        {
+            LegacyPublications.RequireNoConflictingUse(editor, volume, publish);
+        }
+
         editor.RequireConsistent(volume);
         editor.RequireReadable(volume, snapshot: 0, isWrite: !publish.ReadOnly);
         if (editor.GetPublications(volume).Count() >= MaxHosts)
@@ -204,65 +234,6 @@ internal static class VolumePublishHandler
                 $"volume '{editor.GetPath(volume)}' is already published to {MaxHosts} hosts"
             );
         }
-    }
-
-    /// <summary>
-    /// Requires that a new publication, which grants one host the use of a volume, conflicts with nothing. Several
-    /// publications must all be shared, and any process that holds the write lock must be on a host that has one.
-    /// </summary>
-    private static void RequireNoConflictingUse(CatalogView view, CatalogVolume volume, VolumePublish publish)
-    {
-        string path = view.GetPath(volume);
-        bool conflictsWithPublication = view.GetPublications(volume).Any(other => !other.Shared || !publish.Shared);
-        if (conflictsWithPublication)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.VolumeInUse,
-                $"cannot publish volume '{path}': {view.DescribePublications(volume)}"
-            );
-        }
-
-        NamespaceState state = view.GetLock(volume);
-
-        // No process may be writing to the volume, unless the volume is published to its host.
-        VolumeHandle[] writers = view.GetUsers(volume)
-            .Where(h => VolumeLockHandler.IsOwner(state, h) && state.FindPublication(h.Entity) is null)
-            .ToArray();
-        if (writers.Length > 0)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.VolumeInUse,
-                $"cannot publish volume '{path}': it is open for writing on {CatalogView.FormatUsers(writers)}"
-            );
-        }
-    }
-
-    /// <summary>
-    /// Takes the lock from the processes to which the volume is not published, so that they cannot write beneath the
-    /// host's file system. They have no handle, or the publication would have been refused, but they may still be
-    /// running: a handle also expires while its process is suspended or cut off from the monitors.
-    /// </summary>
-    /// <returns>The text to append to the result message, which may be empty.</returns>
-    private static string FenceSilentWriters(CatalogEditor editor, CatalogVolume volume)
-    {
-        // Release 0.1 left them the lock, and its log must be replayed with the same result.
-        if (editor.Draft.FeatureLevel < FeatureLevel.Release02)
-        {
-            return "";
-        }
-
-        NamespaceState state = editor.GetLock(volume);
-        var silentWriters = state.Writers.Where(writer => state.FindPublication(writer.Entity) is null).ToList();
-        if (silentWriters.Count == 0)
-        {
-            return "";
-        }
-
-        VolumeLockHandler.RequireKnownOwners(editor, volume);
-        editor.FenceWriters(volume, silentWriters.Contains);
-
-        string hosts = CatalogView.FormatList(silentWriters.Select(static writer => writer.Host), silentWriters.Count);
-        return $", and fenced its unresponsive writer(s) on {hosts}";
     }
 
     /// <summary>
@@ -297,50 +268,4 @@ internal static class VolumePublishHandler
             Name = VolumeNamespace.GetName(link.Id),
             Snapshot = link.Snapshot,
         };
-
-    /// <summary>
-    /// Updates a host's access to the snapshots that a published clone depends on. A snapshot has one entry for each
-    /// host, which counts the clones that are published there.
-    /// </summary>
-    /// <param name="change">+1 if the clone has been published, or -1 if it has been unpublished.</param>
-    private static void UpdateCloneCounts(CatalogEditor editor, Publication clone, int change)
-    {
-        foreach (PublishedAncestor ancestor in clone.Ancestors)
-        {
-            NamespaceId id = new(ancestor.Pool, ancestor.Name);
-            NamespaceState state = editor.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
-            Publication? oldEntry = state.FindPublication(clone.Entity, ancestor.Snapshot);
-            uint cloneCount = (uint)Math.Max(0, (oldEntry?.Clones ?? 0) + change);
-
-            // The ancestor may have been purged after the clone was flattened, and then has no entry to remove.
-            if (oldEntry is null && cloneCount == 0)
-            {
-                continue;
-            }
-
-            editor.SetLock(WithCloneCount(state, clone.Entity, ancestor.Snapshot, cloneCount));
-        }
-    }
-
-    /// <summary>Replaces a host's entry for a snapshot by one with this count, or drops it if the count is 0.</summary>
-    private static NamespaceState WithCloneCount(NamespaceState state, string host, ulong snapshot, uint cloneCount)
-    {
-        Publication? oldEntry = state.FindPublication(host, snapshot);
-        var publications = state.Publications.RemoveAll(p => ReferenceEquals(p, oldEntry));
-        if (cloneCount > 0)
-        {
-            Publication newEntry = new()
-            {
-                Entity = host,
-                Snapshot = snapshot,
-                Clones = cloneCount,
-            };
-            publications = publications.Add(newEntry);
-        }
-
-        return state with
-        {
-            Publications = publications,
-        };
-    }
 }

@@ -3,6 +3,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -41,7 +42,10 @@ public sealed class VolumeService
 
     /// <summary>Whether the leader answers the command by itself.</summary>
     public static bool IsQuery(VolumeCommand command) =>
-        command.List is not null || command.Describe is not null || command.Heartbeat is not null;
+        command.List is not null
+        || command.Describe is not null
+        || command.Heartbeat is not null
+        || command.FindGuests is not null;
 
     /// <summary>Whether the answer to a query must reflect every command that has been completed.</summary>
     public static bool NeedsReadBarrier(VolumeCommand command) =>
@@ -110,6 +114,7 @@ public sealed class VolumeService
             {
                 VolumeCommand.ActionOneofCase.Heartbeat => _heartbeats.Answer(view, command, nowMs),
                 VolumeCommand.ActionOneofCase.List => List(view, command.Volumes[0].Pool, command.List),
+                VolumeCommand.ActionOneofCase.FindGuests => GuestFinder.Find(view, command.FindGuests),
                 _ => DescribeTargets(view, command),
             };
             result = ChangeResult.Ok() with { Volume = reply };
@@ -191,7 +196,7 @@ public sealed class VolumeService
         if (command.SnapshotCommit is not null)
         {
             description.Ancestors.Clear();
-            description.Handles.Clear();
+            description.Attachments.Clear();
         }
 
         return description;

@@ -50,7 +50,7 @@ internal sealed class VolumeSessionTracker
     /// <summary>Returns why the I/O of a process that has the volume open is blocked, or an empty string.</summary>
     public string GetWaitReason(CatalogVolume volume)
     {
-        foreach (VolumeHandle handle in volume.LiveHandles)
+        foreach (Attachment handle in volume.Attended)
         {
             SessionState? state = _sessions.GetValueOrDefault(VolumeSession.Of(handle));
             if (state is not null && state.WaitReasons.TryGetValue(volume.Key, out string? reason))
@@ -86,7 +86,7 @@ internal sealed class VolumeSessionTracker
             pool.Unsettled.Select(id => pool.Volumes[id])
         );
         return unsettled
-            .SelectMany(static volume => volume.LiveHandles)
+            .SelectMany(static volume => volume.Attended)
             .Where(static h => h.RunsJob)
             .ToLookup(VolumeSession.Of, static h => h.Number);
     }

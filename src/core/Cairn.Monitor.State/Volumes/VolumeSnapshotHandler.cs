@@ -4,6 +4,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Records;
 
@@ -54,8 +55,8 @@ internal static class VolumeSnapshotHandler
         foreach (CatalogVolume volume in Enumerable.Reverse(volumes))
         {
             CatalogVolume withSnapshot = volume.WithSnapshot(id, static s => s.Temporary = true);
-            VolumeHandle handle = new() { Snapshot = id, OwnsSnapshot = true };
-            VolumeOpenHandler.Register(editor, command, withSnapshot, handle);
+            Attachment handle = new() { Snapshot = id, OwnsSnapshot = true };
+            AttachHandler.Register(editor, command, withSnapshot, handle);
         }
 
         return "";
@@ -72,14 +73,14 @@ internal static class VolumeSnapshotHandler
 
         foreach (CatalogVolume volume in volumes)
         {
-            VolumeHandle handle = FindOwningHandle(editor, command, volume);
+            Attachment handle = FindOwningHandle(editor, command, volume);
             RequireNameAvailable(editor, volume, name);
             CatalogVolume named = volume.WithSnapshot(handle.Snapshot, record =>
             {
                 record.Name = name;
                 record.Temporary = false;
             });
-            editor.Put(named with { Handles = volume.Handles.Remove(handle) });
+            editor.Put(named with { Attachments = volume.Attachments.Remove(handle) });
             editor.Reply.Snapshot = handle.Snapshot;
         }
 
@@ -88,8 +89,8 @@ internal static class VolumeSnapshotHandler
     }
 
     /// <summary>Finds the command's handle, which owns a temporary snapshot.</summary>
-    public static VolumeHandle FindOwningHandle(CatalogView view, VolumeCommand command, CatalogVolume volume) =>
-        volume.Handles.FirstOrDefault(h => h.OwnsSnapshot && VolumeOpenHandler.IsSame(view, command, h))
+    public static Attachment FindOwningHandle(CatalogView view, VolumeCommand command, CatalogVolume volume) =>
+        volume.Attachments.FirstOrDefault(h => h.OwnsSnapshot && AttachHandler.IsSame(view, command, h))
         ?? throw new VolumeRefusedException(
             ErrorCode.SnapshotNotFound,
             "the snapshot expired before it was completed; try again"
@@ -123,7 +124,7 @@ internal static class VolumeSnapshotHandler
             RequireRemovable(editor, command, volume, id);
         }
 
-        volume = editor.DropHandles(volume, h => ids.Contains(h.Snapshot));
+        volume = editor.RevokeSnapshotReaders(volume, id => ids.Contains(id));
         if (isDeferred)
         {
             volume = editor.Put(MarkRemoved(volume, ids));

@@ -6,6 +6,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Keys;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -66,12 +67,16 @@ internal static class VolumeTrashHandler
     /// </summary>
     public static CatalogVolume MoveToTrash(CatalogEditor editor, CatalogVolume volume, ulong retentionMs)
     {
-        volume = editor.Invalidate(volume);
-        volume = editor.DropHandles(volume, static h => h.Snapshot != 0);
+        volume = editor.RevokeAll(volume);
+        volume = editor.RevokeSnapshotReaders(volume, static _ => true);
+        if (editor.Draft.IsFromRelease01)
+        {
+            // The publications that remain are those of snapshots, from which published clones read.
+            editor.SetLock(
+                new NamespaceState(volume.Key.Namespace) { Publications = editor.GetLock(volume).Publications }
+            );
+        }
 
-        // The publications that remain are those of snapshots, from which published clones read.
-        NamespaceState unlocked = new(volume.Key.Namespace) { Publications = editor.GetLock(volume).Publications };
-        editor.SetLock(unlocked);
         return editor.Update(volume, r => r.Trash = CreateTrashInfo(editor, editor.Draft.StampUnixMs, retentionMs));
     }
 
@@ -174,7 +179,8 @@ internal static class VolumeTrashHandler
         return CatalogEditor.RunAsMonitor(draft, editor =>
         {
             RequireRemovablePool(editor, pool, command);
-            editor.EditCatalog(catalog => catalog.WithoutPool(pool.Id));
+            PoolCatalog removed = editor.Catalog.Pools.GetValueOrDefault(pool.Id, PoolCatalog.Empty);
+            editor.EditCatalog(catalog => catalog.WithOrphansOf(removed.Volumes.Values).WithoutPool(pool.Id));
         });
     }
 
@@ -306,7 +312,7 @@ internal static class VolumeTrashHandler
             Snapshots = draft.Map.Snapshots.Remove(id),
             SnapshotSchedules = draft.Map.SnapshotSchedules.Remove(id),
         };
-        draft.Volumes = draft.Volumes.Without(volume.Key);
+        draft.Volumes = draft.Volumes.WithOrphansOf([volume]).Without(volume.Key);
     }
 
     /// <summary>
@@ -404,7 +410,7 @@ internal static class VolumeTrashHandler
 
     private static string DescribeUse(CatalogView view, CatalogVolume volume)
     {
-        VolumeHandle[] users = [.. view.GetUsers(volume)];
+        Attachment[] users = [.. view.GetUsers(volume)];
         return users.Length > 0
             ? $"{volume.Record.Name} on {CatalogView.FormatUsers(users)}"
             : $"{volume.Record.Name} (published to {view.GetPublications(volume).First().Entity})";

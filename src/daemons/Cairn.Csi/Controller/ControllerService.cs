@@ -113,7 +113,10 @@ internal sealed class ControllerService(ClusterVolumes cluster, CsiSnapshots sna
         CsiId id = ClusterVolumes.Parse(request.VolumeId, "volume_id");
 
         (VolumePool pool, VolumeInfo volume) = await cluster.GetAsync(id, token);
-        VolumePublication publication = new(node, IsReadOnly: request.Readonly || mode.IsReadOnly, mode.IsShared);
+        VolumePublication publication = new(node, IsReadOnly: request.Readonly || mode.IsReadOnly, mode.IsShared)
+        {
+            ExcludesWriters = mode.IsShared && !mode.IsRawBlock,
+        };
         bool isFirstPublication = volume.Publications.Count == 0;
         if (publication.HasSeveralWriters && volume.IsClone && isFirstPublication)
         {

@@ -72,9 +72,9 @@ internal sealed class VolumeRpcHandler(
         // The result is completed with the descriptions of its volumes, which the log does not store.
         CommandResult reply = VolumeService.Complete(feed.State, sender.Entity, command, result.ToWire());
 
-        // Most commands are acknowledged only after a short wait for the backup of the catalog in the pool. Opening or
-        // closing a volume skips that wait. A snapshot waits when it is committed, but not when it is created.
-        bool waitsForBackup = command is { Open: null, Close: null, SnapshotCreate: null };
+        // Most commands are acknowledged only after a short wait for the backup of the catalog in the pool. Opening,
+        // locking and closing skip that wait. A snapshot waits when it is committed, but not when it is created.
+        bool waitsForBackup = command is { Open: null, Acquire: null, Close: null, SnapshotCreate: null };
         if (result.Status == CommandStatus.Ok && waitsForBackup)
         {
             await directories.WaitUntilSavedAsync(command.Volumes.Select(static v => v.Pool), cancellationToken);

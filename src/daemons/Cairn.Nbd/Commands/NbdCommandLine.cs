@@ -28,7 +28,9 @@ internal static class NbdCommandLine
 
     private static readonly Argument<string[]> Volumes = new("volumes")
     {
-        Description = "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools.",
+        Description =
+            "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools. "
+            + "A client that writes through several processes or TCP connections must ask for POOL/NAME:guest=GUEST.",
         Arity = ArgumentArity.ZeroOrMore,
     };
 

@@ -5,6 +5,7 @@ using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Daemons.Services;
 using Cairn.Maps.Stats;
+using Cairn.Maps.Wire;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Cairn.Security;
@@ -25,7 +26,6 @@ internal static class ServeCommand
     {
         // Listen before contacting the cluster, so that clients can connect immediately and wait.
         (List<Socket> listening, IReadOnlyList<string> socketPaths) = await ListenAsync(options, host.Stopping);
-        string endpointId = ListenerSocketFactory.GetEndpointId(listening, $"{options.Config.Entity}");
         try
         {
             foreach (Socket socket in listening)
@@ -37,7 +37,7 @@ internal static class ServeCommand
 
             // Report a missing key before anything waits for the cluster.
             CheckIdentity(options, listening, host.Logger);
-            await ConnectAndServeAsync(host, service, options, listening, endpointId);
+            await ConnectAndServeAsync(host, service, options, listening);
         }
         finally
         {
@@ -67,22 +67,20 @@ internal static class ServeCommand
         DaemonHost host,
         HostedService service,
         NbdOptions options,
-        List<Socket> listening,
-        string endpointId
+        List<Socket> listening
     )
     {
         ILogger logger = host.Logger;
         CancellationToken stopping = host.Stopping;
         RequestBudget budget = new(BufferBytes);
-        LocalWriterRegistry writers = new();
-        TaskCompletionSource<IDeviceVolumeProvider> volumeProvider = new(
+        TaskCompletionSource<DeviceVolumeProvider> volumeProvider = new(
             TaskCreationOptions.RunContinuationsAsynchronously
         );
 
         // The attach server starts before the cluster is connected, so that devices can be detached while the cluster
         // is down. Their users may be waiting for that.
         await using AttachServer? attachServer = options.AllowsAttach
-            ? await StartAttachServerAsync(host, options, volumeProvider.Task, budget, writers)
+            ? await StartAttachServerAsync(host, options, volumeProvider.Task, budget)
             : null;
         if (attachServer is not null)
         {
@@ -100,23 +98,18 @@ internal static class ServeCommand
         options.OnReady?.Invoke(addresses);
         service.Register(new ServiceDescription(ServiceKind.Nbd) { Addresses = addresses });
 
-        ExportManager exportManager = new(
-            client,
-            options.Volumes,
-            options.IsReadOnly,
-            options.IsShared,
-            endpointId,
-            writers,
-            logger
-        );
+        ExportResolver resolver = new(client, options.Volumes, options.IsReadOnly, options.IsShared);
+        GuestTable guests = new(client, static guest => ClientProcess.IsRunning(guest.Name), stopping);
+        ExportManager exportManager = new(resolver, guests, logger)
+        {
+            WaitForDeviceAsync = volume => attachServer?.WhenResumedAsync(volume) ?? Task.CompletedTask,
+        };
 
         // The devices have been waiting for volumeProvider, and can now open their volumes.
         if (attachServer is not null)
         {
-            // These are the client IDs of this host's attach processes. Locks left by the earlier ones can be taken
-            // over.
-            LocalClientIdSet ids = LocalClientIdSet.Register(AttachServer.ProcessesPath, client.Id);
-            volumeProvider.SetResult(new DeviceVolumeProvider(exportManager, ids));
+            GuestId devices = EndpointId.IdentifyDevices(AttachServer.HostIdPath);
+            volumeProvider.SetResult(new DeviceVolumeProvider(resolver, guests, devices));
         }
 
         NbdServer server = new(exportManager, budget, client.Identity, options.Tls, logger);
@@ -132,11 +125,9 @@ internal static class ServeCommand
     private static Task<AttachServer> StartAttachServerAsync(
         DaemonHost host,
         NbdOptions options,
-        Task<IDeviceVolumeProvider> volumeProvider,
-        RequestBudget budget,
-        LocalWriterRegistry writers
-    ) =>
-        AttachServer.StartAsync(options.Driver, volumeProvider, budget, writers, host.Time, host.Logger, host.Stopping);
+        Task<DeviceVolumeProvider> volumeProvider,
+        RequestBudget budget
+    ) => AttachServer.StartAsync(options.Driver, volumeProvider, budget, host.Time, host.Logger, host.Stopping);
 
     /// <summary>
     /// Loads this server's key, and warns about each TLS address that its certificate does not cover.

@@ -2,6 +2,7 @@ using Cairn.Daemons;
 using Cairn.Messaging;
 using Cairn.Nbd.Devices.Freezing;
 using Cairn.Nbd.Serving;
+using Cairn.Volumes;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
@@ -14,10 +15,8 @@ namespace Cairn.Nbd.Devices;
 /// </summary>
 internal sealed class AttachServer : IAsyncDisposable
 {
-    /// <summary>
-    /// The file that stores <see cref="LocalClientIdSet"/>. All its parent directories belong to root.
-    /// </summary>
-    public const string ProcessesPath = "/var/lib/cairn-nbd/processes";
+    /// <summary>The file that identifies this host. All its parent directories belong to root.</summary>
+    public const string HostIdPath = "/var/lib/cairn-nbd/host-id";
 
     /// <summary>The file that lists the frozen file systems, in case this process is killed.</summary>
     public const string FrozenPath = RunDirectory + "/frozen";
@@ -49,9 +48,8 @@ internal sealed class AttachServer : IAsyncDisposable
     /// </exception>
     public static async Task<AttachServer> StartAsync(
         INbdDriver driver,
-        Task<IDeviceVolumeProvider> cluster,
+        Task<DeviceVolumeProvider> cluster,
         RequestBudget budget,
-        LocalWriterRegistry writers,
         TimeProvider time,
         ILogger logger,
         CancellationToken stopping
@@ -65,7 +63,7 @@ internal sealed class AttachServer : IAsyncDisposable
             .ConfigureAwait(false);
         FreezeSession.ThawAfterCrash(FrozenPath);
 
-        DeviceContext deviceContext = new(driver, budget, writers, time, logger, stopping);
+        DeviceContext deviceContext = new(driver, budget, time, logger, stopping);
         DeviceSymlinkManager links = new(deviceContext, LinkDirectory, UdevControlPath);
         DeviceMarkers markers = new(RunDirectory);
         DeviceManager devices = new(deviceContext, links, markers, cluster);
@@ -78,6 +76,9 @@ internal sealed class AttachServer : IAsyncDisposable
 
     /// <inheritdoc cref="DeviceManager.WhenStoppedAsync"/>
     public Task WhenStoppedAsync() => _devices.WhenStoppedAsync();
+
+    /// <inheritdoc cref="DeviceManager.WhenResumedAsync"/>
+    public Task WhenResumedAsync(VolumeInfo volume) => _devices.WhenResumedAsync(volume);
 
     public async ValueTask DisposeAsync()
     {

@@ -22,10 +22,9 @@ internal sealed class AttachedDevice
     private readonly CancellationTokenSource _stopping = new();
     private long _size;
 
-    private AttachedDevice(DeviceContext context, DeviceBackendId backend, Export export, string[] handoverSources)
+    private AttachedDevice(DeviceContext context, DeviceBackendId backend, Export export)
     {
         _context = context;
-        Handover = handoverSources.Length > 0 ? new LockHandover(export.Volume, handoverSources, context.Time) : null;
         Backend = backend;
         Export = export;
     }
@@ -36,23 +35,14 @@ internal sealed class AttachedDevice
 
     public Export Export { get; }
 
-    /// <summary>Null unless the device was attached for a virtual machine that was migrating to this host.</summary>
-    public LockHandover? Handover { get; }
-
     /// <summary>The volume's current name.</summary>
     public string Volume => Export.Volume.Info.ToString();
 
     /// <summary>The size that was last reported to the kernel.</summary>
     public long Size => Interlocked.Read(ref _size);
 
-    /// <summary>
-    /// The reason why all requests fail, if another host took over the volume while no process was serving this device.
-    /// Otherwise null.
-    /// </summary>
-    public string? LockLostReason { get; private init; }
-
     /// <summary>Whether the volume was taken over, so that all requests fail.</summary>
-    public bool IsLockLost => LockLostReason is not null || Handover?.IsLost == true || Export.Volume.Lost.IsCompleted;
+    public bool IsLockLost => Export.Volume.Lost.IsCompleted;
 
     /// <summary>The device's current problem, or an empty string if it is healthy.</summary>
     public string Problem
@@ -61,8 +51,7 @@ internal sealed class AttachedDevice
         {
             if (IsLockLost)
             {
-                string cause = LockLostReason ?? "was taken over by another process";
-                return $"{cause}; unmount and detach it";
+                return "was taken over by another process; unmount and detach it";
             }
 
             string? waitReason = Export.Volume.WaitReason;
@@ -94,16 +83,10 @@ internal sealed class AttachedDevice
 
     /// <summary>Creates a block device in the kernel, and starts serving its requests over a new socket pair.</summary>
     /// <param name="export">The export, which must stay open until <see cref="Stopped"/>.</param>
-    /// <param name="handoverSources">The endpoints from which a migrating guest takes over the lock, if any.</param>
     /// <exception cref="IOException">The kernel rejected the request.</exception>
-    public static async Task<AttachedDevice> ConnectAsync(
-        DeviceContext context,
-        DeviceBackendId backend,
-        Export export,
-        params string[] handoverSources
-    )
+    public static async Task<AttachedDevice> ConnectAsync(DeviceContext context, DeviceBackendId backend, Export export)
     {
-        AttachedDevice device = new(context, backend, export, handoverSources) { _size = export.Volume.Size };
+        AttachedDevice device = new(context, backend, export) { _size = export.Volume.Size };
         (Socket serverEnd, Socket kernelEnd) = SocketPair.Create();
 
         // The kernel may send requests before the call that creates the device returns.
@@ -129,20 +112,9 @@ internal sealed class AttachedDevice
 
     /// <summary>Resumes a device that an earlier process was serving.</summary>
     /// <inheritdoc cref="ConnectAsync" path="/param"/>
-    public static AttachedDevice Resume(
-        DeviceContext context,
-        int number,
-        DeviceBackendId backend,
-        Export export,
-        string? lockLostReason,
-        params string[] handoverSources
-    )
+    public static AttachedDevice Resume(DeviceContext context, int number, DeviceBackendId backend, Export export)
     {
-        AttachedDevice device = new(context, backend, export, handoverSources)
-        {
-            Number = number,
-            LockLostReason = lockLostReason,
-        };
+        AttachedDevice device = new(context, backend, export) { Number = number };
         device.Stopped = device.RunReconnectLoopAsync(Task.CompletedTask);
         return device;
     }
@@ -246,9 +218,9 @@ internal sealed class AttachedDevice
         ReplySender sender = new(channel, loop, budgetShare.Release);
         using CancellationTokenSource linked = CreateLinkedStopSource();
 
-        // If a virtual machine is migrating to this host, writes wait until the old host hands over the volume's lock.
-        // The wait is canceled if the device or the process stops. Any other device may write immediately.
-        Func<Task>? admitWriter = Handover is null ? null : () => Handover.AdmitAsync(linked.Token);
+        // If a virtual machine is migrating to this host, its first write has the volume's lock handed over. The wait
+        // is canceled if the device or the process stops.
+        Task AdmitWriterAsync() => Export.AdmitWriterAsync().WaitAsync(linked.Token);
 
         // Reads also fail once the lock is lost. Otherwise a file system would mix its cached state with the volume's
         // new contents.
@@ -259,7 +231,7 @@ internal sealed class AttachedDevice
             negotiatedOptions: default,
             budgetShare,
             isAuthorized: () => !IsLockLost,
-            admit: admitWriter,
+            admit: AdmitWriterAsync,
             onFirstIoError: reason => _context.Logger.RequestFailed($"{Export.Volume.Info}", reason)
         );
 

@@ -4,7 +4,6 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>The state shared by all devices of this process.</summary>
-/// <param name="Writers">The writers in this process, both attached devices and NBD clients.</param>
 /// <param name="Stopping">
 /// Signals that the process is shutting down. Requests already received are completed, and the devices remain for the
 /// next process.
@@ -12,7 +11,6 @@ namespace Cairn.Nbd.Devices;
 internal sealed record DeviceContext(
     INbdDriver Driver,
     RequestBudget Budget,
-    LocalWriterRegistry Writers,
     TimeProvider Time,
     ILogger Logger,
     CancellationToken Stopping

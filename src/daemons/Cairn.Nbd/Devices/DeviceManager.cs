@@ -11,7 +11,7 @@ namespace Cairn.Nbd.Devices;
 /// after the process that created them has exited. This class tracks what serves each of them.
 /// </summary>
 /// <remarks>
-/// A new process resumes every device that it finds in the kernel, and learns the rest from
+/// A new process resumes every device that it finds in the kernel, and learns the rest from its attachment and from
 /// <see cref="DeviceMarkers"/>. A device is marked as detached before it is disconnected, so if this process dies in
 /// between, the next one completes the detach instead of resuming the device.
 /// </remarks>
@@ -22,7 +22,7 @@ internal sealed class DeviceManager(
     DeviceContext context,
     DeviceSymlinkManager links,
     DeviceMarkers markers,
-    Task<IDeviceVolumeProvider> cluster
+    Task<DeviceVolumeProvider> cluster
 )
 {
     private static readonly TimeSpan SizePollInterval = TimeSpan.FromSeconds(1);
@@ -47,13 +47,6 @@ internal sealed class DeviceManager(
     {
         foreach ((int number, DeviceBackendId backend) in ListKernelDevices())
         {
-            // Lost and detached devices no longer write. All others must be registered before the first client
-            // connects.
-            if (backend.IsExclusive && !markers.Lost.Contains(number) && !markers.Detached.Contains(number))
-            {
-                context.Writers.TryAddDevice(backend, (backend.Pool, backend.Id));
-            }
-
             _resuming[backend.Key] = ResumeAsync(number, backend);
         }
 
@@ -65,6 +58,10 @@ internal sealed class DeviceManager(
 
     /// <summary>Returns the names of the virtual machines that use a device.</summary>
     public string[] GetGuests(int device) => markers.Guests.Get(device);
+
+    /// <summary>Completes when the device that the previous process had for a volume is served or removed.</summary>
+    public Task WhenResumedAsync(VolumeInfo volume) =>
+        _resuming.GetValueOrDefault((volume.Identity.Pool, volume.Identity.Id, volume.SnapshotId), Task.CompletedTask);
 
     /// <summary>
     /// Attaches a volume as a block device: opens it, acquires its lock if needed, creates the device unless one
@@ -83,29 +80,21 @@ internal sealed class DeviceManager(
         Guest? guest = null
     )
     {
-        IDeviceVolumeProvider volumes = await cluster.WaitAsync(cancellationToken).ConfigureAwait(false);
-        Export export = await volumes.OpenAsync(volume, cancellationToken).ConfigureAwait(false);
-        DeviceBackendId backend = CreateBackendId(volume, export, isReadOnly, isForGuests: guest is not null);
+        DeviceVolumeProvider volumes = await cluster.WaitAsync(cancellationToken).ConfigureAwait(false);
+        ExportRequest request = await volumes.FindAsync(volume, isReadOnly, cancellationToken).ConfigureAwait(false);
+        DeviceBackendId backend = CreateBackendId(volume, request, isForGuests: guest is not null);
+        await RequireAttachableAsync(volume, backend, guest, cancellationToken).ConfigureAwait(false);
 
         // The export is the open volume. A new device takes ownership of it, and otherwise it is closed at the end.
+        Export export = await volumes.OpenAsync(request, cancellationToken).ConfigureAwait(false);
         bool deviceOwnsExport = false;
         try
         {
-            await RequireAttachableAsync(volume, backend, guest, cancellationToken).ConfigureAwait(false);
-
-            // An exclusive device registers as the volume's writer, which keeps this host's NBD clients from writing.
-            RegisterWriter(volume, backend);
-
-            // If the guest is migrating here, its old host (the source) hands the lock over later.
-            string[] handoverSources = await LockOrPlanHandoverAsync(
-                    volumes,
-                    export,
-                    backend,
-                    guest,
-                    takeOver,
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
+            bool isServed = FindServed(backend)?.Export == export;
+            if (!backend.IsReadOnly && !isServed)
+            {
+                await LockAsync(export.Volume, guest, takeOver).WaitAsync(cancellationToken).ConfigureAwait(false);
+            }
 
             // Another call may have attached the volume meanwhile, so the check for a conflicting device is repeated
             // inside the gate, which admits one call at a time.
@@ -114,11 +103,10 @@ internal sealed class DeviceManager(
             RequireCompatible(device, backend, guest);
             if (device is null)
             {
-                device = await AttachedDevice
-                    .ConnectAsync(context, backend, export, handoverSources)
-                    .ConfigureAwait(false);
+                device = await AttachedDevice.ConnectAsync(context, backend, export).ConfigureAwait(false);
                 deviceOwnsExport = true;
-                RegisterNewDevice(volumes, device, handoverSources);
+                markers.Reset(device.Number);
+                RegisterDevice(volumes, device);
                 context.Logger.DeviceAttached(device.Number, volume);
             }
 
@@ -128,9 +116,7 @@ internal sealed class DeviceManager(
         {
             if (!deviceOwnsExport)
             {
-                // This removes only this call's registration, if it made one. An existing device has its own
-                // registration and its own reference to the export.
-                UnregisterWriter(backend);
+                // An existing device has its own reference to the export.
                 await volumes.CloseAsync(export).ConfigureAwait(false);
             }
         }
@@ -267,16 +253,15 @@ internal sealed class DeviceManager(
     /// Describes the device that an attach request asks for. The device of a snapshot is always read-only.
     /// </summary>
     /// <param name="isForGuests">Whether virtual machines will use the device.</param>
-    private static DeviceBackendId CreateBackendId(string exportName, Export export, bool isReadOnly, bool isForGuests)
+    private static DeviceBackendId CreateBackendId(string exportName, ExportRequest request, bool isForGuests)
     {
-        VolumeInfo info = export.Volume.Info;
-        bool isSnapshot = info.SnapshotId != 0;
+        VolumeInfo info = request.Info;
         return new DeviceBackendId(
             ChooseDeviceName(exportName, info, isForGuests),
             info.Identity.Pool,
             info.Identity.Id,
-            IsReadOnly: isReadOnly || isSnapshot,
-            export.Volume.IsShared,
+            IsReadOnly: request.Mode == VolumeMode.Read,
+            IsShared: request.Mode.HasFlag(VolumeMode.Shared),
             info.SnapshotId
         )
         {
@@ -301,138 +286,26 @@ internal sealed class DeviceManager(
     }
 
     /// <summary>
-    /// Acquires the volume's lock for a writable device. If the device's guest (virtual machine) is migrating to this
-    /// host, the old host keeps the lock for now, and hands it over later.
+    /// Acquires the volume's lock for a new, writable device. If the device's guest (virtual machine) is migrating to
+    /// this host, the old host keeps the lock for now, and hands it over later.
     /// </summary>
-    /// <returns>
-    /// The old host's endpoints if a handover is now planned. Empty if the lock has been acquired, is not needed, or
-    /// already has a handover.
-    /// </returns>
-    private async Task<string[]> LockOrPlanHandoverAsync(
-        IDeviceVolumeProvider volumes,
-        Export export,
-        DeviceBackendId backend,
-        Guest? guest,
-        bool takeOver,
-        CancellationToken token
-    )
+    private static Task LockAsync(Volume volume, Guest? guest, bool takeOver)
     {
-        // A read-only device needs no lock, and an existing device with a handover acquires it by itself.
-        if (backend.IsReadOnly || FindServed(backend)?.Handover is not null)
+        if (takeOver)
         {
-            return [];
+            return volume.AcquireLockAsync(LockIntent.TakeOver);
         }
 
-        // Unless a takeover is forced, a guest's exclusive device may have to leave the lock with the old host.
-        if (guest is not null && backend.IsExclusive && !takeOver)
+        if (guest is null || volume.IsShared)
         {
-            return await LockOrPlanHandoverForGuestAsync(volumes, export, backend, guest, token).ConfigureAwait(false);
+            return volume.AcquireLockAsync(LockIntent.IfFree);
         }
 
-        await AcquireLockAsync(volumes, export, backend, breakLock: takeOver, token).ConfigureAwait(false);
-        return [];
+        // A virtual machine may be started on another host after its own has failed, without an administrator.
+        return guest.IsIncoming
+            ? volume.ExclusiveLock.ExpectHandoverAsync()
+            : volume.AcquireLockAsync(LockIntent.IfUnused);
     }
-
-    /// <summary>Acquires the lock for a virtual machine's exclusive device, unless it is migrating here.</summary>
-    /// <returns>The endpoints from which a migrating virtual machine takes over the lock later, or else none.</returns>
-    private static async Task<string[]> LockOrPlanHandoverForGuestAsync(
-        IDeviceVolumeProvider volumes,
-        Export export,
-        DeviceBackendId backend,
-        Guest guest,
-        CancellationToken token
-    )
-    {
-        // Each host opens the volume before it lists the other writers (processes that have it open for writing, with
-        // or without the lock). So if two hosts start the same guest at once, at least one sees the other.
-        VolumeHandle[] otherWriters = await volumes.ListOtherWritersAsync(export, token).ConfigureAwait(false);
-        string[] ownerEndpoints = [.. export.Volume.Objects.GetLock().Owners.Select(static owner => owner.Endpoint)];
-        if (guest.IsIncoming)
-        {
-            // The guest still runs on its old host, which keeps the lock until the migration ends.
-            RequireMigrationSource(guest, backend, otherWriters, ownerEndpoints);
-            return ownerEndpoints;
-        }
-
-        // If no process on another host has the volume open for writing, its lock can safely be taken over.
-        RequireNoOtherWriter(export, backend, otherWriters);
-        await AcquireLockAsync(volumes, export, backend, breakLock: true, token).ConfigureAwait(false);
-        return [];
-    }
-
-    /// <summary>Acquires a volume's lock, or throws if its current owner prevents that.</summary>
-    private static async Task AcquireLockAsync(
-        IDeviceVolumeProvider volumes,
-        Export export,
-        DeviceBackendId backend,
-        bool breakLock,
-        CancellationToken token
-    )
-    {
-        string? conflict = await volumes.AcquireLockOrGetConflictAsync(export, breakLock, token).ConfigureAwait(false);
-        if (conflict is not null)
-        {
-            throw new AttachException(
-                ErrorCode.VolumeInUse,
-                $"volume {backend.Volume} {conflict}; detach it on that host, or use --break-lock to take over the lock"
-            );
-        }
-    }
-
-    private static void RequireNoOtherWriter(Export export, DeviceBackendId backend, VolumeHandle[] otherWriters)
-    {
-        if (otherWriters.Length > 0)
-        {
-            throw new AttachException(
-                ErrorCode.VolumeInUse,
-                $"volume {backend.Volume} is open for writing on {otherWriters[0].Client.Host}; "
-                    + "stop its user there. If that host has failed, wait a minute, "
-                    + $"or run 'cairn volume break-lock {export.Volume.Info}'"
-            );
-        }
-    }
-
-    /// <summary>
-    /// Requires that another host has locked the volume of a migrating guest. If the name has passed to another volume,
-    /// the running guest must not get that one.
-    /// </summary>
-    /// <param name="sources">The endpoints of the lock's owners.</param>
-    private static void RequireMigrationSource(
-        Guest guest,
-        DeviceBackendId backend,
-        VolumeHandle[] otherWriters,
-        string[] sources
-    )
-    {
-        bool areSourcesKnown = sources.Length > 0 && !sources.Contains("");
-        if (otherWriters.Length == 0 || !areSourcesKnown)
-        {
-            throw new AttachException(
-                ErrorCode.Refused,
-                $"cannot receive {guest.Name}: no other host has locked volume {backend.Volume}; was it renamed?"
-            );
-        }
-    }
-
-    /// <summary>Registers an exclusive device as its volume's writer in this process.</summary>
-    private void RegisterWriter(string volume, DeviceBackendId backend)
-    {
-        if (!backend.IsExclusive)
-        {
-            return;
-        }
-
-        if (!context.Writers.TryAddDevice(backend, (backend.Pool, backend.Id)))
-        {
-            throw new AttachException(
-                ErrorCode.VolumeInUse,
-                $"volume {volume} is open for writing by an NBD client on this host; stop that client first"
-            );
-        }
-    }
-
-    /// <summary>Ends the registration of this very instance. That of an equal one is not affected.</summary>
-    private void UnregisterWriter(DeviceBackendId backend) => context.Writers.RemoveDevice(backend);
 
     /// <summary>Writes a device's list of virtual machines, with this one added if there is one.</summary>
     private void AddGuest(int number, Guest? guest)
@@ -627,7 +500,7 @@ internal sealed class DeviceManager(
             throw new AttachException(ErrorCode.VolumeFenced, $"volume {volume} {existing.Problem}");
         }
 
-        RequireCompatible(FindServed(backend), backend, guest);
+        RequireCompatible(existing, backend, guest);
     }
 
     /// <summary>Throws unless the volume has a valid path, and is the one that the virtual machine expects.</summary>
@@ -716,22 +589,10 @@ internal sealed class DeviceManager(
                 await links.AddAsync(number, backend).ConfigureAwait(false);
                 context.Logger.DeviceResumed(number, backend.Volume);
             }
-
-            UnregisterWriterUnlessServed(number, backend);
         }
         catch (OperationCanceledException)
         {
             // The next process resumes the device.
-        }
-    }
-
-    /// <summary>Undoes a device's registration at startup as its volume's writer, unless it is now served.</summary>
-    private void UnregisterWriterUnlessServed(int number, DeviceBackendId backend)
-    {
-        bool isServed = ReferenceEquals(_served.GetValueOrDefault(number)?.Backend, backend);
-        if (!isServed)
-        {
-            UnregisterWriter(backend);
         }
     }
 
@@ -786,99 +647,21 @@ internal sealed class DeviceManager(
     /// <summary>Resumes serving a kernel device that was attached before this daemon restarted.</summary>
     private async Task ServeInheritedDeviceAsync(int number, DeviceBackendId backend)
     {
-        IDeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
-        Export export = await volumes.OpenAsync(backend, context.Stopping).ConfigureAwait(false);
-
-        // The previous process left marker files that record whether the volume's lock was lost, and which endpoints
-        // have yet to hand it over because a virtual machine is migrating here.
-        bool wasLockLost = markers.Lost.Contains(number);
-        string[] handoverSources = wasLockLost ? [] : markers.Incoming.Get(number);
-
-        // If a migration to this host is still in progress, the device acquires the lock through its handover.
-        bool isMigrating = handoverSources.Length > 0;
-        string? lockLostReason = null;
-        if (wasLockLost)
-        {
-            lockLostReason = "was taken over by another process";
-        }
-        else if (!backend.IsReadOnly && !isMigrating)
-        {
-            lockLostReason = await ReacquireLockAsync(volumes, export).ConfigureAwait(false);
-        }
+        DeviceVolumeProvider volumes = await cluster.WaitAsync(context.Stopping).ConfigureAwait(false);
+        Export export = await volumes.ResumeAsync(backend, context.Stopping).ConfigureAwait(false);
 
         // A device that has lost its lock is served too, but all of its requests fail.
-        AttachedDevice device = AttachedDevice.Resume(
-            context,
-            number,
-            backend,
-            export,
-            lockLostReason,
-            handoverSources
-        );
+        AttachedDevice device = AttachedDevice.Resume(context, number, backend, export);
         RegisterDevice(volumes, device);
     }
 
-    /// <summary>Takes over the lock from the previous process. If that throws, the export is closed.</summary>
-    /// <returns>The reason why the lock was lost, or null if it was reacquired.</returns>
-    private async Task<string?> ReacquireLockAsync(IDeviceVolumeProvider volumes, Export export)
-    {
-        try
-        {
-            return await volumes.ReacquireLockOrGetConflictAsync(export, context.Stopping).ConfigureAwait(false);
-        }
-        catch
-        {
-            await volumes.CloseAsync(export).ConfigureAwait(false);
-            throw;
-        }
-    }
-
-    /// <summary>Replaces the markers of any earlier device with the same number, and registers the new one.</summary>
-    private void RegisterNewDevice(IDeviceVolumeProvider volumes, AttachedDevice device, string[] handoverSources)
-    {
-        markers.Reset(device.Number);
-        markers.Incoming.Add(device.Number, handoverSources);
-        RegisterDevice(volumes, device);
-    }
-
-    private void RegisterDevice(IDeviceVolumeProvider volumes, AttachedDevice device)
+    private void RegisterDevice(DeviceVolumeProvider volumes, AttachedDevice device)
     {
         _served[device.Number] = device;
-        _ = WatchLockAsync(device);
         device.Closed = CloseWhenStoppedAsync(volumes, device);
     }
 
-    /// <summary>
-    /// Watches a device's lock on its volume until the device stops. If the lock is lost, a marker file records that,
-    /// so that the device still fails its requests after this daemon restarts.
-    /// </summary>
-    private async Task WatchLockAsync(AttachedDevice device)
-    {
-        // A handover acquires the lock from the old host of a virtual machine that is migrating here.
-        if (device.Handover is not null)
-        {
-            await device
-                .Handover.RunAsync(onAcquired: () => markers.Incoming.Remove(device.Number), device.Stopped)
-                .ConfigureAwait(false);
-        }
-
-        // The wait ends either way, on a lost lock or a stopped device, so the check below finds out which it was.
-        if (!device.IsLockLost)
-        {
-            await Task.WhenAny(device.Export.Volume.Lost, device.Stopped).ConfigureAwait(false);
-        }
-
-        // The number of a device that is no longer served may already belong to another, which must not be marked.
-        if (device.IsLockLost && IsStillServed(device))
-        {
-            markers.Lost.Add(device.Number);
-            UnregisterWriter(device.Backend);
-        }
-    }
-
-    private bool IsStillServed(AttachedDevice device) => _served.GetValueOrDefault(device.Number) == device;
-
-    private async Task CloseWhenStoppedAsync(IDeviceVolumeProvider volumes, AttachedDevice device)
+    private async Task CloseWhenStoppedAsync(DeviceVolumeProvider volumes, AttachedDevice device)
     {
         await device.Stopped.ConfigureAwait(false);
 
@@ -890,7 +673,6 @@ internal sealed class DeviceManager(
         }
 
         _served.TryRemove(KeyValuePair.Create(device.Number, device));
-        UnregisterWriter(device.Backend);
         await volumes.CloseAsync(device.Export).ConfigureAwait(false);
     }
 

@@ -9,22 +9,14 @@ internal sealed class DeviceMarkers(string directory)
     /// </summary>
     public DeviceMarkerSet Detached { get; } = new(Path.Combine(directory, "ended"));
 
-    /// <summary>The volume was taken over by another host.</summary>
-    public DeviceMarkerSet Lost { get; } = new(Path.Combine(directory, "lost"));
-
     /// <summary>The names of the virtual machines that use the device.</summary>
     public DeviceMarkerSet Guests { get; } = new(Path.Combine(directory, "guests"));
-
-    /// <summary>The endpoints from which the lock has yet to be taken over; see <see cref="LockHandover"/>.</summary>
-    public DeviceMarkerSet Incoming { get; } = new(Path.Combine(directory, "incoming"));
 
     /// <summary>Removes the markers of an earlier device with the same number.</summary>
     public void Reset(int device)
     {
         Detached.Remove(device);
-        Lost.Remove(device);
         Guests.Remove(device);
-        Incoming.Remove(device);
     }
 }
 

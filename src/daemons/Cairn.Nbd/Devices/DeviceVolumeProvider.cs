@@ -1,133 +1,69 @@
-using Cairn.Client;
-using Cairn.Maps.Volumes;
+using Cairn.Maps.Wire;
+using Cairn.Messaging;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
-using Cairn.Volumes.Writing;
 
 namespace Cairn.Nbd.Devices;
 
-/// <inheritdoc/>
-internal sealed class DeviceVolumeProvider(ExportManager exportManager, LocalClientIdSet localClientIds)
-    : IDeviceVolumeProvider
+/// <summary>Opens volumes for this host's block devices, with this server's own capabilities.</summary>
+/// <param name="devices">The guest that stands for the devices.</param>
+internal sealed class DeviceVolumeProvider(ExportResolver resolver, GuestTable guests, GuestId devices)
 {
-    public Task<Export> OpenAsync(string volume, CancellationToken cancellationToken) =>
-        exportManager.OpenAsync(volume, caller: null, isNewClient: static () => true, resumed: null, cancellationToken);
-
-    public Task<Export> OpenAsync(DeviceBackendId backend, CancellationToken cancellationToken) =>
-        exportManager.OpenAsync(backend.Pool, backend.Id, backend.Snapshot, backend.IsShared, cancellationToken);
-
-    public Task CloseAsync(Export export) => exportManager.CloseAsync(export);
-
-    /// <summary>
-    /// Acquires the volume's lock for a device. NBD clients that wrote to the volume earlier may now have stale caches,
-    /// so they are marked as displaced, which keeps them from writing again.
-    /// </summary>
-    /// <inheritdoc/>
-    public async Task<string?> AcquireLockOrGetConflictAsync(
-        Export export,
-        bool force,
-        CancellationToken cancellationToken
-    )
+    /// <summary>Finds a volume or snapshot by its export name.</summary>
+    public async Task<ExportRequest> FindAsync(string name, bool isReadOnly, CancellationToken cancellationToken)
     {
-        string? conflict = await AcquireUnlessConflictAsync(
-                export,
-                findConflict: state => DisplaceStaleClientsAndFindConflict(export.Volume, state, force),
-                cancellationToken
-            )
-            .ConfigureAwait(false);
-        bool isAcquired = conflict is null;
-        if (isAcquired)
-        {
-            exportManager.WriterAdmissionPolicy.DisplaceAbsentWriters(export.Volume);
-        }
-
-        return conflict;
-    }
-
-    /// <summary>Prepares to acquire a lock, and returns the conflict that prevents it, if there is one.</summary>
-    /// <param name="force">Whether to ignore the lock's other owners.</param>
-    private string? DisplaceStaleClientsAndFindConflict(Volume volume, NamespaceLock state, bool force)
-    {
-        // Acquiring the lock erases what the monitors know about its former writers, so this has to come first.
-        exportManager.WriterAdmissionPolicy.DisplaceStaleClients(volume, state);
-        return force ? null : FindAcquireConflict(state, volume.IsShared, localClientIds);
-    }
-
-    public async Task<VolumeHandle[]> ListOtherWritersAsync(Export export, CancellationToken cancellationToken)
-    {
-        VolumeHandle[] handles = await exportManager
-            .ListWritableHandlesAsync(export, cancellationToken)
-            .ConfigureAwait(false);
-        return [.. handles.Where(handle => !localClientIds.Contains(handle.Client.Id))];
-    }
-
-    public Task<string?> ReacquireLockOrGetConflictAsync(Export export, CancellationToken cancellationToken) =>
-        AcquireUnlessConflictAsync(
-            export,
-            state => FindResumeConflict(state, export.Volume.IsShared, localClientIds),
-            cancellationToken
+        ResolvedExport found = await resolver
+            .FindAsync(name, caller: null, resumed: null, cancellationToken)
+            .NoContext();
+        VolumeMode mode = ExportRequest.GetMode(
+            isReadOnly || resolver.IsReadOnly(found.Info, caller: null),
+            found.IsShared
         );
-
-    /// <summary>
-    /// Describes the other lock owners that may still be alive and do not share the volume with this host. Returns null
-    /// if there are none.
-    /// </summary>
-    public static string? FindAcquireConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds)
-    {
-        bool IsConflicting(NamespaceLockOwner owner)
-        {
-            bool bothShare = isShared && owner.IsShared;
-            return !localClientIds.Contains(owner.ClientId) && !bothShare;
-        }
-
-        NamespaceLockOwner[] conflicting = [.. state.Owners.Where(IsConflicting)];
-        return conflicting.Length > 0 ? $"is locked by {ExclusiveLock.FormatOwners(conflicting)}" : null;
+        return new ExportRequest(devices, found.Pool, found.Info, mode);
     }
 
+    /// <summary>Opens a volume for a new device. Pass the result to <see cref="CloseAsync"/> when done.</summary>
+    public Task<Export> OpenAsync(ExportRequest request, CancellationToken cancellationToken) =>
+        guests.ConnectAsync(request, cancellationToken);
+
     /// <summary>
-    /// A device may resume only if this host owned the lock the entire time. If the volume is now unlocked, another
-    /// client may have written to it in between, and the kernel's cached data would be stale.
+    /// Opens the volume of a device that an earlier process has served, regardless of its current name. A writable
+    /// device that has not had the lock all the time may have stale data in the kernel, so its volume counts as lost.
     /// </summary>
-    public static string? FindResumeConflict(NamespaceLock state, bool isShared, LocalClientIdSet localClientIds)
+    /// <exception cref="VolumeNotFoundException">
+    /// The volume or the snapshot no longer exists, or its content has been replaced.
+    /// </exception>
+    public async Task<Export> ResumeAsync(DeviceBackendId backend, CancellationToken cancellationToken)
     {
-        string? conflict = FindAcquireConflict(state, isShared, localClientIds);
-        if (conflict is not null)
-        {
-            return conflict;
-        }
-
-        bool isOwnedByThisHost = state.Owners.Any(owner => localClientIds.Contains(owner.ClientId));
-        return isOwnedByThisHost ? null : "was taken over by another process";
-    }
-
-    /// <summary>Acquires the lock, unless <paramref name="findConflict"/> objects to its current state.</summary>
-    /// <returns>Null if the lock was acquired. Otherwise the conflict for which it was refused.</returns>
-    private static async Task<string?> AcquireUnlessConflictAsync(
-        Export export,
-        Func<NamespaceLock, string?> findConflict,
-        CancellationToken cancellationToken
-    )
-    {
-        // AcquireLockAsync throws the same exception type for a conflict as for other lock errors. This wrapper
-        // remembers the conflict, so that the catch block can recognize that case and return it.
-        string? lastConflict = null;
-        string? FindAndRememberConflict(NamespaceLock state)
-        {
-            lastConflict = findConflict(state);
-            return lastConflict;
-        }
-
+        (VolumePool pool, VolumeInfo info) = await resolver
+            .FindByIdAsync(backend.Pool, backend.Id, backend.Snapshot, cancellationToken)
+            .NoContext();
+        VolumeMode mode = ExportRequest.GetMode(backend.IsReadOnly, backend.IsShared);
+        ExportRequest request = new(devices, pool, info, mode) { IsResuming = true };
         try
         {
-            await export
-                .Volume.AcquireLockAsync(FindAndRememberConflict)
-                .WaitAsync(cancellationToken)
-                .ConfigureAwait(false);
-            return null;
+            Export export = await guests.ConnectAsync(request, cancellationToken).NoContext();
+            if (!backend.IsReadOnly && !export.Volume.RequiredHandle.InheritsLock)
+            {
+                export.Volume.ExclusiveLock.MarkLost();
+            }
+
+            return export;
         }
-        catch (VolumeLockException) when (lastConflict is not null)
+        catch (VolumeException e) when (PreventsResume(e.Reason))
         {
-            return lastConflict;
+            // The device can no longer use the volume, which the caller treats like a deleted one.
+            throw new VolumeNotFoundException(e.Message, e.Reason);
         }
     }
+
+    /// <summary>Closes the export, which releases its lock.</summary>
+    public Task CloseAsync(Export export) => guests.DisconnectAsync(export);
+
+    private static bool PreventsResume(ErrorCode reason) =>
+        reason
+            is ErrorCode.VolumeInvalidated
+                or ErrorCode.VolumeRestoring
+                or ErrorCode.VolumeIncomplete
+                or ErrorCode.VolumeReadOnly;
 }

@@ -15,17 +15,16 @@ internal sealed record ExportInfo(string Name, long Size, bool IsReadOnly)
         | ExportFlags.SendFua
         | ExportFlags.SendTrim
         | ExportFlags.SendWriteZeroes
-        | ExportFlags.CanMultiConnect
         | ExportFlags.SendCache
         | ExportFlags.SendFastZero;
 
     /// <summary>The earlier snapshots, by name. Clients may query what has changed since each of them.</summary>
     public IReadOnlyList<KeyValuePair<string, long>> Snapshots { get; init; } = [];
 
-    /// <summary>
-    /// Returns the transmission flags. They apply with any number of connections, because an acknowledged write is
-    /// durable and visible on all of them.
-    /// </summary>
+    /// <summary>Whether the client may use several connections. A write is then visible on all of them.</summary>
+    public bool AllowsSeveralConnections { get; init; } = true;
+
+    /// <summary>Returns the transmission flags.</summary>
     /// <param name="structured">
     /// Whether the client negotiated structured replies. Without them, it cannot request an unfragmented read.
     /// </param>
@@ -35,6 +34,11 @@ internal sealed record ExportInfo(string Name, long Size, bool IsReadOnly)
         if (structured)
         {
             flags |= ExportFlags.SendDontFragment;
+        }
+
+        if (AllowsSeveralConnections)
+        {
+            flags |= ExportFlags.CanMultiConnect;
         }
 
         if (IsReadOnly)

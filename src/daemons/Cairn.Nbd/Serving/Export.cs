@@ -1,51 +1,59 @@
-using Cairn.Nbd.Protocol;
+using Cairn.Maps.Wire;
+using Cairn.Messaging;
 using Cairn.Volumes;
 
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// A volume that is shared by this server's clients. Once a write is acknowledged on one connection, it is visible on
+/// A volume as one guest has it open. Once a write is acknowledged on one of the guest's connections, it is visible on
 /// all others.
 /// </summary>
-internal sealed class Export(Volume volume)
+internal sealed class Export(Volume volume, GuestId guest)
 {
-    private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
     public Volume Volume => volume;
 
-    /// <summary>
-    /// The number of connections that use the export. Guarded by the lock of <see cref="ExportManager"/>.
-    /// </summary>
-    public int ReferenceCount { get; set; }
+    public GuestId Guest => guest;
+
+    /// <summary>The number of connections that use the export. Only <see cref="GuestTable"/> changes it.</summary>
+    public int Connections { get; set; }
 
     /// <summary>
-    /// Why a client that may have used an earlier server must not use this export, or null if it may.
+    /// When the guest's connection was interrupted, or null if the guest has returned since. Unless it is a known
+    /// process, only a write proves that, because a tool that inspects its volume has the same identity.
     /// </summary>
-    public VolumeException? ResumeRefusal { get; init; }
+    public long? AbsentSince { get; set; }
+
+    /// <summary>Identifies the current wait for the guest to reconnect. Null if the server is not waiting.</summary>
+    public object? Wait { get; set; }
 
     /// <summary>The wait reason that was last logged.</summary>
     public string? LoggedWaitReason { get; set; }
 
-    /// <summary>Completes when the last user has disconnected and the volume is closed.</summary>
-    public Task Closed => _closed.Task;
+    /// <summary>Whether the guest owns the lock or has owned it, through this server or an earlier one.</summary>
+    public bool HasHadLock =>
+        volume.RequiredHandle.InheritsLock || volume.RequiredHandle.IsFenced || volume.ExclusiveLock.AcquiredEpoch > 0;
 
-    public ExportInfo Info => new(volume.Info.ToString(), volume.Size, volume.IsReadOnly);
+    /// <summary>Whether the guest has lost the lock, but can still read.</summary>
+    public bool IsFenced => volume.RequiredHandle is { IsFenced: true, Error: null };
 
-    /// <summary>Describes what a local process has opened, for the <see cref="ReconnectRegistry"/>.</summary>
-    /// <param name="name">The export name that the process asked for.</param>
-    public ExportBinding Bind(ProcessIdentity process, string name)
+    /// <summary>Acquires the volume's lock for the guest. Await this before a connection's first write.</summary>
+    /// <exception cref="VolumeLockException">The guest is not allowed to write.</exception>
+    public async Task AdmitWriterAsync()
     {
-        VolumeInfo info = volume.Info;
-        (long pool, string id) = info.Identity;
-        return new ExportBinding(process, name, pool, id, info.SnapshotId, volume.Handle!.OpenedVersion)
+        await volume.AcquireLockAsync().NoContext();
+        AbsentSince = null;
+    }
+
+    /// <summary>Records that a connection which was admitted as a writer earlier is writing again.</summary>
+    public void RecordWrite()
+    {
+        if (AbsentSince is not null && volume.ExclusiveLock.IsOwner)
         {
-            IsShared = volume.IsShared,
-        };
+            AbsentSince = null;
+        }
     }
 
     /// <summary>Updates the volume's size and the validity of its handle, if the monitors can be reached.</summary>
     public async Task TryRefreshAsync() =>
-        await volume.RefreshAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-
-    public void SetClosed() => _closed.SetResult();
+        await volume.RefreshAsync().NoContext(ConfigureAwaitOptions.SuppressThrowing);
 }

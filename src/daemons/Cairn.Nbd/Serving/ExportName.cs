@@ -1,26 +1,65 @@
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// The name of an export: POOL/VOLUME, followed by ":shared" if other hosts may also write to the volume.
+/// The name of an export: POOL/VOLUME, followed by ":shared" if other clients may also write to the volume, and by
+/// ":guest=NAME" if the client names itself.
 /// </summary>
-internal readonly record struct ExportName(string Pool, string Volume, bool IsShared)
+/// <param name="Guest">The name under which all of the client's connections count as one guest, or null.</param>
+internal readonly record struct ExportName(string Pool, string Volume, bool IsShared, string? Guest = null)
 {
-    /// <summary>This suffix is unambiguous, because volume names cannot contain a colon.</summary>
-    private const string Shared = ":shared";
+    private const string SharedOption = "shared";
+    private const string GuestOption = "guest=";
+    private const int MaxGuestLength = 64;
 
     /// <returns>The parsed name, or null if the text is not an export name.</returns>
     public static ExportName? Parse(string name)
     {
-        bool isShared = name.EndsWith(Shared, StringComparison.Ordinal);
-        string path = isShared ? name[..^Shared.Length] : name;
-        string[] parts = path.Split('/', 2);
-        if (parts.Length != 2 || parts[0].Length == 0 || parts[1].Length == 0)
+        if (name.Split('/', 2) is not [string pool, string rest])
         {
             return null;
         }
 
-        return new ExportName(Pool: parts[0], Volume: parts[1], isShared);
+        // The name of a snapshot may contain colons, so only the known options at the end are split off.
+        string[] parts = rest.Split(':');
+        int nameParts = parts.Length;
+        while (nameParts > 1 && IsOption(parts[nameParts - 1]))
+        {
+            nameParts--;
+        }
+
+        string volume = string.Join(':', parts[..nameParts]);
+        bool hasUnknownOption = nameParts > 1 && !parts[0].Contains('@');
+        if (pool.Length == 0 || volume.Length == 0 || hasUnknownOption)
+        {
+            return null;
+        }
+
+        ExportName? parsed = new ExportName(pool, volume, IsShared: false);
+        foreach (string option in parts[nameParts..])
+        {
+            parsed = parsed?.WithOption(option);
+        }
+
+        return parsed;
     }
 
     public override string ToString() => $"{Pool}/{Volume}";
+
+    private static bool IsOption(string text) =>
+        text == SharedOption || text.StartsWith(GuestOption, StringComparison.Ordinal);
+
+    /// <returns>Null if the option is invalid.</returns>
+    private ExportName? WithOption(string option)
+    {
+        if (option == SharedOption)
+        {
+            return this with { IsShared = true };
+        }
+
+        string guest = option[GuestOption.Length..];
+        bool isValid =
+            guest.Length is > 0 and <= MaxGuestLength
+            && guest.All(static c => char.IsAsciiLetterOrDigit(c) || "-_.".Contains(c));
+        return isValid ? this with { Guest = guest } : null;
+    }
 }

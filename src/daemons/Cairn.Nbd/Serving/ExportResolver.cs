@@ -4,6 +4,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
+using Cairn.Messaging;
 using Cairn.Nbd.Protocol;
 using Cairn.Volumes;
 
@@ -40,6 +41,18 @@ internal sealed class ExportResolver(
                 + $"check its capabilities with 'cairn auth get {caller?.Entity}'"
         );
 
+    /// <summary>Parses an export name. If only one volume is exported, an empty name refers to it.</summary>
+    /// <exception cref="ExportException">The text is not an export name.</exception>
+    public ExportName ParseName(string name)
+    {
+        if (name.Length == 0 && allowedExports.Count == 1)
+        {
+            return allowedExports[0] with { Guest = null };
+        }
+
+        return ExportName.Parse(name) ?? throw CreateUnknownExportException(name);
+    }
+
     /// <summary>Resolves an export's name. A caller without access does not learn whether it exists.</summary>
     /// <param name="resumed">What the client had open under this name, if it is reconnecting.</param>
     /// <exception cref="ExportException">
@@ -48,11 +61,11 @@ internal sealed class ExportResolver(
     public async Task<ResolvedExport> FindAsync(
         string name,
         ClientPermissions? caller,
-        ExportBinding? resumed,
+        GuestAttachment? resumed,
         CancellationToken cancellationToken
     )
     {
-        ExportName wanted = ParseName(name) ?? throw CreateUnknownExportException(name);
+        ExportName wanted = ParseName(name);
 
         ExportName[] matchingExports = FindAllowedExports(wanted);
         if (!ExportsAllVolumes && matchingExports.Length == 0)
@@ -62,8 +75,7 @@ internal sealed class ExportResolver(
 
         try
         {
-            (VolumePool pool, VolumeInfo info) = await ResolveAsync(wanted, resumed, cancellationToken)
-                .ConfigureAwait(false);
+            (VolumePool pool, VolumeInfo info) = await ResolveAsync(wanted, resumed, cancellationToken).NoContext();
             if (!Allows(caller, info, Access.Read))
             {
                 throw CreateAccessDeniedException($"'{name}'", caller);
@@ -87,7 +99,12 @@ internal sealed class ExportResolver(
     {
         // Access to a volume includes its snapshots.
         string nameWithoutSnapshot = wanted.ToString().Split('@')[0];
-        return [.. allowedExports.Where(export => export.ToString() == nameWithoutSnapshot || export == wanted)];
+        return
+        [
+            .. allowedExports.Where(export =>
+                export.ToString() == nameWithoutSnapshot || export.ToString() == wanted.ToString()
+            ),
+        ];
     }
 
     /// <summary>Finds a volume or one of its snapshots, regardless of the volume's current name.</summary>
@@ -103,10 +120,10 @@ internal sealed class ExportResolver(
         {
             (VolumePool pool, VolumeInfo info) = await VolumePool
                 .FindAsync(client, poolId, id, cancellationToken)
-                .ConfigureAwait(false);
+                .NoContext();
             if (snapshot != 0)
             {
-                info = await FindSnapshotAsync(pool, info, $"{snapshot}", cancellationToken).ConfigureAwait(false);
+                info = await FindSnapshotAsync(pool, info, $"{snapshot}", cancellationToken).NoContext();
             }
 
             return (pool, info);
@@ -134,7 +151,7 @@ internal sealed class ExportResolver(
             do
             {
                 (string[] names, string nextId) = await ListPageAsync(pool, afterId, caller, cancellationToken)
-                    .ConfigureAwait(false);
+                    .NoContext();
                 if (names.Length > 0)
                 {
                     yield return names;
@@ -168,7 +185,7 @@ internal sealed class ExportResolver(
     private static ExportException CreateUnknownExportException(string name) =>
         new(
             OptionReplyType.Unknown,
-            $"export '{name}' does not exist; export names have the form POOL/NAME or POOL/NAME:shared"
+            $"export '{name}' does not exist; export names have the form POOL/NAME[:shared][:guest=GUEST]"
         );
 
     /// <param name="snapshot">The snapshot's name or ID.</param>
@@ -179,16 +196,26 @@ internal sealed class ExportResolver(
         CancellationToken cancellationToken
     )
     {
-        VolumeSnapshot found = await pool.Snapshots.GetAsync(volume, snapshot, cancellationToken).ConfigureAwait(false);
+        VolumeSnapshot found = await pool.Snapshots.GetAsync(volume, snapshot, cancellationToken).NoContext();
         return found.Volume;
     }
 
-    private static bool IsSameVolume(VolumeInfo info, ExportBinding binding) =>
-        info.Identity == (binding.Pool, binding.Id) && info.SnapshotId == binding.Snapshot;
-
-    /// <summary>Parses an export name. If only one volume is exported, an empty name refers to it.</summary>
-    private ExportName? ParseName(string name) =>
-        name.Length == 0 && allowedExports.Count == 1 ? allowedExports[0] : ExportName.Parse(name);
+    /// <summary>Whether this is what a guest had open. The volume may have been moved between the two lookups.</summary>
+    private async Task<bool> IsSameContentAsync(
+        VolumeInfo info,
+        GuestAttachment resumed,
+        CancellationToken cancellationToken
+    )
+    {
+        (_, VolumeInfo opened) = await FindByIdAsync(
+                resumed.Volume.Pool,
+                resumed.Volume.Id,
+                snapshot: 0,
+                cancellationToken
+            )
+            .NoContext();
+        return info.Identity == opened.Identity && info.SnapshotId == (long)resumed.Attachment.Snapshot;
+    }
 
     /// <summary>
     /// Finds the volume or snapshot with this name. A client that reconnects follows its volume through a rename. If
@@ -197,7 +224,7 @@ internal sealed class ExportResolver(
     /// <param name="resumed">What the client had open under this name, or null if it is not reconnecting.</param>
     private async Task<(VolumePool Pool, VolumeInfo Info)> ResolveAsync(
         ExportName name,
-        ExportBinding? resumed,
+        GuestAttachment? resumed,
         CancellationToken cancellationToken
     )
     {
@@ -209,19 +236,18 @@ internal sealed class ExportResolver(
             string? snapshotName = parts.ElementAtOrDefault(1);
 
             (VolumePool pool, VolumeInfo info) = await FindByNameAsync(name.Pool, volumeName, cancellationToken)
-                .ConfigureAwait(false);
+                .NoContext();
             if (snapshotName is not null)
             {
-                info = await FindSnapshotAsync(pool, info, snapshotName, cancellationToken).ConfigureAwait(false);
+                info = await FindSnapshotAsync(pool, info, snapshotName, cancellationToken).NoContext();
             }
 
-            if (resumed is not null && !IsSameVolume(info, resumed))
+            bool isExpected = resumed is null || await IsSameContentAsync(info, resumed, cancellationToken).NoContext();
+            if (!isExpected)
             {
                 // The catch block below does not handle this error, so it reaches the client.
-                throw new VolumeException(
-                    ErrorCode.VolumeInvalidated,
-                    $"'{name}' no longer refers to the volume or snapshot that this client opened; restart this client"
-                );
+                string reason = $"'{name}' no longer refers to the volume or snapshot that this client opened";
+                throw GuestTable.CreateStaleGuestError(resumed!.Attachment, reason);
             }
 
             return (pool, info);
@@ -229,8 +255,13 @@ internal sealed class ExportResolver(
         catch (CairnException e) when (resumed is not null && e is (VolumeNotFoundException or PoolNotFoundException))
         {
             // The name no longer exists, but what the client had open may have been renamed.
-            return await FindByIdAsync(resumed.Pool, resumed.Id, resumed.Snapshot, cancellationToken)
-                .ConfigureAwait(false);
+            return await FindByIdAsync(
+                    resumed.Volume.Pool,
+                    resumed.Volume.Id,
+                    (long)resumed.Attachment.Snapshot,
+                    cancellationToken
+                )
+                .NoContext();
         }
     }
 
@@ -243,13 +274,13 @@ internal sealed class ExportResolver(
         CancellationToken cancellationToken
     )
     {
-        long poolId = await FindPoolIdAsync(pool, cancellationToken).ConfigureAwait(false);
+        long poolId = await FindPoolIdAsync(pool, cancellationToken).NoContext();
         try
         {
             VolumeTarget target = new() { Pool = poolId, Name = name };
             return await VolumePool
                 .FindAsync(client, target, formerPath: $"{pool}/{name}", cancellationToken)
-                .ConfigureAwait(false);
+                .NoContext();
         }
         catch (PoolNotFoundException)
         {
@@ -262,7 +293,7 @@ internal sealed class ExportResolver(
     {
         try
         {
-            PoolContext context = await client.OpenPoolAsync(pool, cancellationToken).ConfigureAwait(false);
+            PoolContext context = await client.OpenPoolAsync(pool, cancellationToken).NoContext();
             return context.PoolId;
         }
         catch (PoolNotFoundException)
@@ -282,12 +313,12 @@ internal sealed class ExportResolver(
     {
         // To limit memory use, only one page is fetched at a time for all clients. Only its names are kept, because a
         // client may never read them.
-        await _listGate.WaitAsync(cancellationToken).ConfigureAwait(false);
+        await _listGate.WaitAsync(cancellationToken).NoContext();
         try
         {
-            VolumePool volumes = await VolumePool.OpenAsync(client, pool, cancellationToken).ConfigureAwait(false);
+            VolumePool volumes = await VolumePool.OpenAsync(client, pool, cancellationToken).NoContext();
             VolumeCommand list = new() { List = new VolumeList { AfterId = afterId } };
-            VolumeReply page = await volumes.SendAsync(volume: default, list, cancellationToken).ConfigureAwait(false);
+            VolumeReply page = await volumes.SendAsync(volume: default, list, cancellationToken).NoContext();
 
             List<string> names = [];
             foreach (VolumeDescription description in page.Volumes)

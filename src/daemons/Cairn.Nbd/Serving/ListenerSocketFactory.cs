@@ -1,7 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Security.Cryptography;
-using System.Text;
 using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Linux;
@@ -13,14 +11,6 @@ internal static class ListenerSocketFactory
 {
     private const int FirstDescriptor = 3;
     private const int Backlog = 1024;
-    private const string MachineIdPath = "/etc/machine-id";
-    private const string NetworkPath = "/proc/self/ns/net";
-
-    /// <summary>
-    /// The size of <c>sun_path</c>. A longer address is hashed, because the monitors limit the length of an endpoint
-    /// ID.
-    /// </summary>
-    private const int MaxAddressLength = 108;
 
     /// <summary>Returns the sockets from systemd socket activation, if there are any.</summary>
     /// <remarks>Source: systemd, <c>sd_listen_fds(3)</c>.</remarks>
@@ -41,17 +31,6 @@ internal static class ListenerSocketFactory
 
         return sockets;
     }
-
-    /// <summary>
-    /// Returns a cluster-wide unique identifier of the address at which clients reach this server. The next server that
-    /// listens there takes over its clients. While they are running, it keeps the identifier even if the host or the
-    /// socket is now known by another name.
-    /// </summary>
-    /// <param name="entity">
-    /// Distinguishes servers that have neither a socket nor a machine ID, as in the pods of different nodes.
-    /// </param>
-    public static string GetEndpointId(IReadOnlyList<Socket> listeners, string entity = "") =>
-        FindInheritedEndpointId(listeners) ?? CreateEndpointId(listeners, entity);
 
     /// <summary>Listens on a Unix socket. A stale socket left by a dead process is replaced.</summary>
     /// <exception cref="IOException">The socket cannot be created or is in use.</exception>
@@ -137,68 +116,6 @@ internal static class ListenerSocketFactory
         Socket socket = new(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
         return BindAndListen(socket, endPoint);
-    }
-
-    /// <returns>
-    /// The endpoint ID of the previous server, or null if there is none that this server can take over.
-    /// </returns>
-    private static string? FindInheritedEndpointId(IReadOnlyList<Socket> listeners)
-    {
-        foreach (Socket listener in listeners.Where(static socket => socket.AddressFamily == AddressFamily.Unix))
-        {
-            string path = $"{listener.LocalEndPoint}";
-            string? id = ReconnectRegistry.FindEndpointId(path);
-
-            // The previous server's other sockets may now belong to different servers, which must not have the same
-            // identifier. Only the socket that the identifier names inherits it.
-            if (id is not null && NamesSocket(id, path))
-            {
-                return id;
-            }
-        }
-
-        return null;
-    }
-
-    private static bool NamesSocket(string endpointId, string path) =>
-        endpointId.Split(' ', 4) is [_, _, _, string address] && FileStatus.IsSameFile(address, path);
-
-    /// <summary>
-    /// Creates an identifier from four fields: the host name, the machine ID, the network namespace, and the address of
-    /// the first socket.
-    /// </summary>
-    private static string CreateEndpointId(IReadOnlyList<Socket> listeners, string entity)
-    {
-        // Cloned hosts, such as containers, may have the same name.
-        string machine = File.Exists(MachineIdPath) ? File.ReadAllText(MachineIdPath).Trim() : "";
-        EndPoint? endPoint = listeners.Select(static socket => socket.LocalEndPoint).FirstOrDefault();
-
-        // Each network namespace has its own loopback interface.
-        string? network = endPoint is IPEndPoint ? new FileInfo(NetworkPath).LinkTarget : "";
-
-        string address = FormatAddressField(endPoint);
-
-        // Without a machine ID and a socket, as in a pod, the entity's name distinguishes the servers.
-        if (machine.Length == 0 && address.Length == 0)
-        {
-            machine = entity;
-        }
-
-        return $"{Environment.MachineName} {machine} {network} {address}";
-    }
-
-    /// <summary>Returns a socket's address or absolute path, or its hash if it is too long.</summary>
-    private static string FormatAddressField(EndPoint? endPoint)
-    {
-        bool isUnixSocket = endPoint is not (null or IPEndPoint);
-        string address = isUnixSocket ? Path.GetFullPath($"{endPoint}") : $"{endPoint}";
-        if (address.Length <= MaxAddressLength)
-        {
-            return address;
-        }
-
-        byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(address));
-        return Convert.ToHexString(hash);
     }
 
     /// <summary>Binds a socket and starts listening on it. After a socket error, the socket is disposed.</summary>

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
@@ -18,14 +17,14 @@ namespace Cairn.Nbd.Serving;
 /// <param name="socket">The socket, which this connection owns.</param>
 /// <param name="loop">The event loop that serves both the socket and the cluster's replies.</param>
 /// <param name="identity">The server's TLS identity, or null for a connection without TLS.</param>
-/// <param name="reconnects">The registry of a Unix socket, or null for TCP.</param>
+/// <param name="endpoint">See <see cref="NbdPeer.Endpoint"/>.</param>
 /// <param name="ticket">The connection's place within the limits, which this connection owns.</param>
 internal sealed class NbdConnection(
     Socket socket,
     EventLoop loop,
     EntityIdentity? identity,
     ExportManager exportManager,
-    ReconnectRegistry? reconnects,
+    string endpoint,
     RequestBudget budget,
     ConnectionLimiter.Ticket ticket,
     ILogger logger
@@ -33,23 +32,15 @@ internal sealed class NbdConnection(
 {
     private readonly string _client =
         socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
-    private readonly bool _isLocal =
-        socket.RemoteEndPoint is not IPEndPoint remote || IPAddress.IsLoopback(remote.Address);
     private IByteChannel _channel = new LoopChannel(socket, loop);
+    private NbdPeer _peer = NbdPeer.Of(socket, endpoint);
 
-    /// <summary>The authenticated client, or null for a connection without TLS.</summary>
-    private ClientPermissions? _caller;
-
-    // These fields are set during the handshake. Only an identified local process has a binding.
+    // These fields are set during the handshake.
     private Export? _export;
-    private string _exportName = "";
-    private ExportBinding? _binding;
     private ClientUsage? _usage;
 
-    /// <summary>
-    /// Whether the connection ended without the client requesting it, so that the client may reconnect and resume.
-    /// </summary>
-    private bool _mayReconnect;
+    /// <summary>The transmission phase, or null if the handshake has not been completed.</summary>
+    private TransmissionLoop? _transmission;
 
     /// <summary>Breaks the connection, so that all pending sends and receives fail.</summary>
     public void Abort() => _channel.Abort();
@@ -88,13 +79,6 @@ internal sealed class NbdConnection(
     /// </summary>
     private async Task CloseAsync(CancellationToken stopping)
     {
-        // A file lists the local clients, so that a restarted server can resume them. During shutdown it is left alone,
-        // because the next server may already be using it.
-        if (!stopping.IsCancellationRequested)
-        {
-            RecordDisconnect();
-        }
-
         _channel.Dispose();
         ticket.Dispose();
 
@@ -106,30 +90,24 @@ internal sealed class NbdConnection(
 
         logger.ClientDisconnected(_client, export.Volume.Info.ToString());
 
-        // Closing the export would release its lock, and a strict lock must exclude other writers during a restart.
-        if (!MustStayOpenForNextServer(export, stopping))
+        if (_transmission is null)
         {
-            await exportManager.CloseAsync(export, _mayReconnect).ConfigureAwait(false);
+            await exportManager.CloseUnusedAsync(export).ConfigureAwait(false);
+            return;
         }
-    }
 
-    /// <summary>Records that a local client has disconnected, and whether it may reconnect.</summary>
-    private void RecordDisconnect()
-    {
-        if (reconnects is not null && _binding is not null)
+        // A client may come back after a shutdown of this server or a network failure. Otherwise a local connection
+        // breaks only if its client has closed it or exited, but closing it must not lift a fence.
+        bool mustBeRemembered = stopping.IsCancellationRequested || _peer.IsRemote || export.IsFenced;
+        bool mayReconnect = mustBeRemembered && !_transmission.DisconnectedCleanly;
+        if (mayReconnect)
         {
-            reconnects.Remove(_binding, _mayReconnect);
+            await exportManager.Guests.InterruptAsync(export).ConfigureAwait(false);
         }
-    }
-
-    /// <summary>
-    /// Closing an export releases its lock. A strict lock must keep other writers out while the server restarts, so its
-    /// export is left open, and the next server takes the lock over as it would after a crash.
-    /// </summary>
-    private bool MustStayOpenForNextServer(Export export, CancellationToken stopping)
-    {
-        bool isInterruptedByShutdown = _mayReconnect && stopping.IsCancellationRequested;
-        return isInterruptedByShutdown && export.Volume.Info.HasStrictLock;
+        else
+        {
+            await exportManager.Guests.DisconnectAsync(export).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Runs the transmission phase: serves the client's requests until the connection ends.</summary>
@@ -143,27 +121,21 @@ internal sealed class NbdConnection(
         logger.ClientConnected(_client, export.Volume.Info.ToString());
         _channel.MarkEstablished();
 
+        using CancellationTokenRegistration probing = export.Volume.ExclusiveLock.LostToken.Register(ProbeRemotePeer);
+
         // Each request is charged to this connection's share of the server's memory until its reply is sent.
         RequestBudget.Share budgetShare = budget.CreateShare(_usage);
         ReplySender sender = new(_channel, loop, budgetShare.Release);
 
-        // If the volume's lock is lost, the client becomes displaced: its cache may be stale, so it may not write
-        // again.
-        VolumeClient client = RegisterVolumeClient(export.Volume);
-        using CancellationTokenRegistration displaceOnLockLoss = export.Volume.ExclusiveLock.LostToken.Register(() =>
-            client.AdvanceRole(ClientRole.Displaced)
-        );
-
         // The admit callback acquires the volume's lock before the client's first write.
-        TransmissionLoop transmission = new(
+        _transmission = new TransmissionLoop(
             input,
             sender,
             export,
             negotiatedOptions,
             budgetShare,
-            isAuthorized: () => exportManager.IsAuthorized(export.Volume, _caller),
-            admit: () => exportManager.WriterAdmissionPolicy.AdmitAsync(client),
-            onLockLost: OnLockLostAsync,
+            isAuthorized: () => exportManager.Resolver.IsAuthorized(export.Volume, _peer.Caller),
+            admit: export.AdmitWriterAsync,
             onFirstIoError: reason => logger.RequestFailed($"{export.Volume.Info}", reason)
         );
 
@@ -172,64 +144,33 @@ internal sealed class NbdConnection(
             _ => ShutdownReceive(socket),
             state: null
         );
+        await _transmission.RunAsync().ConfigureAwait(false);
+        Invariant.Require(
+            budgetShare.Requests == 0 && budgetShare.Bytes == 0,
+            $"the connection of {_client} has ended without exactly one reply to each request"
+        );
+    }
+
+    /// <summary>
+    /// A guest that has lost the lock cannot be readmitted while it is connected. Its host has probably failed, which
+    /// the default keepalive would reveal only after two hours.
+    /// </summary>
+    private void ProbeRemotePeer()
+    {
+        const int ProbeSeconds = 3;
+        if (!_peer.IsRemote)
+        {
+            return;
+        }
+
         try
         {
-            await transmission.RunAsync().ConfigureAwait(false);
-            Invariant.Require(
-                budgetShare.Requests == 0 && budgetShare.Bytes == 0,
-                $"the connection of {_client} has ended without exactly one reply to each request"
-            );
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, ProbeSeconds);
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, ProbeSeconds);
         }
-        finally
+        catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {
-            exportManager.WriterAdmissionPolicy.Unregister(client, transmission.DisconnectedCleanly);
-            RecordWhetherClientMayReconnect(transmission.DisconnectedCleanly, stopping);
-        }
-    }
-
-    /// <summary>Records that the client may reconnect, if its connection was interrupted.</summary>
-    private void RecordWhetherClientMayReconnect(bool disconnectedCleanly, CancellationToken stopping)
-    {
-        // A client may come back after a shutdown of this server or a network failure. Otherwise a local
-        // connection breaks only if its client has closed it or exited.
-        bool wasInterrupted = !disconnectedCleanly && (stopping.IsCancellationRequested || !_isLocal);
-        if (wasInterrupted)
-        {
-            _mayReconnect = true;
-        }
-    }
-
-    /// <summary>
-    /// Registers this connection as a user of a volume. Connections count as one writer if they come from the same
-    /// local process or, over TCP, from the same address with the same client name.
-    /// </summary>
-    private VolumeClient RegisterVolumeClient(Volume volume)
-    {
-        string peer = socket.RemoteEndPoint is IPEndPoint remote
-            ? $"{_caller?.Entity} {remote.Address}"
-            : PeerName.OfProcess(ClientProcess.GetCredentials(socket).Process);
-        VolumeClient client = exportManager.WriterAdmissionPolicy.Register(
-            volume,
-            findStartTime: () => ClientProcess.FindStartTime(socket),
-            peer
-        );
-        client.Record = _binding is null ? null : (reconnects!, _binding);
-        return client;
-    }
-
-    /// <summary>
-    /// Disconnects a client that wrote to a volume that another process has taken over. An idle client is left
-    /// connected, because a virtual machine that has migrated to another host may migrate back. So is one whose handle
-    /// is invalid: it gets errors until it disconnects.
-    /// </summary>
-    private async Task OnLockLostAsync(string reason)
-    {
-        await _export!.TryRefreshAsync().ConfigureAwait(false);
-        if (_export.Volume.Handle?.Error is null)
-        {
-            _mayReconnect = true;
-            logger.WriteRejected(_export.Volume.Info.ToString(), reason);
-            ShutdownReceive(socket);
+            // The connection has already ended.
         }
     }
 
@@ -290,11 +231,10 @@ internal sealed class NbdConnection(
             step = await HandleLookupAsync(handshake, step, cancellationToken).ConfigureAwait(false);
         }
 
-        // The connection must be admitted and recorded before the client learns that the export is open.
+        // The connection must be admitted before the client learns that the export is open.
         if (step is StartTransmissionStep)
         {
             _usage = await ticket.AdmitAsync().ConfigureAwait(false);
-            RecordLocalProcess();
         }
 
         if (!step.Reply.IsEmpty)
@@ -303,24 +243,6 @@ internal sealed class NbdConnection(
         }
 
         return step;
-    }
-
-    /// <summary>
-    /// Adds this connection to the registry, if its client is a local process that can be identified.
-    /// </summary>
-    private void RecordLocalProcess()
-    {
-        if (FindProcess() is not ProcessIdentity process)
-        {
-            return;
-        }
-
-        uint peerSocket = UnixSocketDiagnostics.FindPeer(socket.SafeHandle);
-
-        // A process that is older than this server may have written through an earlier one.
-        ClientRole role = process.StartTime > ClientProcess.OwnStartTime ? ClientRole.Reader : ClientRole.Unknown;
-        _binding = _export!.Bind(process, _exportName) with { Socket = peerSocket, Role = role };
-        reconnects!.Add(_binding);
     }
 
     /// <summary>
@@ -342,7 +264,9 @@ internal sealed class NbdConnection(
             }
 
             // A listing can be long, so each page is sent as soon as it has been fetched.
-            await foreach (string[] page in exportManager.ListAsync(_caller, cancellationToken).ConfigureAwait(false))
+            await foreach (
+                string[] page in exportManager.Resolver.ListAsync(_peer.Caller, cancellationToken).ConfigureAwait(false)
+            )
             {
                 HandshakeStep part = handshake.OnExportsListed(page, isLast: false);
                 await _channel.SendAsync(part.Reply, cancellationToken).ConfigureAwait(false);
@@ -373,8 +297,7 @@ internal sealed class NbdConnection(
             return OpenAsync(find.Name, cancellationToken);
         }
 
-        ExportBinding? resumed = FindInterrupted(find.Name);
-        return exportManager.GetExportInfoAsync(find.Name, _caller, find.IncludeSnapshots, resumed, cancellationToken);
+        return exportManager.GetExportInfoAsync(find.Name, _peer, find.IncludeSnapshots, cancellationToken);
     }
 
     private async Task<ExportInfo> OpenAsync(string name, CancellationToken cancellationToken)
@@ -382,30 +305,12 @@ internal sealed class NbdConnection(
         if (_export is { } previous)
         {
             _export = null;
-            await exportManager.CloseAsync(previous).ConfigureAwait(false);
+            await exportManager.CloseUnusedAsync(previous).ConfigureAwait(false);
         }
 
-        ExportBinding? resumed = FindInterrupted(name);
-        _export = await exportManager
-            .OpenAsync(name, _caller, IsNewProcess, resumed, cancellationToken)
-            .ConfigureAwait(false);
-        _exportName = name;
-        return _export.Info;
+        _export = await exportManager.OpenAsync(name, _peer, cancellationToken).ConfigureAwait(false);
+        return ExportManager.Describe(_export);
     }
-
-    /// <returns>The client's process, or null if it uses TCP or cannot be identified.</returns>
-    private ProcessIdentity? FindProcess() =>
-        reconnects is null ? null : ClientProcess.Identify(ClientProcess.GetCredentials(socket).Process);
-
-    /// <returns>What the client had open under this name, or null if it is not known to be reconnecting.</returns>
-    private ExportBinding? FindInterrupted(string name)
-    {
-        ProcessIdentity? process = FindProcess();
-        return process is null ? null : reconnects!.FindInterrupted(process.Value, name);
-    }
-
-    /// <summary>Whether the client's process is known to have started after this server.</summary>
-    private bool IsNewProcess() => ClientProcess.FindStartTime(socket) > ClientProcess.OwnStartTime;
 
     /// <summary>Switches the connection to TLS, and records the identity in the client's certificate.</summary>
     private async Task StartTlsAsync(CancellationToken cancellationToken)
@@ -433,7 +338,7 @@ internal sealed class NbdConnection(
         };
         await channel.Tls.AuthenticateAsServerAsync(options, cancellationToken).ConfigureAwait(false);
 
-        _caller = new ClientPermissions(peer.Name.ToString(), peer.Generation, peer.KeyId);
+        _peer = _peer with { Caller = new ClientPermissions(peer.Name.ToString(), peer.Generation, peer.KeyId) };
         ticket.SetAuthenticated(PeerName.Of(peer));
     }
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Cairn.Client;
 using Cairn.Common;
 using Cairn.Linux;
 using Cairn.Messaging.DataPlane.Loops;
@@ -30,10 +31,7 @@ internal sealed class NbdServer(
     /// </summary>
     private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(8);
 
-    /// <summary>
-    /// How long new clients wait until the volumes of the previous server's clients have been reopened and locked.
-    /// </summary>
-    private static readonly TimeSpan ReopenTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan InheritRetryDelay = TimeSpan.FromSeconds(5);
 
     /// <summary>Each connection has buffers of up to 200 KiB, in addition to its requests.</summary>
     private readonly ConnectionLimiter _limiter = new(
@@ -79,13 +77,10 @@ internal sealed class NbdServer(
         string address = $"{listening.LocalEndPoint}";
         logger.Listening(address);
 
-        // The registry is a file beside a Unix socket that lists its clients, so that they can reconnect after a
-        // restart. The volumes that they had open in the previous server are reopened before any client is accepted.
-        ReconnectRegistry? reconnects = null;
+        string endpoint = EndpointId.OfListener(listening.LocalEndPoint!);
         if (listening.AddressFamily == AddressFamily.Unix)
         {
-            reconnects = exportManager.WriterAdmissionPolicy.OpenRegistry(address, logger);
-            await ReopenInheritedVolumesAsync(reconnects, stopping).ConfigureAwait(false);
+            Track(InheritGuestsAsync(endpoint, stopping));
         }
 
         using (listening)
@@ -95,7 +90,7 @@ internal sealed class NbdServer(
                 try
                 {
                     Socket socket = await listening.AcceptAsync(stopping).ConfigureAwait(false);
-                    StartConnection(socket, reconnects, stopping);
+                    StartConnection(socket, endpoint, stopping);
                 }
                 catch (OperationCanceledException)
                 {
@@ -113,30 +108,27 @@ internal sealed class NbdServer(
         }
     }
 
-    /// <summary>
-    /// Starts a proxy for each client of the previous server, and waits a limited time until they have opened their
-    /// volumes.
-    /// </summary>
-    private async Task ReopenInheritedVolumesAsync(ReconnectRegistry reconnects, CancellationToken stopping)
+    /// <summary>Reopens the volumes of the previous server's idle clients, and retries until that succeeds.</summary>
+    private async Task InheritGuestsAsync(string endpoint, CancellationToken stopping)
     {
-        List<IdleClientProxy> proxies = [];
-        foreach (ExportBinding binding in reconnects.Inherited)
+        while (true)
         {
-            proxies.Add(new IdleClientProxy(exportManager, reconnects, binding, identity.Time));
-        }
+            try
+            {
+                await exportManager.Guests.InheritAsync(endpoint).ConfigureAwait(false);
+                return;
+            }
+            catch (CairnException e)
+            {
+                logger.CannotInheritGuests(e.Message);
+            }
 
-        foreach (IdleClientProxy proxy in proxies)
-        {
-            Track(proxy.RunAsync(stopping));
+            await Task.Delay(InheritRetryDelay, identity.Time, stopping).ConfigureAwait(false);
         }
-
-        await Task.WhenAll(proxies.Select(static proxy => proxy.Ready))
-            .WaitAsync(ReopenTimeout, identity.Time, stopping)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Configures an accepted socket, and starts serving it in the background.</summary>
-    private void StartConnection(Socket socket, ReconnectRegistry? reconnects, CancellationToken stopping)
+    private void StartConnection(Socket socket, string endpoint, CancellationToken stopping)
     {
         ConfigureAcceptedSocket(socket);
 
@@ -153,7 +145,7 @@ internal sealed class NbdServer(
             EventLoop.GetNextClientLoop(),
             identity: requiresTls ? identity : null,
             exportManager,
-            reconnects,
+            endpoint,
             budget,
             ticket,
             logger

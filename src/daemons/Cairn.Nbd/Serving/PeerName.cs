@@ -16,11 +16,6 @@ internal static class PeerName
             ? Of(remote.Address)
             : $"uid {ClientProcess.GetCredentials(connection).User}";
 
-    /// <summary>
-    /// A process in another PID namespace has the ID 0. It cannot be recognized, so each call returns a new name.
-    /// </summary>
-    public static string OfProcess(int id) => id > 0 ? $"pid {id}" : $"{Guid.NewGuid()}";
-
     /// <summary>Returns an IPv4 address as it is, and the network of an IPv6 address.</summary>
     public static string Of(IPAddress address)
     {

@@ -16,7 +16,6 @@ internal sealed class RequestExecutor(
     Export export,
     NegotiatedOptions negotiatedOptions,
     Func<Task>? admit,
-    Func<string, Task>? onLockLost,
     Action<string>? onFirstIoError
 )
 {
@@ -103,12 +102,12 @@ internal sealed class RequestExecutor(
         }
         catch (Exception e)
         {
-            string reason = e.Message;
-            SendErrorReply(request, reservedBytes, MapError(e), reason);
-            if (e is VolumeLockException && onLockLost is not null)
+            if (e is VolumeLockException)
             {
-                await onLockLost(reason).ConfigureAwait(false);
+                ReportFirstIoError(e.Message);
             }
+
+            SendErrorReply(request, reservedBytes, MapError(e), e.Message);
         }
         finally
         {
@@ -166,6 +165,8 @@ internal sealed class RequestExecutor(
         {
             throw new OperationCanceledException("the client has disconnected");
         }
+
+        export.RecordWrite();
     }
 
     /// <summary>Executes a request whose reply has no data.</summary>
@@ -290,7 +291,7 @@ internal sealed class RequestExecutor(
     private static NbdError MapError(Exception e) =>
         e switch
         {
-            VolumeLockException => NbdError.ShuttingDown,
+            VolumeLockException => NbdError.NotPermitted,
             CairnException { Status: CairnStatus.PermissionDenied or CairnStatus.Blocklisted } => NbdError.NotPermitted,
             ArgumentOutOfRangeException => NbdError.Invalid, // The volume was shrunk concurrently.
             _ => NbdError.Io,

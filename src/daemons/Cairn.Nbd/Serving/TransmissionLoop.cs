@@ -12,9 +12,8 @@ namespace Cairn.Nbd.Serving;
 /// <param name="admit">
 /// Awaited before the first write; it throws if the client is not allowed to write. If null, the client may write.
 /// </param>
-/// <param name="onLockLost">Called when a write was rejected because another process has taken over the volume.</param>
 /// <param name="onFirstIoError">
-/// Called with the reason when a request first fails with EIO, which clients report without one.
+/// Called with the reason when a request first fails with EIO or for lack of the lock. Clients report no reason.
 /// </param>
 internal sealed class TransmissionLoop(
     BufferedChannelReader input,
@@ -24,18 +23,10 @@ internal sealed class TransmissionLoop(
     RequestBudget.Share budget,
     Func<bool> isAuthorized,
     Func<Task>? admit = null,
-    Func<string, Task>? onLockLost = null,
     Action<string>? onFirstIoError = null
 )
 {
-    private readonly RequestExecutor _executor = new(
-        sender,
-        export,
-        negotiatedOptions,
-        admit,
-        onLockLost,
-        onFirstIoError
-    );
+    private readonly RequestExecutor _executor = new(sender, export, negotiatedOptions, admit, onFirstIoError);
 
     private readonly long _maxStatusBytes = GetMaxStatusBytes(negotiatedOptions);
 

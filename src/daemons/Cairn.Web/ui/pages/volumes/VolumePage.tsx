@@ -117,6 +117,12 @@ function describeMode(user: Api["VolumeUser"]): string {
   if (user.owns_lock) {
     return "writer";
   }
+  if (user.is_fenced) {
+    return "fenced";
+  }
+  if (user.is_incoming) {
+    return "incoming";
+  }
   if (user.is_writable) {
     return "read-write";
   }

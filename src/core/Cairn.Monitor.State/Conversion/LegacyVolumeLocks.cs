@@ -3,11 +3,13 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Attachments;
+using Cairn.Monitor.State.Volumes;
 
-namespace Cairn.Monitor.State.Volumes;
+namespace Cairn.Monitor.State.Conversion;
 
-/// <summary>Applies the catalog's rules to the exclusive lock of a volume, and breaks locks.</summary>
-internal static class VolumeLockHandler
+/// <summary>Replays how release 0.1 checked and broke the exclusive lock of a volume.</summary>
+internal static class LegacyVolumeLocks
 {
     private const int MaxFences = 64;
 
@@ -84,7 +86,7 @@ internal static class VolumeLockHandler
     public static void FenceUnpublished(CatalogEditor editor, CatalogVolume volume, string[] entities)
     {
         ulong oldestVersionOfOtherHosts = volume
-            .LiveHandles.Where(h => h.Snapshot == 0 && !entities.Contains(h.Entity))
+            .Attended.Where(h => h.Snapshot == 0 && !entities.Contains(h.Entity))
             .Select(static h => h.OpenedVersion)
             .DefaultIfEmpty(ulong.MaxValue)
             .Min();
@@ -96,20 +98,6 @@ internal static class VolumeLockHandler
         }
 
         Evict(editor, volume, h => entities.Contains(h.Entity), w => entities.Contains(w.Entity));
-    }
-
-    /// <summary>Whether the handle is writable, and its process holds the lock.</summary>
-    public static bool IsOwner(NamespaceState state, VolumeHandle handle) =>
-        handle.Writable && state.FindWriter(handle.Entity, handle.Client.Id) is not null;
-
-    /// <summary>
-    /// Requires that the owners of a volume's lock have had time to register their handles again after a monitor
-    /// recovery. The owner of a strict lock has a full session timeout for that.
-    /// </summary>
-    public static void RequireKnownOwners(CatalogEditor editor, CatalogVolume volume)
-    {
-        long extraMs = volume.Record.StrictLock ? VolumeService.SessionTimeoutMs - CatalogLoader.GraceMs : 0;
-        editor.RequireKnownUsers(volume.Pool, extraMs);
     }
 
     /// <summary>
@@ -185,7 +173,7 @@ internal static class VolumeLockHandler
     {
         editor.RequireKnownUsers(volume.Pool);
 
-        VolumeHandle[] owners = FindLiveOwners(editor, volume, command);
+        Attachment[] owners = FindLiveOwners(editor, volume, command);
         if (owners.Length > 0)
         {
             throw new VolumeRefusedException(
@@ -198,9 +186,9 @@ internal static class VolumeLockHandler
     /// <summary>A strict lock can be taken from a job, but not from any other live writer.</summary>
     private static void RequireStrictLockAvailable(CatalogEditor editor, CatalogVolume volume, NamespaceAcquire command)
     {
-        RequireKnownOwners(editor, volume);
+        editor.RequireKnownOwners(volume);
 
-        VolumeHandle[] owners = FindLiveOwners(editor, volume, command);
+        Attachment[] owners = FindLiveOwners(editor, volume, command);
         if (owners.Any(static h => !h.RunsJob))
         {
             string path = editor.GetPath(volume);
@@ -230,7 +218,7 @@ internal static class VolumeLockHandler
         }
 
         editor.FenceWriters(volume, static _ => true);
-        DropFencedHandles(editor, volume, writeLock, h => IsOwner(writeLock, h));
+        DropFencedHandles(editor, volume, writeLock, h => AttachmentProjection.IsOwner(writeLock, h));
         return $"broke the lock on volume '{path}'";
     }
 
@@ -239,7 +227,7 @@ internal static class VolumeLockHandler
     /// path from the handles of all other volumes lifts that refusal.
     /// </summary>
     private static void AllowResumingAtPath(CatalogEditor editor, CatalogVolume volume, string path) =>
-        VolumeOpenHandler.ForgetExportName(editor, volume, path, isSelected: static _ => true);
+        LegacyHandles.ForgetExportName(editor, volume, path, isSelected: static _ => true);
 
     /// <summary>
     /// Allows the clients of former servers to reconnect. Only the caller can judge whether those clients know what has
@@ -247,7 +235,7 @@ internal static class VolumeLockHandler
     /// </summary>
     private static void ReadmitClientsOfFormerServers(CatalogEditor editor, CatalogVolume volume, NamespaceState state)
     {
-        editor.DropHandles(volume, static h => h.Lapsed && h.Endpoint.Length > 0);
+        editor.DropHandles(volume, static h => h.Unattended && h.Endpoint.Length > 0);
         if (!state.IsEmpty)
         {
             editor.SetLock(state with { PreviousServers = state.PreviousServers.RemoveAll(static s => s.IsTakenOver) });
@@ -261,7 +249,7 @@ internal static class VolumeLockHandler
     private static void Evict(
         CatalogEditor editor,
         CatalogVolume volume,
-        Func<VolumeHandle, bool> isEvictedHandle,
+        Func<Attachment, bool> isEvictedHandle,
         Func<NamespaceWriter, bool> isEvictedWriter
     )
     {
@@ -283,7 +271,7 @@ internal static class VolumeLockHandler
         string path = editor.GetPath(volume);
 
         // A handle on a snapshot is affected only if it owns that (temporary) snapshot.
-        bool IsToBeFenced(VolumeHandle handle)
+        bool IsToBeFenced(Attachment handle)
         {
             bool isOnHost = handle.Client.Host == host || handle.Entity == host;
             return isOnHost && (handle.Snapshot == 0 || handle.OwnsSnapshot);
@@ -307,10 +295,10 @@ internal static class VolumeLockHandler
         CatalogVolume volume,
         string host,
         ulong cutoffVersion,
-        Func<VolumeHandle, bool> isToBeFenced
+        Func<Attachment, bool> isToBeFenced
     )
     {
-        VolumeHandle[] bystanders = [.. volume.LiveHandles.Where(h => IsCutOff(h, cutoffVersion) && !isToBeFenced(h))];
+        Attachment[] bystanders = [.. volume.Attended.Where(h => IsCutOff(h, cutoffVersion) && !isToBeFenced(h))];
         if (bystanders.Length > 0)
         {
             string path = view.GetPath(volume);
@@ -323,7 +311,7 @@ internal static class VolumeLockHandler
     }
 
     /// <summary>Whether a cutoff invalidates a handle. It does not apply to handles on snapshots.</summary>
-    private static bool IsCutOff(VolumeHandle handle, ulong cutoffVersion) =>
+    private static bool IsCutOff(Attachment handle, ulong cutoffVersion) =>
         handle.Snapshot == 0 && handle.OpenedVersion < cutoffVersion;
 
     /// <summary>
@@ -359,27 +347,29 @@ internal static class VolumeLockHandler
 
     /// <summary>
     /// Drops the selected handles. If one of them owned the lock, a tombstone records when the lock was broken, so that
-    /// later commands wait for that owner's lease too (see <see cref="CatalogEditor.CountBrokenLock"/>).
+    /// later commands wait for that owner's lease too (see <see cref="LegacyCatalogEdits.CountBrokenLock"/>).
     /// </summary>
     /// <param name="lockBeforeFence">The lock before it was broken.</param>
     private static void DropFencedHandles(
         CatalogEditor editor,
         CatalogVolume volume,
         NamespaceState lockBeforeFence,
-        Func<VolumeHandle, bool> isFenced
+        Func<Attachment, bool> isFenced
     )
     {
-        VolumeHandle? owner = volume.LiveHandles.FirstOrDefault(h => isFenced(h) && IsOwner(lockBeforeFence, h));
+        Attachment? owner = volume.Attended.FirstOrDefault(h =>
+            isFenced(h) && AttachmentProjection.IsOwner(lockBeforeFence, h)
+        );
         volume = editor.DropHandles(volume, isFenced, mayReconnect: true);
         if (owner is not null)
         {
-            VolumeHandle tombstone = new(owner)
+            Attachment tombstone = new(owner)
             {
-                Lapsed = true,
+                Unattended = true,
                 Endpoint = "",
                 SinceUnixMs = editor.Draft.ClockMs,
             };
-            editor.Put(volume with { Handles = [tombstone, .. volume.Handles] });
+            editor.Put(volume with { Attachments = [tombstone, .. volume.Attachments] });
         }
     }
 
@@ -387,11 +377,11 @@ internal static class VolumeLockHandler
     /// Returns the writable handles of the lock holders that the caller would displace. It excludes the caller itself,
     /// its dead predecessor at the same endpoint, and the holders that would share the lock with it.
     /// </summary>
-    private static VolumeHandle[] FindLiveOwners(CatalogView view, CatalogVolume volume, NamespaceAcquire command)
+    private static Attachment[] FindLiveOwners(CatalogView view, CatalogVolume volume, NamespaceAcquire command)
     {
         NamespaceState state = view.GetLock(volume);
-        List<VolumeHandle> owners = [];
-        foreach (VolumeHandle handle in view.GetUsers(volume))
+        List<Attachment> owners = [];
+        foreach (Attachment handle in view.GetUsers(volume))
         {
             NamespaceWriter? writer = state.FindWriter(handle.Entity, handle.Client.Id);
             if (!handle.Writable || writer is null)

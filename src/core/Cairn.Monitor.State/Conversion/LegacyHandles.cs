@@ -2,16 +2,17 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Attachments;
+using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 
-namespace Cairn.Monitor.State.Volumes;
+namespace Cairn.Monitor.State.Conversion;
 
 /// <summary>
-/// Records which processes have a volume open. Handles are used to refuse destructive commands, but data integrity does
-/// not depend on them. The volume's record alone determines whether a handle is valid, so a handle that expired while
-/// its process was suspended can be registered again unless it has been invalidated.
+/// Replays how release 0.1 opened and closed volumes. Its handles are attachments without a mode, and its tombstones
+/// are unattended ones. The volume's record alone determined whether a handle was valid.
 /// </summary>
-internal static class VolumeOpenHandler
+internal static class LegacyHandles
 {
     /// <summary>The limits are per entity, so that one client cannot keep others from opening a volume.</summary>
     private const int MaxHandles = 50_000;
@@ -30,9 +31,9 @@ internal static class VolumeOpenHandler
     /// <returns>An empty result message. The handle is described in the reply.</returns>
     public static string Open(CatalogEditor editor, VolumeCommand command)
     {
-        CatalogVolume volume = FindVolumeToOpen(editor, command);
-        ulong snapshot = FindSnapshotToOpen(editor, command, volume);
-        VolumeHandle handle = CreateHandle(command.Open, snapshot);
+        CatalogVolume volume = AttachHandler.FindVolumeToOpen(editor, command);
+        ulong snapshot = AttachHandler.FindSnapshotToOpen(editor, command, volume);
+        Attachment handle = CreateHandle(command.Open, snapshot);
         if (command.Open.HasOpenedVersion)
         {
             RegisterAgain(editor, command, volume, handle);
@@ -51,9 +52,9 @@ internal static class VolumeOpenHandler
         foreach (VolumeKey key in keys.Distinct())
         {
             CatalogVolume? volume = editor.Catalog.Find(key);
-            if (volume is not null && volume.Handles.Any(h => IsSame(editor, command, h)))
+            if (volume is not null && volume.Attachments.Any(h => AttachHandler.IsSame(editor, command, h)))
             {
-                editor.DropHandles(volume, h => IsSame(editor, command, h));
+                editor.DropHandles(volume, h => AttachHandler.IsSame(editor, command, h));
             }
         }
 
@@ -66,7 +67,7 @@ internal static class VolumeOpenHandler
     public static ChangeResult Expire(Draft draft, HandlesExpired expired)
     {
         VolumeSession session = new(expired.Entity, expired.Client);
-        bool IsExpired(VolumeHandle handle) =>
+        bool IsExpired(Attachment handle) =>
             VolumeSession.Of(handle) == session && (handle.RunsJob || !expired.JobsOnly);
 
         return CatalogEditor.RunAsMonitor(draft, editor =>
@@ -87,17 +88,17 @@ internal static class VolumeOpenHandler
         CatalogEditor editor,
         CatalogVolume volume,
         string name,
-        Func<VolumeHandle, bool> isSelected
+        Func<Attachment, bool> isSelected
     )
     {
-        bool Matches(VolumeHandle handle) => handle.ExportName == name && isSelected(handle);
+        bool Matches(Attachment handle) => handle.ExportName == name && isSelected(handle);
 
         // Exports maps a name to the volumes whose handles have it. It is immutable, so the loop can edit the catalog.
         bool wasUsed = false;
         foreach (VolumeKey key in editor.Catalog.Exports.GetValueOrDefault(name, []))
         {
             CatalogVolume other = editor.Catalog.Find(key)!;
-            if (key != volume.Key && other.Handles.Any(Matches))
+            if (key != volume.Key && other.Attachments.Any(Matches))
             {
                 editor.Put(ClearExportNames(other, Matches));
                 wasUsed = true;
@@ -108,111 +109,16 @@ internal static class VolumeOpenHandler
     }
 
     /// <summary>Returns a copy of a volume in which the selected handles have no export name.</summary>
-    private static CatalogVolume ClearExportNames(CatalogVolume volume, Func<VolumeHandle, bool> isSelected)
+    private static CatalogVolume ClearExportNames(CatalogVolume volume, Func<Attachment, bool> isSelected)
     {
-        IEnumerable<VolumeHandle> handles = volume.Handles.Select(handle =>
-            isSelected(handle) ? new VolumeHandle(handle) { ExportName = "" } : handle
+        IEnumerable<Attachment> handles = volume.Attachments.Select(handle =>
+            isSelected(handle) ? new Attachment(handle) { ExportName = "" } : handle
         );
-        return volume with { Handles = [.. handles] };
-    }
-
-    /// <summary>Whether this is the handle that the command refers to.</summary>
-    public static bool IsSame(CatalogView view, VolumeCommand command, VolumeHandle handle) =>
-        handle.Number == command.Handle && handle.Client.Id == command.Client.Id && handle.Entity == view.Entity;
-
-    /// <summary>
-    /// Records that the caller has a volume open: completes the handle, adds it to the volume, and describes it in the
-    /// reply.
-    /// </summary>
-    /// <param name="openedVersion">The volume's version when the handle was first opened, or null if it is new.</param>
-    /// <returns>The stored volume.</returns>
-    public static CatalogVolume Register(
-        CatalogEditor editor,
-        VolumeCommand command,
-        CatalogVolume volume,
-        VolumeHandle handle,
-        ulong? openedVersion = null
-    )
-    {
-        RequireHandleCapacity(editor, volume);
-        if (handle.Writable)
-        {
-            volume = EndFormattingUnlessHost(editor, volume);
-        }
-
-        SetIdentity(editor, command, handle);
-        handle.OpenedVersion = openedVersion ?? volume.Record.Version;
-        DescribeInReply(editor, volume, handle);
-        return editor.Put(volume with { Handles = volume.Handles.Add(handle) });
-    }
-
-    /// <summary>
-    /// Clears the mark that a host has started mkfs and not finished it, unless the volume is published to the caller.
-    /// What any other client writes is a user's data, which must not be taken for the remains of that mkfs.
-    /// </summary>
-    /// <returns>The stored volume.</returns>
-    private static CatalogVolume EndFormattingUnlessHost(CatalogEditor editor, CatalogVolume volume)
-    {
-        if (!volume.Record.Formatting)
-        {
-            return volume;
-        }
-
-        bool isPublishedToCaller = editor.FindPublication(volume) is not null;
-        return isPublishedToCaller ? volume : editor.Update(volume, static r => r.Formatting = false);
-    }
-
-    private static void DescribeInReply(CatalogEditor editor, CatalogVolume volume, VolumeHandle handle)
-    {
-        // All commands of a log entry share the next map epoch, and a later one may invalidate the handle. So the
-        // handle is confirmed only for the epoch before this entry.
-        editor.Reply.VerifiedEpoch = editor.Draft.PreviousMap.Epoch.Value;
-        editor.Reply.OpenedVersion = handle.OpenedVersion;
-        editor.Reply.Id = volume.Record.Id;
-        editor.Reply.Snapshot = handle.Snapshot;
-    }
-
-    /// <summary>Records in a handle who opened it, under which number, and when.</summary>
-    private static void SetIdentity(CatalogEditor editor, VolumeCommand command, VolumeHandle handle)
-    {
-        // Copy only the known fields. The caller's message may have unknown fields of any size, which must not enter
-        // the replicated state.
-        handle.Client = new VolumeClientInfo
-        {
-            Id = command.Client.Id,
-            Host = command.Client.Host,
-            Process = command.Client.Process,
-            FollowsMoves = command.Client.FollowsMoves,
-        };
-        handle.Entity = editor.Entity;
-        handle.Number = command.Handle;
-        handle.SinceUnixMs = editor.Draft.StampUnixMs;
-    }
-
-    /// <summary>Finds the command's volume. A publication gives access to it, but not to its snapshots.</summary>
-    private static CatalogVolume FindVolumeToOpen(CatalogView view, VolumeCommand command)
-    {
-        VolumeAccess needed = command.Open.Writable ? VolumeAccess.Use : VolumeAccess.Read;
-        bool opensCurrentContent = command.Snapshot.Length == 0;
-        return view.Find(command.Volumes[0], needed, "open this volume", orIfPublished: opensCurrentContent);
-    }
-
-    /// <summary>
-    /// Returns the command's snapshot, or 0 for the current content, which cannot be opened while a move has paused it.
-    /// </summary>
-    private static ulong FindSnapshotToOpen(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
-    {
-        ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
-        if (snapshot == 0 && volume.Pace is { Paused: true })
-        {
-            throw new VolumeRefusedException(ErrorCode.VolumeBusy, $"volume '{editor.GetPath(volume)}' is being moved");
-        }
-
-        return snapshot;
+        return volume with { Attachments = [.. handles] };
     }
 
     /// <param name="snapshot">The snapshot to open, or 0 for the current content, which alone can be written.</param>
-    private static VolumeHandle CreateHandle(VolumeOpen open, ulong snapshot) =>
+    private static Attachment CreateHandle(VolumeOpen open, ulong snapshot) =>
         new()
         {
             Snapshot = snapshot,
@@ -221,13 +127,13 @@ internal static class VolumeOpenHandler
             ExportName = open.ExportName,
         };
 
-    private static void OpenNew(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeHandle handle)
+    private static void OpenNew(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, Attachment handle)
     {
-        RequireCanOpen(editor, volume, handle);
+        AttachHandler.RequireCanOpen(editor, volume, handle);
         TakeOverExportName(editor, command, volume);
         volume = DropReplacedHandles(editor, command, volume, handle.Snapshot);
         RequireTombstoneCapacity(editor, handle);
-        Register(editor, command, volume, handle);
+        AttachHandler.Register(editor, command, volume, handle);
     }
 
     /// <summary>Registers a handle that its process still has open, unless it has been invalidated.</summary>
@@ -235,7 +141,7 @@ internal static class VolumeOpenHandler
         CatalogEditor editor,
         VolumeCommand command,
         CatalogVolume volume,
-        VolumeHandle handle
+        Attachment handle
     )
     {
         VolumeOpen open = command.Open;
@@ -244,18 +150,7 @@ internal static class VolumeOpenHandler
         AdoptLock(editor, volume, command.Client.Id);
         volume = DropReplacedHandles(editor, command, volume, handle.Snapshot);
         RequireTombstoneCapacity(editor, handle);
-        Register(editor, command, volume, handle, open.OpenedVersion);
-    }
-
-    /// <summary>Requires that a new handle can use its content, and that the caller has access to it.</summary>
-    private static void RequireCanOpen(CatalogEditor editor, CatalogVolume volume, VolumeHandle handle)
-    {
-        if (handle.Snapshot == 0)
-        {
-            editor.RequireConsistent(volume);
-        }
-
-        editor.RequireReadable(volume, handle.Snapshot, isWrite: handle.Writable);
+        AttachHandler.Register(editor, command, volume, handle, open.OpenedVersion);
     }
 
     /// <summary>
@@ -270,16 +165,16 @@ internal static class VolumeOpenHandler
         ulong snapshot
     )
     {
-        bool IsPredecessor(VolumeHandle other) =>
+        bool IsPredecessor(Attachment other) =>
             other.Snapshot == snapshot && IsFromEarlierServerAtEndpoint(editor, command, other);
 
         // A client that resumes its connection keeps its cache, which is stale if a predecessor has been invalidated.
         if (command.Open.Resuming)
         {
-            RequireStillValid(editor, volume, volume.Handles.Where(IsPredecessor));
+            RequireStillValid(editor, volume, volume.Attachments.Where(IsPredecessor));
         }
 
-        return editor.DropHandles(volume, h => IsPredecessor(h) || IsSame(editor, command, h));
+        return editor.DropHandles(volume, h => IsPredecessor(h) || AttachHandler.IsSame(editor, command, h));
     }
 
     /// <summary>
@@ -305,10 +200,10 @@ internal static class VolumeOpenHandler
     private static void RequireStillValid(
         CatalogEditor editor,
         CatalogVolume volume,
-        IEnumerable<VolumeHandle> predecessors
+        IEnumerable<Attachment> predecessors
     )
     {
-        foreach (VolumeHandle old in predecessors)
+        foreach (Attachment old in predecessors)
         {
             string? reason = editor.GetInvalidationReason(volume, old.Snapshot, old.OpenedVersion, old.Client.Host);
             if (reason is not null)
@@ -322,11 +217,11 @@ internal static class VolumeOpenHandler
     /// Whether the handle is a tombstone at the caller's endpoint, or belongs to another process there. Only one server
     /// can listen at an endpoint, so such a process is dead.
     /// </summary>
-    private static bool IsFromEarlierServerAtEndpoint(CatalogView view, VolumeCommand command, VolumeHandle handle)
+    private static bool IsFromEarlierServerAtEndpoint(CatalogView view, VolumeCommand command, Attachment handle)
     {
         string endpoint = command.Open.Endpoint;
         bool isSameServer = endpoint.Length > 0 && handle.Endpoint == endpoint && handle.Entity == view.Entity;
-        return isSameServer && (handle.Lapsed || handle.Client.Id != command.Client.Id);
+        return isSameServer && (handle.Unattended || handle.Client.Id != command.Client.Id);
     }
 
     private static VolumeRefusedException CreateStaleClientError(
@@ -341,10 +236,10 @@ internal static class VolumeOpenHandler
         );
 
     /// <summary>Requires room for the tombstone that a server's handle will leave if it expires.</summary>
-    private static void RequireTombstoneCapacity(CatalogView view, VolumeHandle handle)
+    private static void RequireTombstoneCapacity(CatalogView view, Attachment handle)
     {
         bool isServer = handle.Endpoint.Length > 0;
-        if (isServer && view.Catalog.TombstoneCounts.GetValueOrDefault(view.Entity) >= MaxTombstones)
+        if (isServer && view.Catalog.UnattendedCounts.GetValueOrDefault(view.Entity) >= MaxTombstones)
         {
             throw new VolumeRefusedException(
                 ErrorCode.LimitExceeded,
@@ -354,10 +249,10 @@ internal static class VolumeOpenHandler
         }
     }
 
-    private static void RequireHandleCapacity(CatalogView view, CatalogVolume volume)
+    public static void RequireHandleCapacity(CatalogView view, CatalogVolume volume)
     {
-        int total = view.Catalog.HandleCounts.GetValueOrDefault(view.Entity);
-        int onVolume = volume.LiveHandles.Count(h => h.Entity == view.Entity);
+        int total = view.Catalog.AttendedCounts.GetValueOrDefault(view.Entity);
+        int onVolume = volume.Attended.Count(h => h.Entity == view.Entity);
         if (total >= MaxHandles || onVolume >= MaxHandlesPerVolume)
         {
             throw new VolumeRefusedException(

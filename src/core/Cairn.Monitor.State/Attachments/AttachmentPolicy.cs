@@ -1,0 +1,343 @@
+using System.Collections.Immutable;
+using Cairn.Common;
+using Cairn.Maps.Volumes;
+using Cairn.Maps.Wire;
+using Cairn.Monitor.State.Volumes;
+
+namespace Cairn.Monitor.State.Attachments;
+
+/// <summary>
+/// Decides every conflict between the holders of one volume. Each public method is a pure function that returns the
+/// attachments after a request has been granted, or throws <see cref="VolumeRefusedException"/>.
+/// </summary>
+/// <remarks>
+/// A rival is a writer with which the requester cannot share the lock. A grant fences or suspends all rivals in the
+/// same step, so the OSDs never accept the writes of both. A fenced holder is refused the lock from then on, because it
+/// may have cached data from before another holder's writes.
+/// </remarks>
+/// <param name="path">The volume's POOL/NAME, for messages.</param>
+internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, bool isStrict, string path)
+{
+    /// <summary>This is enough for a cluster file system.</summary>
+    private const int MaxWriters = 64;
+
+    private IEnumerable<Publication> Publications =>
+        attachments.Select(static a => a.Publication).OfType<Publication>();
+
+    /// <summary>Makes the requester a writer or, for <see cref="LockIntent.Succeed"/>, the incoming holder.</summary>
+    /// <param name="requester">One of the attachments.</param>
+    /// <param name="generation">The epoch in which the grant takes effect.</param>
+    public List<Attachment> Acquire(Attachment requester, LockIntent intent, uint generation, long nowUnixMs)
+    {
+        if (!requester.IsWriter)
+        {
+            RequireNotFenced(requester, intent);
+            RequireNoNewerConnection(requester);
+            RequireNotPublishedToOthers(requester, intent);
+            RequireRivalsYield(requester, intent);
+        }
+
+        if (intent == LockIntent.Succeed)
+        {
+            return AppointSuccessor(requester);
+        }
+
+        Attachment writer = requester.AsWriter(generation, nowUnixMs);
+        List<Attachment> granted =
+        [
+            .. attachments.Select(a => ReferenceEquals(a, requester) ? writer : GiveWay(a, requester, intent)),
+        ];
+        EnforceWriterLimit(granted);
+        return granted;
+    }
+
+    /// <summary>
+    /// Adds a publication. Unattended writers on other hosts are fenced, because they may only be suspended or cut off
+    /// from the monitors, and would then write beneath the new host's file system.
+    /// </summary>
+    public List<Attachment> Publish(Publication publication)
+    {
+        if (Publications.Any(other => !CanCoexist(publication, other)))
+        {
+            throw InUse($"cannot publish volume '{path}': {CatalogView.DescribePublications(Publications, path)}");
+        }
+
+        Attachment[] running = [.. attachments.Where(a => IsUnpublishedWriter(a) && !a.Unattended)];
+        if (running.Length > 0)
+        {
+            throw InUse(
+                $"cannot publish volume '{path}': it is open for writing on {CatalogView.FormatUsers(running)}"
+            );
+        }
+
+        IEnumerable<Attachment> others = attachments.Select(a => IsUnpublishedWriter(a) ? a.AsFenced() : a);
+        return [.. others, AttachmentProjection.ToAttachment(publication)];
+    }
+
+    /// <summary>Whether a holder has or expects the lock, although the volume is not published to its host.</summary>
+    public bool IsUnpublishedWriter(Attachment attachment) =>
+        attachment.Mode != AttachmentMode.Read && !IsPublishedTo(attachment.Entity);
+
+    private static bool CanCoexist(Publication first, Publication second)
+    {
+        bool hasWriter = !first.ReadOnly || !second.ReadOnly;
+        bool excludesWriters = first.ExcludesWriters || second.ExcludesWriters;
+        return first.Shared && second.Shared && !(hasWriter && excludesWriters);
+    }
+
+    private static bool IsRival(Attachment other, Attachment requester) =>
+        other.IsWriter && !(other.Shared && requester.Shared);
+
+    /// <summary>Whether the requester may have reconnected before its server has noticed the interruption.</summary>
+    private static bool MayBeLostConnection(Attachment other, Attachment requester) =>
+        other.HasSameGuest(requester) && requester.Guest.Remote;
+
+    /// <summary>Whether the requester may have cached what it saw through another attachment.</summary>
+    private static bool MayBeSameProgram(Attachment other, Attachment requester) =>
+        other.HasSameGuest(requester) && (requester.Guest.Remote || !requester.IsSeparateConnectionFrom(other));
+
+    /// <summary>Whether an NBD client is absent and cannot be writing, as that of a silent server could.</summary>
+    private static bool HasLeft(Attachment writer) => writer.IsNbdClient && writer.Unattended && writer.IsSuspended;
+
+    /// <summary>Returns what becomes of another attachment when the requester is granted the lock.</summary>
+    private static Attachment GiveWay(Attachment other, Attachment requester, LockIntent intent)
+    {
+        if (other.IsIncoming)
+        {
+            // A migrating guest brings the source's cache, which only a new writer makes stale.
+            bool isNewWriter = !requester.IsWriter && intent != LockIntent.Borrow;
+            return isNewWriter ? other.AsFenced() : other;
+        }
+
+        if (!IsRival(other, requester))
+        {
+            return other;
+        }
+
+        // A job that already owns the lock has a rival only if it has borrowed the lock from that rival.
+        bool isBorrowed = intent == LockIntent.Borrow || (requester.RunsJob && requester.IsWriter);
+        if (isBorrowed && !other.RunsJob)
+        {
+            return other.AsSuspended();
+        }
+
+        if (MayBeLostConnection(other, requester))
+        {
+            // The guest has replaced its own connection. Only that connection is stale, and not the guest.
+            return new Attachment(other.AsFenced()) { Guest = null, ExportName = "" };
+        }
+
+        return other.AsFenced();
+    }
+
+    private static VolumeRefusedException InUse(string message) => new(ErrorCode.VolumeInUse, message);
+
+    private bool IsPublishedTo(string entity) => Publications.Any(publication => publication.Entity == entity);
+
+    /// <summary>Shared writers never displace each other, so those of crashed hosts make room only here.</summary>
+    private void EnforceWriterLimit(List<Attachment> granted)
+    {
+        if (granted.Count(static a => a.IsWriter) <= MaxWriters)
+        {
+            return;
+        }
+
+        int oldestUnattended = granted.FindIndex(static a => a.IsWriter && a.Unattended);
+        if (oldestUnattended < 0)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.LimitExceeded,
+                $"volume '{path}' already has the maximum of {MaxWriters} writers"
+            );
+        }
+
+        granted[oldestUnattended] = granted[oldestUnattended].AsFenced();
+    }
+
+    /// <summary>A volume has one successor, so that of an earlier, abandoned migration is fenced.</summary>
+    private List<Attachment> AppointSuccessor(Attachment requester)
+    {
+        // A repeated request may arrive after the handover.
+        if (requester.Mode != AttachmentMode.Read)
+        {
+            return [.. attachments];
+        }
+
+        IEnumerable<Attachment> others = attachments
+            .Remove(requester)
+            .Select(static a => a.IsIncoming ? a.AsFenced() : a);
+        return [.. others, new Attachment(requester) { Mode = AttachmentMode.Incoming }];
+    }
+
+    private void RequireNotFenced(Attachment requester, LockIntent intent)
+    {
+        bool hasLostClaim = intent == LockIntent.Claim && !requester.IsIncoming;
+        bool isGuestFenced = attachments.Any(a => a.Fenced && MayBeSameProgram(a, requester));
+        if (!requester.Fenced && !hasLostClaim && !isGuestFenced)
+        {
+            return;
+        }
+
+        string message =
+            "the lock on the volume was taken over or broken after this client opened it; restart this client";
+        if (requester.HidesRestarts)
+        {
+            message += $". If the error persists, stop all writers, and run 'cairn volume break-lock {path}'";
+        }
+
+        throw new VolumeRefusedException(ErrorCode.VolumeFenced, message);
+    }
+
+    /// <summary>A write that is left on a lost connection must not undo what the guest has written since.</summary>
+    private void RequireNoNewerConnection(Attachment requester)
+    {
+        bool IsNewer(Attachment other) => requester.IsSeparateConnectionFrom(other) && other.Number > requester.Number;
+
+        if (attachments.Any(a => a.IsWriter && MayBeLostConnection(a, requester) && IsNewer(a)))
+        {
+            throw InUse($"volume {path} is open for writing through a newer connection from the same address");
+        }
+    }
+
+    /// <summary>Only the hosts to which a volume is published may change its content.</summary>
+    private void RequireNotPublishedToOthers(Attachment requester, LockIntent intent)
+    {
+        if (intent != LockIntent.Borrow && Publications.Any() && !IsPublishedTo(requester.Entity))
+        {
+            throw InUse($"cannot write to volume '{path}': {CatalogView.DescribePublications(Publications, path)}");
+        }
+    }
+
+    /// <summary>Requires that the intent and the lock mode allow the requester to displace its rivals.</summary>
+    private void RequireRivalsYield(Attachment requester, LockIntent intent)
+    {
+        Attachment[] rivals = [.. attachments.Where(a => IsRival(a, requester))];
+        Attachment[] running = [.. rivals.Where(a => !a.Unattended && !MayBeLostConnection(a, requester))];
+        RequireNoRivalInProcess(requester, running);
+        switch (intent)
+        {
+            case LockIntent.TakeOver:
+                RequireNoStrictOwner(running, ErrorCode.VolumeInUse);
+                break;
+            case LockIntent.Claim:
+                // The successor waits for the owner of a strict lock to detach, so this refusal is temporary.
+                RequireNoStrictOwner(running, ErrorCode.VolumeBusy);
+                break;
+            case LockIntent.IfFree:
+                RequireNoOwner(rivals.FirstOrDefault(static a => !HasLeft(a)));
+                break;
+            case LockIntent.IfUnused:
+                RequireNotOpenForWriting([.. attachments.Where(a => MayWriteSoon(a, requester))]);
+                break;
+            case LockIntent.Borrow:
+                RequireNotOpenForWriting(running);
+                break;
+            case LockIntent.Succeed:
+                RequireMigrationSource(running);
+                break;
+        }
+    }
+
+    /// <summary>A device asks for the lock when it is attached, but other holders do so at their first write.</summary>
+    private static bool MayWriteSoon(Attachment other, Attachment requester)
+    {
+        if (other.Unattended || other.Fenced || other.HasSameProcess(requester))
+        {
+            return false;
+        }
+
+        return other.IsDevice ? other.Mode != AttachmentMode.Read : other.Writable;
+    }
+
+    /// <summary>
+    /// A takeover replaces a writer that may have failed. One in the requester's own process is evidently running,
+    /// unless both are NBD clients, which are processes of their own.
+    /// </summary>
+    private void RequireNoRivalInProcess(Attachment requester, Attachment[] running)
+    {
+        Attachment? rival = running.FirstOrDefault(a =>
+            a.HasSameProcess(requester) && !(a.IsNbdClient && requester.IsNbdClient)
+        );
+        if (rival is null)
+        {
+            return;
+        }
+
+        if (rival.IsDevice)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeAttached,
+                $"volume {path} is attached to this host; run 'cairn volume detach' first"
+            );
+        }
+
+        if (rival.IsNbdClient)
+        {
+            throw InUse($"volume {path} is open for writing by an NBD client on this host; stop that client first");
+        }
+
+        throw InUse("this process already has the volume open for writing; reuse that instance or close it first");
+    }
+
+    /// <summary>A strict lock can be taken from a job, but not from any other running writer.</summary>
+    private void RequireNoStrictOwner(Attachment[] running, ErrorCode code)
+    {
+        if (isStrict && running.Any(static a => !a.RunsJob))
+        {
+            throw new VolumeRefusedException(
+                code,
+                $"volume '{path}' has a strict lock, which is held by {CatalogView.FormatUsers(running)}; "
+                    + $"stop that client, or run 'cairn volume break-lock {path}'"
+            );
+        }
+    }
+
+    private void RequireNoOwner(Attachment? owner)
+    {
+        if (owner is not null)
+        {
+            string since = Timestamp.FormatUtc(owner.LockedUnixMs);
+            throw InUse(
+                $"volume {path} is locked by {owner.Entity} on {owner.Client.Host} since {since}; "
+                    + $"stop using it on that host, or run 'cairn volume break-lock {path}'"
+            );
+        }
+    }
+
+    private void RequireNotOpenForWriting(Attachment[] users)
+    {
+        if (users.Length > 0)
+        {
+            throw InUse(
+                $"volume {path} is open for writing on {CatalogView.FormatUsers(users)}; stop its user there. "
+                    + $"If that host has failed, wait a minute, or run 'cairn volume break-lock {path}'"
+            );
+        }
+    }
+
+    /// <summary>If the volume's name has passed to another volume, a running guest must not get that one.</summary>
+    private void RequireMigrationSource(Attachment[] running)
+    {
+        if (!running.Any(static a => a.Guest is not null))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.Refused,
+                $"cannot receive the virtual machine: no other host has locked volume {path}; was it renamed?"
+            );
+        }
+
+        // The virtual machine may be the one that has lost the lock, and would then bring a stale cache.
+        Attachment[] displaced =
+        [
+            .. attachments.Where(static a => a.IsDevice && a.Fenced && !a.Unattended && a.LockedUnixMs != 0),
+        ];
+        if (displaced.Length > 0)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.Refused,
+                $"cannot receive the virtual machine: volume {path} is still attached on {CatalogView.FormatUsers(displaced)}, "
+                    + "which has lost its lock; detach it there first"
+            );
+        }
+    }
+}

@@ -1,0 +1,57 @@
+using System.Net;
+using System.Net.Sockets;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Wire;
+
+namespace Cairn.Nbd.Serving;
+
+/// <summary>What the server knows about the other end of a connection. NBD itself has no session ID.</summary>
+/// <param name="Endpoint">The <see cref="GuestId.Endpoint"/> of the socket that has accepted the connection.</param>
+/// <param name="Address">The peer's IP address or, for a Unix socket, its user.</param>
+internal sealed record NbdPeer(string Endpoint, string Address)
+{
+    /// <summary>The authenticated client, or null for a connection without TLS.</summary>
+    public ClientPermissions? Caller { get; init; }
+
+    /// <summary>The name of the peer's process, or null if it uses TCP or is in another PID namespace.</summary>
+    public string? Process { get; init; }
+
+    /// <summary>Whether the connection crosses a network, and so can break while both ends are running.</summary>
+    public bool IsRemote { get; init; }
+
+    public static NbdPeer Of(Socket connection, string endpoint)
+    {
+        if (connection.RemoteEndPoint is IPEndPoint remote)
+        {
+            return new NbdPeer(endpoint, $"{remote.Address}") { IsRemote = !IPAddress.IsLoopback(remote.Address) };
+        }
+
+        (int process, uint user) = ClientProcess.GetCredentials(connection);
+        return new NbdPeer(endpoint, $"uid {user}") { Process = ClientProcess.FindName(process) };
+    }
+
+    /// <summary>
+    /// Identifies the guest. A name that it has chosen counts only together with its credentials and its address, so
+    /// that no client can pose as another, and the two ends of a live migration are different guests.
+    /// </summary>
+    /// <param name="chosenName">See <see cref="ExportName.Guest"/>.</param>
+    public GuestId Identify(string? chosenName)
+    {
+        string origin = Caller is null ? Address : $"{Caller.Entity} at {Address}";
+        if (chosenName is not null)
+        {
+            return Create(GuestKind.Named, $"{chosenName} ({origin})");
+        }
+
+        return Process is null ? Create(GuestKind.Unnamed, origin) : Create(GuestKind.Process, Process);
+    }
+
+    private GuestId Create(GuestKind kind, string name) =>
+        new()
+        {
+            Kind = kind,
+            Endpoint = Endpoint,
+            Name = name,
+            Remote = IsRemote,
+        };
+}
