@@ -109,7 +109,7 @@ groups:
           command: "cairn health detail; cairn df"
       - alert: CairnVolumeUnavailable
         expr: >-
-          (ceph_health_detail{name=~"VOLUME_CATALOG_UNAVAILABLE|VOLUME_DAMAGED|VOLUME_IO_BLOCKED|VOLUME_OPERATION_INTERRUPTED"} == 1)
+          (ceph_health_detail{name=~"VOLUME_CATALOG_UNAVAILABLE|VOLUME_DAMAGED|VOLUME_IO_BLOCKED"} == 1)
           unless on (cluster, name) cairn_health_muted
         for: 5m
         labels: { severity: warning }
@@ -298,11 +298,11 @@ groups:
           summary: "Some placement groups have not been scrubbed in time"
           command: "cairn health detail; cairn scrub --deep PG"
       - alert: CairnOperationStalled
-        expr: (ceph_health_detail{name="OPERATION_STALLED"} == 1) unless on (cluster, name) cairn_health_muted
+        expr: (ceph_health_detail{name=~"OPERATION_FAILED|OPERATION_STALLED"} == 1) unless on (cluster, name) cairn_health_muted
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A drain, replacement or removal of OSDs is making no progress"
+          summary: "A long operation has failed or is making no progress"
           command: "cairn operation ls"
       - alert: CairnProlongedMaintenance
         expr: (ceph_health_detail{name=~"HOST_IN_MAINTENANCE|OSD_FLAGS"} == 1) unless on (cluster, name) cairn_health_muted

@@ -86,6 +86,7 @@ cluster:
   options:
     # An upgrade can change this while volumes are in use.
     ms_mode: secure
+  # A memory limit must leave room for up to six workers, which continue long operations in the leader's container.
   monResources:
     requests: {cpu: 100m, memory: 256Mi}
   osdResources:

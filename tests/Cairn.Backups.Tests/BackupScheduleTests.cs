@@ -18,6 +18,16 @@ public sealed class BackupScheduleTests
         );
 
     [Fact]
+    public void A_canceled_run_is_repeated_only_in_the_next_period()
+    {
+        BackupSchedule schedule = new(["hourly=3"]);
+        StatusRecord status = new() { SuccessUnixMs = Midnight, CanceledUnixMs = Midnight + Hour };
+
+        Assert.False(schedule.IsDue(status, Midnight + (2 * Hour) - 1));
+        Assert.True(schedule.IsDue(status, Midnight + (2 * Hour)));
+    }
+
+    [Fact]
     public void A_clock_that_was_years_ahead_neither_stops_backups_nor_expires_them()
     {
         BackupSchedule schedule = new(["hourly=3"]);

@@ -322,6 +322,7 @@ public sealed class KeyTests
             string[] denied in (string[][])
                 [
                     ["scrub", "1.0"],
+                    ["pg", "mark-unfound-lost", "1.0", "revert", "--yes-i-really-mean-it"],
                     ["ls", "-p", "p"],
                     ["auth", "issue", "client.x"],
                     ["volume", "serve"],

@@ -181,7 +181,10 @@ public sealed class InProcessCluster : IAsyncDisposable
     }
 
     private InProcessService RunMonitorCommand(params string[] arguments) =>
-        InProcessService.Start(MonitorCommandLine.Build(), [.. arguments, "--id", "a", "--conf", ConfPath]);
+        InProcessService.Start(
+            MonitorCommandLine.Build(InProcessWorker.RunAsync),
+            [.. arguments, "--id", "a", "--conf", ConfPath]
+        );
 
     private string FormatConfig(int osds) =>
         $"""

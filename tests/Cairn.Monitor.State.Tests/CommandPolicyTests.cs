@@ -1,5 +1,7 @@
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Keys;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
@@ -26,7 +28,7 @@ public sealed class CommandPolicyTests
     [InlineData("profile gateway user=client.*")]
     public void Viewers_and_gateways_cannot_change_anything_themselves(string caps) =>
         Assert.Equal(
-            [Action.Volume],
+            [Action.Volume, Action.Operation],
             Actions.Select(static a => Create(a)).Where(c => Allows(caps, c)).Select(static c => c.ActionCase)
         );
 
@@ -284,6 +286,19 @@ public sealed class CommandPolicyTests
             }
         );
         Assert.Equal(isAllowed, MonCaps.GetActAsDenial(_world.Map, "client.gw", user) is null);
+    }
+
+    [Fact]
+    public void A_worker_has_its_owners_capabilities_while_its_monitor_is_a_member()
+    {
+        MonitorEntry member = new("a", "10.0.0.1:3300", "10.0.0.1:3301");
+        OsdMap map = _world.Map with { Monitors = MonitorMap.Create([member]) };
+        ClientPermissions forAdministrator = new("client.admin", gateway: "mon.a");
+        ClientPermissions forUnknown = new("client.unknown", gateway: "mon.a");
+
+        Assert.False(forAdministrator.HasNoAccess(map));
+        Assert.True(forUnknown.HasNoAccess(map));
+        Assert.True(forAdministrator.HasNoAccess(map with { Monitors = MonitorMap.None }));
     }
 
     private bool Allows(string caps, Command command) =>

@@ -10,6 +10,7 @@ using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Messaging.Wire;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Tests;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
@@ -35,6 +36,7 @@ internal sealed class VolumeTestContext : IAsyncDisposable
 
     private readonly Lock _lock = new();
     private readonly World _monitors = World.WithOsds(3);
+    private readonly OperationTracker _operations = new();
     private readonly VolumeService _service = new();
     private readonly List<IMapSink> _subscribers = [];
     private readonly List<CairnClient> _clients = [];
@@ -131,6 +133,12 @@ internal sealed class VolumeTestContext : IAsyncDisposable
             if (command.Volume is { } query && VolumeService.IsQuery(query))
             {
                 return _service.Answer(_monitors.State, ClientCaps.Administrator, query, _monitors.NowMs);
+            }
+
+            if (command.Operation is not null && OperationTracker.IsQuery(command.Operation))
+            {
+                // These monitors apply commands without a sender, so that is the entity of every runner.
+                return _operations.Answer(_monitors.State, entity: "", command.Operation, _monitors.NowMs);
             }
 
             Epoch before = _monitors.Map.Epoch;

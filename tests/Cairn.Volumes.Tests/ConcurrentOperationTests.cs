@@ -211,7 +211,7 @@ public sealed class ConcurrentOperationTests
             await clone.WriteZeroesAsync(0, ObjectSize);
 
             world.UnblockAll();
-            await Assert.ThrowsAnyAsync<CairnException>(() => flattening);
+            await flattening;
             await world.UntilAsync(() => clone.Info is { IsClone: false, Operation: VolumeOperation.None });
             AssertBytes([.. new byte[ObjectSize], .. Bytes(7, 3 * ObjectSize)], await world.ReadAsync("c"));
         });

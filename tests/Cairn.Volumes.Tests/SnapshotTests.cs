@@ -271,7 +271,7 @@ public sealed class SnapshotTests
         {
             await InterruptRestoreAsync(world);
             await world.DelayAsync(10);
-            await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.OpenAsync("v"), "cairn volume restore");
+            await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.OpenAsync("v"), "cairn operation wait 1");
 
             VolumeSnapshot before = (await world.Pool.Snapshots.RestoreAsync("v", "s"))!;
             Assert.Equal([1], (await world.ReadAsync()).Distinct());

@@ -1,3 +1,4 @@
+using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Objects.Operations;
 
@@ -176,7 +177,9 @@ public sealed class ThinCloneTests
             await world.RequestFlattenAsync();
             await world.DelayAsync(10);
 
-            await Assert.ThrowsAnyAsync<SystemException>(() => clone.DisposeAsync().ToTask());
+            OperationStatus flatten = await world.Pool.Catalog.Operations.GetAsync(1, CancellationToken.None);
+            Assert.Equal(OperationPhase.Failed, flatten.Record.Phase);
+            await clone.DisposeAsync();
             Assert.Empty(world.Cluster.Monitor.Map.Namespaces);
         });
 

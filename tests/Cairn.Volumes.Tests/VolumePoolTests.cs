@@ -1,3 +1,4 @@
+using Cairn.Maps.Commands;
 using Cairn.Simulation.Cluster;
 
 namespace Cairn.Volumes.Tests;
@@ -190,5 +191,22 @@ public sealed class VolumePoolTests
                 world.Pool.Context.SetOmapAsync("volumes", [new("name/v", new byte[1])]),
                 "monitors"
             );
+        });
+
+    [Fact]
+    public void A_tenant_cannot_read_the_volume_directory_which_names_the_guests_of_other_pools() =>
+        Simulate(async world =>
+        {
+            Capabilities caps = new() { Mon = "profile volumes pool=data", Osd = "allow rw pool=data" };
+            await world.RunAsync(
+                new()
+                {
+                    AuthAdd = new() { Entity = "client.host1", Caps = caps },
+                }
+            );
+            await world.Pool.CreateAsync("v", Block);
+
+            VolumeProcess tenant = await world.AddHostAsync("host1", "client.host1");
+            await FailsAsync(ErrorCode.PermissionDenied, tenant.Pool.Context.GetOmapRangeAsync("volumes", null, 10));
         });
 }

@@ -4,7 +4,6 @@ using Cairn.Buckets;
 using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Control;
-using Cairn.Transfer;
 using Cairn.Web.Actions;
 using static System.Net.HttpStatusCode;
 
@@ -30,13 +29,11 @@ public sealed class ActionIdentityTests(ConsoleFixture fixture) : IAsyncLifetime
         "health-mute",
         "health-unmute",
         "host-add",
-        "host-maintenance-enter",
-        "host-maintenance-exit",
         "operation-cancel",
+        "operation-resume",
         "osd-balance",
         "osd-set",
         "osd-unset",
-        "osd-unset-group-noout",
         "pool-create",
         "s3-user-create",
         "scrub",
@@ -78,16 +75,28 @@ public sealed class ActionIdentityTests(ConsoleFixture fixture) : IAsyncLifetime
         Assert.Equal(scenario.Refusal, AdminException.From(refusal).Reason);
 
         // The successor still exists, and its own plan is accepted.
+        ulong? operation = null;
         if (currentPlan.Verdict?.Refusal is null)
         {
-            await RunAsync(currentPlan);
+            operation = await RunAsync(currentPlan);
+        }
+
+        // The other tests can use the volume again when a worker has restored it.
+        if (action == "volume-restore")
+        {
+            await _admin.Operations.WaitAsync(operation!.Value, Hang.Limit);
         }
 
         await scenario.CleanUpAsync();
     }
 
-    private static Task<string> RunAsync(ActionPlan plan) =>
-        plan.Run(new JobContext(new TransferCounter(), CancellationToken.None));
+    /// <returns>The operation that the plan has started, or null.</returns>
+    private static async Task<ulong?> RunAsync(ActionPlan plan)
+    {
+        ActionRun run = new(isAdmitted: static () => true);
+        await plan.Run(run);
+        return run.Operation;
+    }
 
     private Task<ActionPlan> PlanAsync(string id, string arguments)
     {
@@ -106,6 +115,9 @@ public sealed class ActionIdentityTests(ConsoleFixture fixture) : IAsyncLifetime
             "osd-retire" => ForOsd(12, "{'osds': ['osd.12']}"),
             "osd-out" => ForOsd(13, "{'osds': ['osd.13']}"),
             "osd-in" => ForOsd(14, "{'osds': ['osd.14']}"),
+            "osd-unset-group-noout" => ForOsd(15, "{'osds': ['osd.15']}"),
+            "host-maintenance-enter" => ForOsd(16, "{'host': 'osd.16'}"),
+            "host-maintenance-exit" => ForOsd(17, "{'host': 'osd.17'}"),
 
             "pool-rm" => ForPool(action),
             "pool-set" => ForPool(action, ", 'setting': 'quota_max_objects', 'value': '1000'"),

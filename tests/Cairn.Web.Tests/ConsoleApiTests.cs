@@ -1,6 +1,9 @@
 using System.Buffers.Text;
 using System.Text;
 using System.Text.Json.Nodes;
+using Cairn.Admin;
+using Cairn.Admin.Operations;
+using Cairn.Client;
 using static System.Net.HttpStatusCode;
 
 namespace Cairn.Web.Tests;
@@ -131,7 +134,6 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
             ["flags"] = "noout",
             ["host"] = "host1",
             ["name"] = "host8",
-            ["id"] = "1",
             ["pool"] = "vms",
             ["setting"] = "size",
             ["value"] = "2",
@@ -153,10 +155,13 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
             ["key"] = fixture.AccessKey,
             ["bucket"] = "photos",
         };
-        await Cluster.CairnAsync("osd", "drain", "osd.3");
+        await using CairnAdmin cluster = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.admin"));
+        OperationInfo drain = await cluster.Operations.DrainAsync(["osd.3"]);
+        ulong failed = await fixture.CreateFailedOperationAsync();
         foreach (JsonNode action in (await viewer.GetAsync("session")).Body["actions"]!.AsArray().Cast<JsonNode>())
         {
             string id = (string)action["id"]!;
+            values["id"] = id == "operation-resume" ? $"{failed}" : $"{drain.Id}";
             values["volume"] = id switch
             {
                 "volume-trash-restore" => "vms/old",
@@ -174,20 +179,10 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
             ).ToJsonString();
             string? confirm = (string?)(await admin.ActAsync($"{id}/preview", arguments)).Expect(OK)["confirm"];
             ApiReply reply = await viewer.ActAsync(id, arguments, confirm);
-            if (reply.Status == Accepted)
-            {
-                JsonNode job = await Hang.UntilAsync(
-                    async () => (await viewer.GetAsync("jobs")).Body.AsArray()[^1]!,
-                    static job => !(bool)job["is_running"]!
-                );
-                Assert.True((bool)job["has_failed"]! && $"{job["message"]}".Contains("client.web-viewer"), $"{job}");
-            }
-            else
-            {
-                reply.Expect(Forbidden);
-            }
+            reply.Expect(Forbidden);
         }
 
+        await cluster.Operations.CancelAsync(failed);
         Assert.DoesNotContain("web-viewer via", await Cluster.CairnAsync("log"));
     }
 
@@ -231,6 +226,12 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
         (await admin.GetAsync("volumes")).Expect(OK, "vms/db");
         Assert.Equal("team/mine", (string)(await owner.GetAsync("volumes")).Body.AsArray().Single()!["path"]!);
         Assert.Equal(0, (long)(await owner.GetAsync("volume-usage")).Body.AsArray().Single()!["used_bytes"]!);
+
+        // The owner sees the operations on its own volumes, and no others.
+        await Cluster.CairnAsync("backup", "create", "nas", "team/mine");
+        (await admin.GetAsync("operations")).Expect(OK);
+        ApiReply operations = await owner.GetAsync("operations");
+        Assert.Equal("team/mine to nas", (string)operations.Expect(OK).AsArray().Single()!["target"]!);
 
         // An administrator's queries are usually shared, and the console itself has no access to the OSDs.
         var usage = (await admin.GetAsync("volume-usage")).Body.AsArray();
@@ -281,6 +282,34 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
 
         overview.Expect(OK, "Unset noin");
         Assert.NotEqual("ok", (string?)overview.Body["severity"]);
+    }
+
+    [Fact]
+    public async Task A_failed_operation_is_resumed_and_canceled_and_a_routine_one_is_not_listed_afterward()
+    {
+        using ApiClient admin = await Console.LogInAsync();
+        ulong id = await fixture.CreateFailedOperationAsync();
+        string arguments = $"{{'id': '{id}'}}";
+
+        (await admin.ActAsync("operation-resume", arguments)).Expect(OK, "resumed");
+        (await admin.GetAsync("operations")).Expect(OK, "no S3 gateway has taken it over");
+        (await admin.ActAsync("operation-cancel/preview", arguments)).Expect(OK, "This pass stops");
+        (await admin.ActAsync("operation-cancel", arguments)).Expect(OK);
+
+        (await admin.ActAsync("operation-resume/preview", arguments)).Expect(OK, "already ended");
+        Assert.DoesNotContain("s3-maintenance", $"{(await admin.GetAsync("operations")).Expect(OK)}");
+    }
+
+    [Fact]
+    public async Task The_console_runs_an_operation_that_has_no_successor()
+    {
+        using ApiClient admin = await Console.LogInAsync();
+        string arguments = $"{{'target': 'nas', 'backup': '{fixture.Backup}', 'volume': 'vms/from-directory'}}";
+
+        ApiReply reply = await admin.ActAsync("backup-restore", arguments);
+
+        await Cluster.CairnAsync("operation", "wait", $"{reply.Expect(OK)["operation"]}");
+        await Cluster.CairnAsync("volume", "info", "vms/from-directory");
     }
 
     [Fact]

@@ -2,6 +2,9 @@ using System.Text.Json.Nodes;
 using Cairn.Buckets;
 using Cairn.Buckets.Records;
 using Cairn.Client;
+using Cairn.Control;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Operations;
 
 namespace Cairn.Web.Tests;
 
@@ -50,6 +53,21 @@ public sealed class ConsoleFixture : IAsyncLifetime
         {
             await Cluster.DisposeAsync();
         }
+    }
+
+    /// <summary>Records a failed S3 maintenance pass. No gateway is running that could continue it.</summary>
+    internal async Task<ulong> CreateFailedOperationAsync()
+    {
+        await using CairnClient client = await Cluster.ConnectAsync();
+        OperationRequest request = new()
+        {
+            Kind = OperationKind.S3Maintenance,
+            Successor = OperationSuccessor.Service,
+            Expendable = true,
+        };
+        OperationRun run = await MonitorOperationChannel.For(client).StartAsync(request, default);
+        await Assert.ThrowsAsync<IOException>(() => run.RunAsync(static _ => throw new IOException("broken"), default));
+        return run.Id;
     }
 
     private async Task CreateBackupAsync()

@@ -59,7 +59,7 @@ public sealed class RoutingTests(ConsoleFixture fixture)
     [InlineData("GET", "/api/%70ools")]
     [InlineData("GET", "/api/session/../pools")]
     [InlineData("GET", "/api/pools?unknown=1")]
-    [InlineData("GET", "/api/jobs")]
+    [InlineData("GET", "/api/operations")]
     [InlineData("POST", "/api/actions/crash-archive")]
     [InlineData("POST", "/api/actions/crash-archive/preview")]
     public async Task The_session_is_checked_before_the_parameters_and_the_body(string method, string path)

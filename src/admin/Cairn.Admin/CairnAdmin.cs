@@ -52,7 +52,7 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <summary>Hosts, their disks and maintenance mode.</summary>
     public HostAdmin Hosts => new(_connection);
 
-    /// <summary>Long operations, which the monitors run: draining, replacing and removing OSDs and hosts.</summary>
+    /// <summary>Long operations of all kinds, and draining, replacing and removing OSDs and hosts.</summary>
     public OperationAdmin Operations => new(_connection);
 
     /// <summary>What changes would do, before they are made.</summary>

@@ -15,6 +15,7 @@ internal readonly record struct FileModeInfo(uint Mode)
     private const uint RegularType = 0x8000;
     private const uint LinkType = 0xA000;
     private const uint DirectoryType = 0x4000;
+    private const uint BlockDeviceType = 0x6000;
 
     /// <summary>Read, write and execute for all users (octal 777).</summary>
     private const int AllPermissions = 0b111_111_111;
@@ -43,6 +44,8 @@ internal readonly record struct FileModeInfo(uint Mode)
     public bool IsLink => (Mode & TypeMask) == LinkType;
 
     public bool IsDirectory => (Mode & TypeMask) == DirectoryType;
+
+    public bool IsBlockDevice => (Mode & TypeMask) == BlockDeviceType;
 
     /// <summary>
     /// The permissions to restore. They exclude setuid and similar bits, because anyone with write access to the pool

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Invocation;
 using Cairn;
+using Cairn.Admin.Operations;
 using Cairn.App;
 using Cairn.App.Kernels;
 using Cairn.BackupService;
@@ -12,6 +13,7 @@ using Cairn.Hosting;
 using Cairn.Hosting.Certificates;
 using Cairn.Linux;
 using Cairn.Monitor.Hosting;
+using Cairn.Monitor.Workers;
 using Cairn.Nbd.Commands;
 using Cairn.Osd.Commands;
 using Cairn.S3.Hosting;
@@ -31,6 +33,11 @@ if (args is ["--version"])
 if (CurrentProcess.Name != "cairn-web")
 {
     SystemTrustStore.Disable();
+}
+
+if (args is [WorkerCommandLine.Name, ..])
+{
+    return await WorkerProcess.RunAsync(args, OperationWorker.RunAsync);
 }
 
 // Each daemon is a symbolic link to this executable, so the process name selects the command line.

@@ -1,4 +1,5 @@
 using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Client;
@@ -64,7 +65,14 @@ public sealed partial class CairnClient
             ConfirmName = name,
             Confirm = true,
         };
-        return ExecuteCommandAsync(new Command { PoolRemove = remove }, cancellationToken);
+        return RemoveAsync();
+
+        async Task RemoveAsync()
+        {
+            Command command = new() { PoolRemove = remove };
+            CommandResult result = await ExecuteCommandAsync(command, cancellationToken).NoContext();
+            await Task.Delay(VolumeReply.GetLeaseWait(result.Volume), Time, cancellationToken).NoContext();
+        }
     }
 
     /// <summary>Gets the space usage of the cluster and its pools.</summary>

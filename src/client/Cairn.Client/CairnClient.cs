@@ -93,6 +93,9 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     /// <summary>The latest map. The client must be connected.</summary>
     internal OsdMap Map => _objecter.Map!;
 
+    /// <inheritdoc cref="OsdObjecter.StalledCount"/>
+    internal int StalledCount => _objecter.StalledCount;
+
     /// <summary>The session with the monitors, for calls other than <see cref="ExecuteCommandAsync"/>.</summary>
     internal IMonitorSession Monitors { get; private set; }
 

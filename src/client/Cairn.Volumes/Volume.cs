@@ -425,7 +425,7 @@ public sealed class Volume : IAsyncDisposable
     ) => _writer.ModifyObjectAsync(number, steps, isHint, cancellationToken);
 
     /// <inheritdoc cref="HolePuncher.TrimBeyondEndAsync"/>
-    internal ValueTask TrimBeyondEndAsync() => _holePuncher.TrimBeyondEndAsync();
+    internal ValueTask TrimBeyondEndAsync(Action<long> onObject) => _holePuncher.TrimBeyondEndAsync(onObject);
 
     /// <inheritdoc cref="ObjectLayout.GetLengthInObject"/>
     internal int GetLengthInObject(long offset, long length) => _layout.GetLengthInObject(offset, length);

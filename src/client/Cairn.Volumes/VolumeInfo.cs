@@ -240,7 +240,8 @@ public sealed record VolumeInfo
 }
 
 /// <summary>
-/// An operation on a volume's data that takes several steps. If it is interrupted, repeating it completes it.
+/// An operation on a volume's data that takes several steps. The cluster completes an interrupted one,
+/// unless it needs the input of an import.
 /// </summary>
 public enum VolumeOperation
 {

@@ -1,4 +1,5 @@
 using Cairn.Maps.Volumes;
+using Cairn.Messaging.Operations;
 using Cairn.Volumes.Copying;
 using Cairn.Volumes.Mirroring;
 
@@ -190,6 +191,9 @@ public sealed record MirrorOptions
     /// The newest snapshot is always kept, and by default it is the only one.
     /// </summary>
     public Func<DateTimeOffset[], IEnumerable<int>>? FindExpired { get; init; }
+
+    /// <summary>The operation that the synchronization is part of, which reports why the copy waits.</summary>
+    internal OperationRun? Run { get; init; }
 }
 
 /// <summary>The result of a synchronization.</summary>

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
+using Cairn.Volumes.Operations;
 using Cairn.Volumes.Transfer;
 using Cairn.Volumes.Writing;
 
@@ -11,6 +12,8 @@ namespace Cairn.Volumes;
 /// <remarks>
 /// The monitors check and apply each change in one step. A method that would destroy data fails while the volume is
 /// open, unless <c>force</c> is set. After a forced change, all further operations on previously opened handles fail.
+/// A change that takes long is listed by <c>cairn operation ls</c> while it runs. If it is canceled there, it throws a
+/// <see cref="VolumeException"/> with the code OPERATION_CANCELED.
 /// </remarks>
 public sealed class VolumePool
 {
@@ -28,6 +31,7 @@ public sealed class VolumePool
         Transfer = new VolumeTransfer(this);
         Mirrors = new VolumeMirrors(this);
         Space = new VolumeSpace(this);
+        Operations = new VolumeOperations(this);
     }
 
     /// <summary>The pool name.</summary>
@@ -57,6 +61,8 @@ public sealed class VolumePool
     internal CatalogClient Catalog { get; }
 
     internal PoolContext Context { get; }
+
+    internal VolumeOperations Operations { get; }
 
     /// <summary>Opens a pool for volume operations.</summary>
     /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
@@ -168,18 +174,22 @@ public sealed class VolumePool
     /// requires the profile volumes-admin for both pools.
     /// </remarks>
     /// <param name="into">The destination, opened by the same client.</param>
-    /// <param name="cancellationToken">
-    /// Abandons the move. The volume stays where it is, unless the move has just completed.
-    /// </param>
+    /// <param name="cancellationToken">Stops the work in this process. The cluster continues the move.</param>
     /// <exception cref="VolumeException">
     /// The volume has clones or is published, or a client would lose access to it.
     /// </exception>
-    public Task<VolumeInfo> MoveAsync(
+    public async Task<VolumeInfo> MoveAsync(
         VolumeReference volume,
         VolumePool into,
         VolumeMoveOptions? options = null,
         CancellationToken cancellationToken = default
-    ) => VolumeMover.MoveAsync(this, volume, into, options ?? new(), cancellationToken);
+    )
+    {
+        options ??= new VolumeMoveOptions();
+        BegunOperation move = await VolumeMover.BeginAsync(this, volume, into, options, cancellationToken).NoContext();
+        VolumeReply reply = await move.RunAsync(options.Progress, cancellationToken).NoContext();
+        return into.ToInfo(reply);
+    }
 
     /// <summary>
     /// Changes a volume's limits, lock mode or labels. The process that serves the volume applies them within seconds.
@@ -199,7 +209,7 @@ public sealed class VolumePool
     /// <param name="size">The new size in bytes, rounded up to a multiple of 4 KiB.</param>
     /// <param name="allowShrink">Whether the volume may shrink, which discards the data beyond the new end.</param>
     /// <param name="force">Whether to shrink it even if it is open.</param>
-    /// <param name="cancellationToken">Interrupts a shrink, which the next resize completes.</param>
+    /// <param name="cancellationToken">Stops a shrink in this process. The cluster continues it.</param>
     /// <exception cref="VolumeException">The volume would shrink, and that was not allowed or it is open.</exception>
     public async Task<VolumeInfo> ResizeAsync(
         VolumeReference volume,
@@ -336,6 +346,9 @@ public sealed class VolumePool
         return (int)reply.Evicted;
     }
 
+    /// <exception cref="PoolNotFoundException">The pool does not exist.</exception>
+    internal static VolumePool Open(CairnClient client, long pool) => new(client, client.OpenPool(pool));
+
     /// <param name="formerPath">See <see cref="VolumeDescribe.FormerPath"/>.</param>
     internal static async Task<(VolumePool Pool, VolumeInfo Volume)> FindAsync(
         CairnClient client,
@@ -352,7 +365,7 @@ public sealed class VolumePool
         VolumeReply reply = await CatalogClient.For(client).SendAsync(find, cancellationToken).NoContext();
 
         VolumeDescription found = GetDescription(reply);
-        VolumePool pool = new(client, client.OpenPool(found.Pool));
+        VolumePool pool = Open(client, found.Pool);
         return (pool, VolumeInfo.From(pool.Context, found));
     }
 
@@ -484,14 +497,9 @@ public sealed class VolumePool
         CancellationToken cancellationToken
     )
     {
-        VolumeBeginJob shrink = new() { Kind = VolumeJobKind.Shrink, Size = size };
-        VolumeCommand begin = new() { BeginJob = shrink, Force = force };
-        RunningJob job = await BeginJobAsync(volume, begin, cancellationToken).NoContext();
-        await using (job.NoContext())
-        {
-            VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
-            return ToInfo(reply);
-        }
+        BegunOperation shrink = await Operations.BeginShrinkAsync(volume, size, force, cancellationToken).NoContext();
+        VolumeReply reply = await shrink.RunAsync(progress: null, cancellationToken).NoContext();
+        return ToInfo(reply);
     }
 
     /// <summary>Completes an interrupted shrink, without reducing the size any further.</summary>
@@ -499,7 +507,7 @@ public sealed class VolumePool
         ShrinkAsync(volume, VolumeNames.MaxSize, force, cancellationToken);
 
     /// <summary>Whether a size is less than the volume's, even after it is rounded up to whole blocks.</summary>
-    private static bool WouldShrink(VolumeInfo volume, long size) => size <= volume.Size - BlockBytes;
+    internal static bool WouldShrink(VolumeInfo volume, long size) => size <= volume.Size - BlockBytes;
 
     /// <summary>Asks the monitors to set the size. They refuse to reduce it.</summary>
     private Task<VolumeInfo> RequestSizeAsync(VolumeInfo volume, long size, CancellationToken cancellationToken) =>

@@ -1,11 +1,13 @@
 using System.Globalization;
 using Cairn.Client;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Messaging;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Extents;
 using Cairn.Volumes.Mirroring;
+using Cairn.Volumes.Operations;
 
 namespace Cairn.Volumes;
 
@@ -159,10 +161,19 @@ public sealed class VolumeSnapshots
     /// result is disposed, or within a minute of this process's death.
     /// </summary>
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
-    public async Task<Volume> OpenTemporaryAsync(VolumeReference volume, CancellationToken cancellationToken = default)
+    public Task<Volume> OpenTemporaryAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
+        OpenTemporaryForAttemptAsync(volume, attempt: null, cancellationToken);
+
+    /// <param name="attempt">The attempt at an operation with which the handle ends, or null.</param>
+    internal async Task<Volume> OpenTemporaryForAttemptAsync(
+        VolumeReference volume,
+        OperationAttempt? attempt,
+        CancellationToken cancellationToken
+    )
     {
         VolumeSnapshotCreate create = new() { ReadOnly = true };
-        OpenHandle handle = await CreateTemporaryAsync([(_pool, volume)], create, cancellationToken).NoContext();
+        OpenHandle handle = await CreateTemporaryAsync([(_pool, volume)], create, cancellationToken, attempt)
+            .NoContext();
         return await Volume.OpenAsync(_pool.Context, handle, VolumeMode.Read).NoContext();
     }
 
@@ -188,7 +199,7 @@ public sealed class VolumeSnapshots
     }
 
     /// <summary>
-    /// Rolls a volume back to a snapshot. If that is interrupted, it must be repeated before the volume can be opened.
+    /// Rolls a volume back to a snapshot. It cannot be opened until that is complete.
     /// </summary>
     /// <param name="volume">The volume.</param>
     /// <param name="snapshot">
@@ -196,7 +207,7 @@ public sealed class VolumeSnapshots
     /// </param>
     /// <param name="force">Whether to restore the volume even if it is open.</param>
     /// <param name="progress">Receives the progress, in which each restored object counts with its full size.</param>
-    /// <param name="cancellationToken">Interrupts the restore.</param>
+    /// <param name="cancellationToken">Stops the work in this process. The cluster continues the restore.</param>
     /// <returns>
     /// A snapshot of the volume's previous content, which can be used to undo the restore, or null if none was needed.
     /// </returns>
@@ -210,32 +221,11 @@ public sealed class VolumeSnapshots
         CancellationToken cancellationToken = default
     )
     {
-        VolumeCommand begin = new()
-        {
-            BeginJob = new VolumeBeginJob { Kind = VolumeJobKind.Restore },
-            Snapshot = snapshot,
-            Force = force,
-        };
-        RunningJob job = await _pool.BeginJobAsync(volume, begin, cancellationToken).NoContext();
-        await using (job.NoContext())
-        {
-            // The job's record (job.Job) has the ID of the target snapshot, as resolved by the monitors.
-            Task restoring = job.Volume.Changes.RestoreObjectsAsync(
-                (long)job.Job.Snapshot,
-                progress,
-                cancellationToken
-            );
-
-            // On cancellation, WaitAsync throws without waiting for the writes in flight.
-            await restoring.WaitAsync(cancellationToken).NoContext();
-
-            VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
-            VolumeDescription restored = VolumePool.GetDescription(reply);
-
-            // The reply lists only the snapshot of the previous content, or nothing if none was taken.
-            bool hasUndoSnapshot = restored.Snapshots.Count == 1;
-            return hasUndoSnapshot ? ToSnapshot(_pool, restored, restored.Snapshots[0]) : null;
-        }
+        BegunOperation restore = await _pool
+            .Operations.BeginRestoreAsync(volume, snapshot, force, cancellationToken)
+            .NoContext();
+        VolumeReply reply = await restore.RunAsync(progress, cancellationToken).NoContext();
+        return GetUndoSnapshot(reply);
     }
 
     /// <summary>Returns the schedule by which the monitors create and remove snapshots of a volume.</summary>
@@ -388,7 +378,8 @@ public sealed class VolumeSnapshots
     internal static async Task<OpenHandle> CreateTemporaryAsync(
         IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes,
         VolumeSnapshotCreate create,
-        CancellationToken cancellationToken
+        CancellationToken cancellationToken,
+        OperationAttempt? attempt = null
     )
     {
         CatalogClient catalog = volumes[0].Pool.Catalog;
@@ -396,7 +387,13 @@ public sealed class VolumeSnapshots
             .NoContext();
 
         // The coordinator calls CreateAsync. If the result is inconsistent, it calls DiscardAsync and tries again.
-        TemporarySnapshot snapshot = new(catalog, targets, create);
+        VolumeCommand command = new()
+        {
+            Volumes = { targets },
+            SnapshotCreate = create,
+            Attempt = attempt,
+        };
+        TemporarySnapshot snapshot = new(catalog, command);
         try
         {
             await catalog
@@ -489,7 +486,7 @@ public sealed class VolumeSnapshots
     }
 
     /// <summary>The latest attempt to create a temporary snapshot, which exists while its handle is open.</summary>
-    private sealed class TemporarySnapshot(CatalogClient catalog, VolumeTarget[] targets, VolumeSnapshotCreate create)
+    private sealed class TemporarySnapshot(CatalogClient catalog, VolumeCommand command)
     {
         private OpenHandle? _handle;
 
@@ -498,8 +495,7 @@ public sealed class VolumeSnapshots
         /// <returns>The ID of the new snapshot.</returns>
         public async Task<long> CreateAsync(CancellationToken token)
         {
-            VolumeCommand command = new() { Volumes = { targets }, SnapshotCreate = create };
-            (OpenHandle opened, _) = await catalog.OpenAsync(command, token).NoContext();
+            (OpenHandle opened, _) = await catalog.OpenAsync(command.Clone(), token).NoContext();
             _handle = opened;
             return (long)opened.Snapshot;
         }
@@ -514,5 +510,13 @@ public sealed class VolumeSnapshots
         VolumeCommand describe = new() { Describe = new VolumeDescribe { Snapshots = true } };
         VolumeReply reply = await _pool.SendAsync(volume, describe, cancellationToken).NoContext();
         return VolumePool.GetDescription(reply);
+    }
+
+    /// <summary>Returns the snapshot of the content before a restore, or null if none was taken.</summary>
+    /// <param name="reply">The reply that has completed the restore, which lists no other snapshot.</param>
+    internal VolumeSnapshot? GetUndoSnapshot(VolumeReply reply)
+    {
+        VolumeDescription restored = VolumePool.GetDescription(reply);
+        return restored.Snapshots.Count == 1 ? ToSnapshot(_pool, restored, restored.Snapshots[0]) : null;
     }
 }

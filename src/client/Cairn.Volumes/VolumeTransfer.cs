@@ -1,4 +1,6 @@
+using Cairn.Maps.Volumes;
 using Cairn.Volumes.Copying;
+using Cairn.Volumes.Operations;
 using Cairn.Volumes.Transfer;
 
 namespace Cairn.Volumes;
@@ -14,11 +16,13 @@ namespace Cairn.Volumes;
 /// </remarks>
 public sealed class VolumeTransfer
 {
+    private readonly VolumePool _pool;
     private readonly VolumeExporter _exporter;
     private readonly VolumeImporter _importer;
 
     internal VolumeTransfer(VolumePool pool)
     {
+        _pool = pool;
         _exporter = new VolumeExporter(pool);
         _importer = new VolumeImporter(pool);
     }
@@ -70,20 +74,31 @@ public sealed class VolumeTransfer
 
     /// <summary>
     /// Creates a volume as a copy of an open snapshot, which may be in another pool or cluster. Holes stay holes.
+    /// If the same client has opened the snapshot, the cluster continues a copy that is interrupted.
     /// </summary>
     /// <param name="source">A snapshot, such as the result of <see cref="VolumeSnapshots.OpenTemporaryAsync"/>.</param>
     /// <exception cref="VolumeExistsException">
     /// A volume with this name already exists, and is not an interrupted import.
     /// </exception>
-    public Task<VolumeInfo> CopyAsync(
+    public async Task<VolumeInfo> CopyAsync(
         string name,
         Volume source,
         IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     )
     {
-        ExtentSource data = SnapshotSource.InBatches(source, since: null);
-        return _importer.ImportAsync(name, data, source.Info.ObjectSize, progress, cancellationToken);
+        bool canClusterReadSource = source.Handle?.Catalog == _pool.Catalog && source.Info.SnapshotId != 0;
+        if (!canClusterReadSource)
+        {
+            ExtentSource data = SnapshotSource.InBatches(source, since: null);
+            return await _importer
+                .ImportAsync(name, data, source.Info.ObjectSize, progress, cancellationToken)
+                .NoContext();
+        }
+
+        BegunOperation copy = await _pool.Operations.BeginCopyAsync(name, source, cancellationToken).NoContext();
+        VolumeReply reply = await copy.RunAsync(progress, cancellationToken).NoContext();
+        return _pool.ToInfo(reply);
     }
 
     /// <summary>
@@ -102,20 +117,6 @@ public sealed class VolumeTransfer
         IProgress<CopyProgress>? progress = null,
         CancellationToken cancellationToken = default
     ) => _importer.ImportDiffAsync(name, input, force, progress, cancellationToken);
-
-    /// <summary>Creates a volume from a source. An interrupted import of the same name is replaced.</summary>
-    /// <param name="source">
-    /// The content. If it throws an <see cref="IOException"/> that is not from this library, the volume is removed.
-    /// </param>
-    /// <param name="objectSize">See <see cref="VolumeInfo.ObjectSize"/>. 0 selects 4 MiB.</param>
-    /// <exception cref="VolumeExistsException">A volume with this name already exists.</exception>
-    internal Task<VolumeInfo> ImportSourceAsync(
-        string name,
-        ExtentSource source,
-        int objectSize,
-        IProgress<CopyProgress>? progress,
-        CancellationToken cancellationToken
-    ) => _importer.ImportAsync(name, source, objectSize, progress, cancellationToken);
 }
 
 /// <summary>Options for the import of a raw image.</summary>

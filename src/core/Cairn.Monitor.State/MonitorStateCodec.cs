@@ -42,6 +42,7 @@ public static class MonitorStateCodec
         snapshot.Crashes.AddRange(state.Crashes.Reports);
         snapshot.Services.AddRange(state.Services.All);
         snapshot.Operations.AddRange(state.Operations.Records.Values);
+        snapshot.LastSkippedOperation = state.Operations.LastSkippedId;
         snapshot.SafetyRevision = state.SafetyRevision;
         state.Volumes.WriteTo(snapshot);
         return snapshot.ToByteArray();
@@ -124,7 +125,10 @@ public static class MonitorStateCodec
             Secrets = Secrets.SecretStore.Create(snapshot.Secrets),
             Log = ClusterLog.Restore(snapshot.Log, snapshot.LogNewest),
             Volumes = Volumes.VolumeCatalog.FromWire(snapshot),
-            Operations = new OperationTable(snapshot.Operations.ToImmutableSortedDictionary(r => r.Id, r => r)),
+            Operations = new OperationTable(snapshot.Operations.ToImmutableSortedDictionary(r => r.Id, r => r))
+            {
+                LastSkippedId = snapshot.LastSkippedOperation,
+            },
             SafetyRevision = snapshot.SafetyRevision,
             Crashes = CrashReportStore.Create(snapshot.Crashes),
             Services = ServiceRegistry.Restore(snapshot.Services),

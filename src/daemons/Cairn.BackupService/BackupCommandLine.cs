@@ -121,6 +121,7 @@ internal static class BackupCommandLine
                 );
             },
             OnFailed = logger.JobFailed,
+            OnOperationFailed = logger.OperationFailed,
         };
     }
 }

@@ -30,6 +30,21 @@ internal static partial class BackupLog
     [LoggerMessage(8004, LogLevel.Error, "cannot {What} because of a bug in Cairn")]
     public static partial void InvariantViolated(this ILogger logger, string what, InvariantException bug);
 
+    [LoggerMessage(8005, LogLevel.Warning, "cannot complete operation {Id}: {Reason}")]
+    public static partial void NotCompleted(this ILogger logger, ulong id, string reason);
+
+    /// <summary>Logs a failed manual operation, which the service does not retry.</summary>
+    public static void OperationFailed(this ILogger logger, ulong id, Exception failure)
+    {
+        if (failure is InvariantException bug)
+        {
+            logger.InvariantViolated($"complete operation {id}", bug);
+            return;
+        }
+
+        logger.NotCompleted(id, failure.Message);
+    }
+
     /// <summary>Logs a failed job. A bug is logged as an error, with its stack trace.</summary>
     public static void JobFailed(this ILogger logger, string what, Exception failure)
     {

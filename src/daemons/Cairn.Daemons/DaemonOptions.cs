@@ -73,6 +73,18 @@ public sealed class DaemonOptions
         return KnownOptions.LoadConfig(arguments.GetRequiredValue(Conf), entity, overrides);
     }
 
+    /// <summary>Returns the values of <see cref="Conf"/> and <see cref="Set"/> as arguments for a child process.</summary>
+    public string[] FormatConfigArguments(ParseResult arguments)
+    {
+        List<string> formatted = [Conf.Name, arguments.GetRequiredValue(Conf)];
+        foreach (string assignment in arguments.GetValue(Set) ?? [])
+        {
+            formatted.AddRange(Set.Name, assignment);
+        }
+
+        return [.. formatted];
+    }
+
     private static KeyValuePair<string, string> ParseAssignment(string text)
     {
         int equals = text.IndexOf('=', StringComparison.Ordinal);

@@ -186,4 +186,10 @@ internal static partial class MonitorLog
         "fetched the cluster state at entry {Index} from mon.{Leader}; waiting to join the quorum"
     )]
     public static partial void StateFetched(ILogger logger, string leader, long index);
+
+    [LoggerMessage(2080, LogLevel.Information, "worker for operation {Operation}: {Line}")]
+    public static partial void WorkerOutput(ILogger logger, ulong operation, string line);
+
+    [LoggerMessage(2081, LogLevel.Warning, "operation {Operation}: {Reason}")]
+    public static partial void WorkerFailed(ILogger logger, ulong operation, string reason);
 }

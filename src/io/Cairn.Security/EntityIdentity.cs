@@ -96,7 +96,10 @@ public sealed class EntityIdentity : IDisposable
     }
 
     /// <summary>Whether the certificate expires soon or was issued by a CA that is being retired.</summary>
-    public bool IsRenewalDue => !IsEphemeral && (ExpiresSoon || !IsIssuedByCurrentCa);
+    public bool IsRenewalDue => !IsEphemeral && !IsBorrowed && (ExpiresSoon || !IsIssuedByCurrentCa);
+
+    /// <summary>Whether it comes from <see cref="Borrow"/>.</summary>
+    public bool IsBorrowed { get; private init; }
 
     private bool ExpiresSoon => Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow;
 
@@ -122,6 +125,17 @@ public sealed class EntityIdentity : IDisposable
         (X509Certificate2 certificate, TrustedCas trustedCas) = files.Read();
         Credential credential = Validate(name, certificate, trustedCas, files.CertificatePath, time);
         return new EntityIdentity(credential, certificate, trustedCas, files, time);
+    }
+
+    /// <summary>Loads the identity of a running daemon, which alone renews the certificate and writes the files.</summary>
+    /// <inheritdoc cref="Load"/>
+    public static EntityIdentity Borrow(string tlsDirectory, EntityName name, string dataDirectory)
+    {
+        EntityIdentity loaded = Load(tlsDirectory, name, dataDirectory);
+        return new EntityIdentity(loaded.Credential, loaded.Certificate, loaded.TrustedCas, files: null, loaded.Time)
+        {
+            IsBorrowed = true,
+        };
     }
 
     /// <summary>Creates an identity from certificates in memory. The caller keeps ownership of them.</summary>

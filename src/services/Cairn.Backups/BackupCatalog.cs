@@ -1,7 +1,12 @@
 using Cairn.Backups.Conversion;
+using Cairn.Backups.Operations;
 using Cairn.Common;
 using Cairn.Control;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Operations;
+using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Copying;
+using Cairn.Volumes.Operations;
 
 namespace Cairn.Backups;
 
@@ -20,6 +25,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     private const int MaxNameLength = 32;
 
     private static readonly TimeSpan LockLease = TimeSpan.FromSeconds(10);
+
+    internal OperationChannel Operations => CatalogClient.For(client).Operations;
 
     /// <summary>
     /// Checks that a target can be used with these credentials and this key, prepares it if it is new, and records it.
@@ -90,7 +97,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         return [.. targets.OrderBy(static target => target.Name)];
     }
 
-    /// <summary>Forgets a target that no policy uses. Its backups stay where they are.</summary>
+    /// <summary>Forgets a target that no policy uses, and cancels its idle operations. Its backups stay.</summary>
     /// <param name="pools">The pools in which to remove the snapshots that were kept for it.</param>
     public async Task RemoveTargetAsync(string name, IEnumerable<string> pools, CancellationToken token = default)
     {
@@ -111,6 +118,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             await VolumeBackup.RemoveSnapshotsAsync(volumes, snapshots, token);
         }
 
+        List<OperationRecord> operations = await ListOperationsAsync(token);
+        RequireUnusedTarget(await ReadAsync(token), target);
+        await CancelIdleAsync(operations.Where(operation => operation.Request.BackupTarget == name), token);
+
         // The record is removed last, so that an interrupted removal can be repeated.
         await ChangeAsync(Remove, token);
 
@@ -125,19 +136,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     public async Task<BackupRepository> OpenTargetAsync(string name, CancellationToken token = default)
     {
         TargetRecord target = await ReadTargetAsync(name, token);
-        if (IsCluster(target))
-        {
-            throw new BackupException(
-                ErrorCode.NotSupported,
-                $"target '{name}' is a cluster; "
-                    + $"its backups are the snapshots of the volumes in its pool {target.ClusterPool}"
-            );
-        }
-
-        BackupLocation location = await GetLocationAsync(name, target, token);
-        BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
-        repository.ListBusyChainsAsync = listToken => ListLockedChainsAsync(name, listToken);
-        return repository;
+        return await OpenTargetAsync(name, target, token);
     }
 
     /// <summary>Returns the encryption key of a target.</summary>
@@ -275,110 +274,191 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
     }
 
-    /// <summary>
-    /// Backs up a volume now, after any running backup of it. The backup is kept until it is removed by hand.
-    /// </summary>
-    /// <param name="isFull">Whether to use nothing of earlier backups, for example because they are damaged.</param>
-    /// <param name="progress">Receives the progress, whose bytes are those that have been read.</param>
-    /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
-    public async Task<IReadOnlyList<BackupResult>> CreateAsync(
-        string target,
-        VolumeInfo volume,
-        bool isFull = false,
-        IProgress<CopyProgress>? progress = null,
-        CancellationToken token = default
-    )
-    {
-        TargetRecord record = await ReadTargetAsync(target, token);
-        if (IsCluster(record) && isFull)
-        {
-            throw new BackupException(
-                ErrorCode.InvalidArgument,
-                $"target '{target}' is a cluster; for a full copy, remove the standby there and omit --full"
-            );
-        }
-
-        await using IObjectLock volumeLock = await pool.LockAsync(LocksObject, GetLock(target, volume), token);
-
-        // A manual backup has no policy and no retention rules. OnCompleted receives at least one result on success.
-        IReadOnlyList<BackupResult> results = [];
-        await RunAsync(target, volume, policy: "", retention: [], isFull, progress, OnCompleted, token);
-
-        // This applies only if the target is another cluster, which keeps a copy of the volume (the standby).
-        await RecordStandbyStatusAsync(target, volume, results[^1], token);
-        return results;
-
-        void OnCompleted(IReadOnlyList<BackupResult> completed) => results = completed;
-    }
-
     /// <summary>Returns whether a target is a pool of another cluster, rather than a directory or a bucket.</summary>
     internal static bool IsCluster(TargetRecord target) => target.ClusterPool != "";
+
+    /// <summary>Returns whether a target can be used without any local file.</summary>
+    internal static bool IsBucket(TargetRecord target)
+    {
+        bool isHttp = target.Url.StartsWith("http://", StringComparison.OrdinalIgnoreCase);
+        bool isHttps = target.Url.StartsWith("https://", StringComparison.OrdinalIgnoreCase);
+        return (isHttp || isHttps) && !IsCluster(target);
+    }
+
+    /// <summary>Throws unless a target is a directory or a bucket.</summary>
+    internal static void RequireRepository(string name, TargetRecord target)
+    {
+        if (IsCluster(target))
+        {
+            throw new BackupException(
+                ErrorCode.NotSupported,
+                $"target '{name}' is a cluster; "
+                    + $"its backups are the snapshots of the volumes in its pool {target.ClusterPool}"
+            );
+        }
+    }
+
+    internal async Task<BackupRepository> OpenTargetAsync(string name, TargetRecord target, CancellationToken token)
+    {
+        RequireRepository(name, target);
+        BackupLocation location = await GetLocationAsync(name, target, token);
+        BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
+        repository.ListBusyChainsAsync = listToken => ListLockedChainsAsync(name, listToken);
+        return repository;
+    }
+
+    /// <summary>Lists the unfinished operations that name a target, oldest first.</summary>
+    internal async Task<List<OperationRecord>> ListOperationsAsync(CancellationToken token)
+    {
+        List<OperationStatus> all = await Operations.ListAsync(new OperationQuery { Unfinished = true }, token);
+        IEnumerable<OperationRecord> records = all.Select(static status => status.Record);
+        return [.. records.Where(static record => !string.IsNullOrEmpty(record.Request?.BackupTarget))];
+    }
+
+    /// <summary>Starts an operation, or returns null if one with its key is running.</summary>
+    internal async Task<OperationRun?> TryStartAsync(OperationRequest request, CancellationToken token)
+    {
+        try
+        {
+            return await Operations.StartAsync(request, token);
+        }
+        catch (VolumeException e) when (e.Reason == ErrorCode.InUse)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Finds the volume of an operation, even if it has been renamed or moved.</summary>
+    internal Task<(VolumePool Pool, VolumeInfo Volume)> FindVolumeAsync(
+        OperationRequest request,
+        CancellationToken token
+    )
+    {
+        OperationVolume volume = request.Volume
+            ?? throw new BackupException(ErrorCode.InvalidArgument, "the operation does not name a volume");
+        return VolumePool.FindAsync(client, volume.Pool, volume.Id, token);
+    }
 
     /// <summary>
     /// Takes the lock of a volume and target, or returns null if it is held. The lock only avoids duplicate work, so
     /// its loss does not stop a backup.
     /// </summary>
+    /// <remarks>
+    /// The key of an operation cannot replace the lock. It is free as soon as the operation is canceled, although the
+    /// runner writes to the target until it learns of that.
+    /// </remarks>
     internal Task<IObjectLock?> TryLockAsync(string target, VolumeInfo volume, CancellationToken token) =>
         pool.TryLockAsync(LocksObject, GetLock(target, volume), token);
 
-    /// <summary>Backs up a volume, and removes the backups that have expired. The caller holds the lock.</summary>
-    /// <param name="policy">The name of the policy, or an empty string for a backup that is created by hand.</param>
-    /// <param name="onCompleted">Called before old backups are removed, which can fail by itself.</param>
-    /// <param name="retention">
-    /// For a cluster: the rules of all policies that select the volume. Without any, nothing expires.
-    /// </param>
-    internal async Task RunAsync(
+    /// <summary>Takes the lock of a volume and target.</summary>
+    /// <param name="onWaiting">Receives the reason if that has to wait.</param>
+    internal async Task<IObjectLock> LockAsync(
         string target,
         VolumeInfo volume,
-        string policy,
-        BackupSchedule[] retention,
-        bool isFull,
-        IProgress<CopyProgress>? progress,
-        Action<IReadOnlyList<BackupResult>> onCompleted,
+        Action<string> onWaiting,
         CancellationToken token
     )
     {
-        TargetRecord record = await ReadTargetAsync(target, token);
-        string poolName = client.OpenPool(volume.PoolId).PoolName;
+        IObjectLock? held = await TryLockAsync(target, volume, token);
+        if (held is not null)
+        {
+            return held;
+        }
+
+        onWaiting($"waiting for another backup of {volume} to {target}; see 'cairn operation ls'");
+        return await pool.LockAsync(LocksObject, GetLock(target, volume), token);
+    }
+
+    /// <summary>Backs up a volume, and removes the backups that have expired. The caller holds the lock.</summary>
+    /// <param name="run">Receives the progress, the reason for a wait and the outcome.</param>
+    /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
+    internal async Task<IReadOnlyList<BackupResult>> RunAsync(
+        BackupOrder order,
+        OperationRun run,
+        CancellationToken token
+    )
+    {
+        string poolName = client.OpenPool(order.Volume.PoolId).PoolName;
         VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
-        if (IsCluster(record))
+        if (IsCluster(order.Record))
         {
             // The target is another cluster, which holds a copy of the volume (the standby). The backups are snapshots
             // of that copy, and expire during the synchronization.
-            BackupResult result = await ClusterBackup.RunAsync(
-                volumes,
-                volume,
-                target,
-                record,
-                retention,
-                progress,
-                token
-            );
-            onCompleted([result]);
-            return;
+            BackupResult result = await ClusterBackup.RunAsync(volumes, order, run, token);
+            run.Outcome = $"updated {result.Standby}";
+            order.OnCompleted([result]);
+            return [result];
         }
 
         // Any other target is a repository of files, in which each volume has a chain of backups.
-        BackupLocation location = await GetLocationAsync(target, record, token);
-        using BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
+        using BackupRepository repository = await OpenTargetAsync(order.Target, order.Record, token);
+        BackupChain chain = repository.GetChain(order.Volume.OriginalId);
+        chain.OnStep = run.ReportStep;
 
-        Pacer pacer = new(GetDutyCyclePercent(record, volume), time);
+        // The next attempt finds the finished segments in the target, unless it may use nothing that is there. The
+        // checkpoints only show the monitors that interrupted attempts have achieved something.
+        OperationProgress progress = new(run, order.Progress) { SetsCheckpoints = !order.IsFull };
+        Pacer pacer = new(GetDutyCyclePercent(order.Record, order.Volume), time);
+        VolumeBackup backup = new(chain, volumes, order.Volume, order.Target, new CopyEngine(progress, pacer));
+        run.GetWaitReason = () => backup.WaitReason;
 
-        BackupChain chain = repository.GetChain(volume.OriginalId);
-        VolumeBackup backup = new(chain, volumes, volume, target, new CopyEngine(progress, pacer));
+        IReadOnlyList<BackupResult> results;
         try
         {
-            IReadOnlyList<BackupResult> results = await backup.RunAsync(policy, isFull, token);
-            onCompleted(results);
+            results = await backup.RunAsync(order.Policy, order.IsFull, token);
         }
         catch (BackupException)
         {
             // The target may be full of backups that have expired, so they are removed even after a failure.
-            await PruneAfterFailureAsync(backup, target, policy, token);
+            await PruneAfterFailureAsync(backup, order.Target, order.Policy, token);
             throw;
         }
 
-        await PruneAsync(backup, target, policy, token);
+        run.Outcome = $"created backup {string.Join(" and ", results.Select(static result => result.Backup.Id))}";
+        order.OnCompleted(results);
+        await PruneAsync(backup, order.Target, order.Policy, token);
+        return results;
+    }
+
+    internal async Task<TargetRecord> ReadTargetAsync(string name, CancellationToken token)
+    {
+        BackupConfig config = await ReadAsync(token);
+        return RequireTarget(config, name);
+    }
+
+    /// <summary>
+    /// Records a manual update of a standby (the volume's copy in another cluster) as a success of the target's
+    /// policies.
+    /// </summary>
+    internal async Task RecordStandbyStatusAsync(
+        string target,
+        VolumeInfo volume,
+        BackupResult result,
+        CancellationToken token
+    )
+    {
+        BackupConfig config = await ReadAsync(token);
+
+        // The standby's name is empty if the target is not a cluster.
+        bool hasUpdatedStandby = result.Standby != "";
+        if (!hasUpdatedStandby)
+        {
+            return;
+        }
+
+        // Even a policy that does not select the volume gets a record. The scheduler removes those later.
+        StatusRecord status = new() { Backup = result.Backup.Id, SuccessUnixMs = result.Backup.Record!.CreatedUnixMs };
+        List<KeyValuePair<string, ReadOnlyMemory<byte>>> records = [];
+        foreach (PolicyRecord policy in config.Policies.Values.Where(policy => policy.Target == target))
+        {
+            string key = BackupScheduler.GetStatusKey(policy, volume);
+            records.Add(new(key, status.ToByteArray()));
+        }
+
+        if (records.Count > 0)
+        {
+            await pool.SetOmapAsync(BackupScheduler.StatusObject, records, token);
+        }
     }
 
     /// <summary>Reads the targets and the policies. The result is a copy that the caller can change.</summary>
@@ -536,7 +616,14 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             RequireReplaceable(name, old, target);
         }
 
-        config.Targets[name] = target;
+        // New credentials or settings do not make it another target, so its failed operations can be resumed.
+        TargetRecord added = target.Clone();
+        if (old is not null && old.Url == target.Url && old.ClusterPool == target.ClusterPool)
+        {
+            added.Id = old.Id;
+        }
+
+        config.Targets[name] = added;
     }
 
     /// <summary>
@@ -547,12 +634,6 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     {
         bool hasWriter = volume.Users.Any(static user => user.IsWritable);
         return hasWriter ? Math.Max(target.DutyCycle, 1) : Pacer.UnlimitedPercent;
-    }
-
-    private async Task<TargetRecord> ReadTargetAsync(string name, CancellationToken token)
-    {
-        BackupConfig config = await ReadAsync(token);
-        return RequireTarget(config, name);
     }
 
     /// <summary>Returns a target's location with its secrets. The first use of a target of 0.1 seals them.</summary>
@@ -689,38 +770,19 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         return chains;
     }
 
-    /// <summary>
-    /// Records a manual update of a standby (the volume's copy in another cluster) as a success of the target's
-    /// policies.
-    /// </summary>
-    private async Task RecordStandbyStatusAsync(
-        string target,
-        VolumeInfo volume,
-        BackupResult result,
-        CancellationToken token
-    )
+    /// <summary>Cancels those of the operations that have no runner.</summary>
+    private async Task CancelIdleAsync(IEnumerable<OperationRecord> operations, CancellationToken token)
     {
-        BackupConfig config = await ReadAsync(token);
-
-        // The standby's name is empty if the target is not a cluster.
-        bool hasUpdatedStandby = result.Standby != "";
-        if (!hasUpdatedStandby)
+        foreach (OperationRecord operation in operations.Where(static o => o.Phase != OperationPhase.Running))
         {
-            return;
-        }
-
-        // Even a policy that does not select the volume gets a record. The scheduler removes those later.
-        StatusRecord status = new() { Backup = result.Backup.Id, SuccessUnixMs = result.Backup.Record!.CreatedUnixMs };
-        List<KeyValuePair<string, ReadOnlyMemory<byte>>> records = [];
-        foreach (PolicyRecord policy in config.Policies.Values.Where(policy => policy.Target == target))
-        {
-            string key = BackupScheduler.GetStatusKey(policy, volume);
-            records.Add(new(key, status.ToByteArray()));
-        }
-
-        if (records.Count > 0)
-        {
-            await pool.SetOmapAsync(BackupScheduler.StatusObject, records, token);
+            try
+            {
+                await Operations.SendAsync(new OperationCommand { Cancel = operation.Id }, token);
+            }
+            catch (VolumeException e) when (e.Reason is ErrorCode.Refused or ErrorCode.PermissionDenied)
+            {
+                // The operation has ended since it was listed, or is left to its owner and to the health check.
+            }
         }
     }
 

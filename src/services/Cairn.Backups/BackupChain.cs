@@ -47,6 +47,9 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>The backups that this instance has removed while the target had no room for their tombstones.</summary>
     private readonly HashSet<string> _pendingTombstones = [];
 
+    /// <summary>Is called for each object or backup that is read, listed or removed. Calls can be concurrent.</summary>
+    public Action OnStep { get; set; } = static () => { };
+
     /// <summary>The directory of the inventory, the start records, the manifests and the tombstones.</summary>
     private string Records => $"backups/{id}";
 
@@ -304,8 +307,11 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     }
 
     /// <summary>Lists the names of the files in a backup's data directory.</summary>
-    public Task<List<string>> ListDataAsync(string name, CancellationToken token) =>
-        store.ListAsync(GetDataDirectory(name), token);
+    public Task<List<string>> ListDataAsync(string name, CancellationToken token)
+    {
+        OnStep();
+        return store.ListAsync(GetDataDirectory(name), token);
+    }
 
     /// <summary>
     /// Removes a backup, but not its data. If this is interrupted, the start record still shows when it expires.
@@ -328,6 +334,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         await store.DeleteAsync($"{GetManifestPath(name)}.partial", token);
         await store.DeleteAsync($"{GetStartPath(name)}.partial", token);
         await store.DeleteAsync(GetStartPath(name), token);
+        OnStep();
     }
 
     /// <summary>
@@ -335,8 +342,10 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// </summary>
     public Task DeleteDataAsync(string name, IEnumerable<string> files, CancellationToken token) =>
         Parallel.ForEachAsync(files.Where(IsDataFile), InParallel(token), async (file, innerToken) =>
-            await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", innerToken)
-        );
+        {
+            await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", innerToken);
+            OnStep();
+        });
 
     /// <summary>
     /// Deletes the objects that no backup needs. It deletes nothing if it cannot determine what one of them needs.
@@ -700,6 +709,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     private async Task<byte[]> ReadAsync(string path, int maxBytes, CancellationToken token)
     {
         byte[]? stored = await store.ReadAsync(path, token);
+        OnStep();
         if (stored is null)
         {
             throw CreateDamage(path, "is missing");

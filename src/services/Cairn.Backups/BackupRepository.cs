@@ -90,29 +90,9 @@ public sealed class BackupRepository : IDisposable
     /// <summary>Finds a backup by its ID.</summary>
     public async Task<BackupInfo> GetAsync(string id, CancellationToken cancellationToken = default)
     {
-        if (!BackupChain.IsBackupId(id))
-        {
-            throw CreateNotFound(id);
-        }
-
+        RequireValidId(id);
         BackupInfo[] backups = await GetChain(id).ListAsync(cancellationToken);
         return backups.FirstOrDefault(backup => backup.Id == id) ?? throw CreateNotFound(id);
-    }
-
-    /// <summary>
-    /// Creates a volume from a backup. If that fails, the volume is removed; if it is interrupted, it cannot be opened.
-    /// </summary>
-    public Task<VolumeInfo> RestoreAsync(
-        BackupInfo backup,
-        VolumePool pool,
-        string name,
-        IProgress<CopyProgress>? progress = null,
-        CancellationToken cancellationToken = default
-    )
-    {
-        ExtentSource source = CreateSource(backup);
-        int objectSize = backup.Record!.ObjectSize;
-        return pool.Transfer.ImportSourceAsync(name, source, objectSize, progress, cancellationToken);
     }
 
     /// <summary>Writes a backup to a stream as a raw image.</summary>
@@ -145,42 +125,11 @@ public sealed class BackupRepository : IDisposable
     /// The backups to verify. If empty, all are verified, except those that are being created or removed.
     /// </param>
     /// <param name="progress">Receives the bytes that have been checked.</param>
-    public async IAsyncEnumerable<BackupVerification> VerifyAsync(
+    public IAsyncEnumerable<BackupVerification> VerifyAsync(
         IReadOnlyCollection<string> ids,
         IProgress<long>? progress = null,
-        [EnumeratorCancellation] CancellationToken cancellationToken = default
-    )
-    {
-        bool verifiesAll = ids.Count == 0;
-        var backups = verifiesAll ? ListAsync(volume: null, cancellationToken) : GetAllAsync(ids, cancellationToken);
-
-        HashSet<ChainObject> intactObjects = [];
-        string currentChain = "";
-        await foreach (BackupInfo backup in backups)
-        {
-            // Only the backups of one chain share objects, and those are listed together. So the objects that have been
-            // checked are forgotten when the next chain begins.
-            string chain = BackupChain.GetChainId(backup.Id);
-            if (chain != currentChain)
-            {
-                currentChain = chain;
-                intactObjects = [];
-            }
-
-            string? problem = await FindProblemAsync(backup, intactObjects, progress, cancellationToken);
-            if (problem is not null && verifiesAll)
-            {
-                // A backup that is being created or removed only looks damaged, so it is skipped.
-                bool isProblemLasting = await IsProblemLastingAsync(backup, cancellationToken);
-                if (!isProblemLasting)
-                {
-                    continue;
-                }
-            }
-
-            yield return new BackupVerification(backup, problem ?? "");
-        }
-    }
+        CancellationToken cancellationToken = default
+    ) => VerifyAndTrackAsync(ids, new VerificationProgress(progress, static (_, _, _) => { }), cancellationToken);
 
     /// <summary>
     /// Removes backups, and deletes the data that no other backup needs. No other backup is affected.
@@ -242,6 +191,59 @@ public sealed class BackupRepository : IDisposable
     }
 
     public void Dispose() => _store.Dispose();
+
+    internal static void RequireValidId(string id)
+    {
+        if (!BackupChain.IsBackupId(id))
+        {
+            throw CreateNotFound(id);
+        }
+    }
+
+    /// <summary>Like <see cref="VerifyAsync"/>, but also reports the fraction that is done.</summary>
+    internal async IAsyncEnumerable<BackupVerification> VerifyAndTrackAsync(
+        IReadOnlyCollection<string> ids,
+        VerificationProgress progress,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
+    {
+        bool verifiesAll = ids.Count == 0;
+        var listing = verifiesAll ? ListAsync(volume: null, cancellationToken) : GetAllAsync(ids, cancellationToken);
+        List<BackupInfo> backups = [];
+        await foreach (BackupInfo listed in listing)
+        {
+            backups.Add(listed);
+            progress.AddBackup();
+        }
+
+        HashSet<ChainObject> intactObjects = [];
+        string currentChain = "";
+        foreach (BackupInfo backup in backups)
+        {
+            // Only the backups of one chain share objects, and those are listed together. So the objects that have been
+            // checked are forgotten when the next chain begins.
+            string chain = BackupChain.GetChainId(backup.Id);
+            if (chain != currentChain)
+            {
+                currentChain = chain;
+                intactObjects = [];
+            }
+
+            string? problem = await FindProblemAsync(backup, intactObjects, progress, cancellationToken);
+            progress.FinishBackup();
+            if (problem is not null && verifiesAll)
+            {
+                // A backup that is being created or removed only looks damaged, so it is skipped.
+                bool isProblemLasting = await IsProblemLastingAsync(backup, cancellationToken);
+                if (!isProblemLasting)
+                {
+                    continue;
+                }
+            }
+
+            yield return new BackupVerification(backup, problem ?? "");
+        }
+    }
 
     /// <param name="id">The ID of a volume, a chain or a backup.</param>
     internal BackupChain GetChain(string id) => new(_store, _codec, BackupChain.GetChainId(id));
@@ -323,7 +325,7 @@ public sealed class BackupRepository : IDisposable
         SegmentObjects segment,
         long volumeSize,
         HashSet<ChainObject> intact,
-        IProgress<long>? progress,
+        VerificationProgress progress,
         CancellationToken token
     )
     {
@@ -341,7 +343,7 @@ public sealed class BackupRepository : IDisposable
         {
             // The read throws if the pack is damaged, so the data itself is not needed.
             byte[] data = await chain.ReadPackAsync(segment.Number, pack, innerToken);
-            progress?.Report(data.Length);
+            progress.AddBytes(data.Length);
         });
 
         intact.UnionWith(index.Packs.Select(Identify));
@@ -508,11 +510,7 @@ public sealed class BackupRepository : IDisposable
     /// </summary>
     private async Task RequireKnownAsync(string id, CancellationToken token)
     {
-        if (!BackupChain.IsBackupId(id))
-        {
-            throw CreateNotFound(id);
-        }
-
+        RequireValidId(id);
         string name = BackupChain.GetName(id);
         ChainState state = await GetChain(id).ReadStateAsync(token);
         if (!state.GetBackups().Contains(name) && !state.Has(name + ChainState.Tombstone))
@@ -669,7 +667,7 @@ public sealed class BackupRepository : IDisposable
     private async Task<string?> FindProblemAsync(
         BackupInfo backup,
         HashSet<ChainObject> intact,
-        IProgress<long>? progress,
+        VerificationProgress progress,
         CancellationToken token
     )
     {
@@ -682,10 +680,11 @@ public sealed class BackupRepository : IDisposable
         BackupChain chain = GetChain(backup.Id);
         try
         {
-            IEnumerable<SegmentObjects> segments = await chain.ReadManifestAsync(backup.Name, token);
-            foreach (SegmentObjects segment in segments)
+            SegmentObjects[] segments = [.. await chain.ReadManifestAsync(backup.Name, token)];
+            foreach ((int index, SegmentObjects segment) in segments.Index())
             {
                 await VerifySegmentAsync(chain, segment, backup.Size, intact, progress, token);
+                progress.SetSegments(done: index + 1, segments.Length);
             }
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)

@@ -40,7 +40,9 @@ internal sealed class BackupSchedule
     /// <summary>Returns whether a new period has begun since the last backup, and any retry delay has passed.</summary>
     public bool IsDue(StatusRecord status, long nowMs)
     {
-        SnapshotSchedule schedule = new(Id: default, _rules) { LastUnixMs = status.SuccessUnixMs };
+        // A run that a user has canceled is not repeated in its period.
+        long lastMs = Math.Max(status.SuccessUnixMs, status.CanceledUnixMs);
+        SnapshotSchedule schedule = new(Id: default, _rules) { LastUnixMs = lastMs };
         if (!schedule.IsDue(nowMs))
         {
             return false;

@@ -1,5 +1,8 @@
 using System.Collections.Concurrent;
+using Cairn.Backups.Operations;
 using Cairn.Control;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Operations;
 
 namespace Cairn.Backups;
 
@@ -9,7 +12,8 @@ namespace Cairn.Backups;
 /// <remarks>
 /// The scheduler regularly lists a job for each policy and volume, and queues those that are due. A worker takes the
 /// job's lock, checks that no other scheduler has run it meanwhile, runs it, and records the result. If the process
-/// dies before that record, the job is still due.
+/// dies before that record, the job is still due, and its next run replaces the queued operation. The workers also
+/// continue the manual operations that have been left to the service.
 /// </remarks>
 /// <param name="pool">The pool <see cref="BackupCatalog.PoolName"/>.</param>
 /// <param name="keyring">Provides the key with which the targets' credentials and keys are sealed.</param>
@@ -35,16 +39,19 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     private readonly BackupCatalog _catalog = new(client, pool, keyring, time);
 
     /// <summary>
-    /// The jobs that are due, by target. Each target has workers of its own, so that one that does not respond delays
+    /// The work that is due, by target. Each target has workers of its own, so that one that does not respond delays
     /// no other. Each evaluation replaces the dictionary.
     /// </summary>
-    private volatile Dictionary<string, ConcurrentQueue<Job>> _due = [];
+    private volatile Dictionary<string, ConcurrentQueue<Work>> _due = [];
 
     /// <summary>Receives each completed backup.</summary>
     public Action<BackupResult> OnCompleted { get; init; } = static _ => { };
 
     /// <summary>Receives each failure, with what was attempted.</summary>
     public Action<string, Exception> OnFailed { get; init; } = static (_, _) => { };
+
+    /// <summary>Receives the ID and the error of each manual operation that this process could not complete.</summary>
+    public Action<ulong, Exception> OnOperationFailed { get; init; } = static (_, _) => { };
 
     private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -72,7 +79,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
                     // take them. A status record is obsolete if it belongs to no job.
                     (List<Job> jobs, string[] obsoleteKeys) = await ListJobsAsync(token);
                     intervalMs = GetIntervalMs(jobs);
-                    _due = QueueDueJobs(jobs);
+                    List<OperationRecord> operations = await _catalog.ListOperationsAsync(token);
+                    _due = QueueByTarget([.. FindQueuedWork(operations), .. FindDueWork(jobs)]);
                     StartWorkers(workers, concurrency, token);
 
                     await report([.. jobs.Select(Describe)]);
@@ -190,8 +198,27 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
     }
 
-    /// <summary>Returns a queue of the due jobs for each target. The job that has waited longest comes first.</summary>
-    private Dictionary<string, ConcurrentQueue<Job>> QueueDueJobs(List<Job> jobs)
+    private static Dictionary<string, ConcurrentQueue<Work>> QueueByTarget(List<Work> all) =>
+        all.GroupBy(static work => work.Target)
+            .ToDictionary(static group => group.Key, static group => new ConcurrentQueue<Work>(group));
+
+    /// <summary>Returns the manual operations that are waiting for a backup service.</summary>
+    private IEnumerable<Work> FindQueuedWork(List<OperationRecord> operations)
+    {
+        foreach (OperationRecord operation in operations.Where(static o => o.Phase == OperationPhase.Queued))
+        {
+            OperationRequest request = operation.Request;
+            if (request is { Successor: OperationSuccessor.Service, Expendable: false })
+            {
+                yield return new Work(request.BackupTarget, $"claim operation {operation.Id}", token =>
+                    ClaimAndContinueAsync(operation, token)
+                );
+            }
+        }
+    }
+
+    /// <summary>Returns the due jobs. The one that has waited longest comes first.</summary>
+    private IEnumerable<Work> FindDueWork(List<Job> jobs)
     {
         var schedules = jobs.ToLookup(static job => (job.Policy.Target, job.Volume?.Id), static job => job.Schedule);
 
@@ -205,9 +232,12 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             }
         }
 
-        return due.OrderBy(static job => job.LastAttemptMs)
-            .GroupBy(static job => job.Policy.Target)
-            .ToDictionary(static group => group.Key, static group => new ConcurrentQueue<Job>(group));
+        foreach (Job job in due.OrderBy(static job => job.LastAttemptMs))
+        {
+            yield return new Work(job.Policy.Target, $"schedule the backup of {job.Path}", token =>
+                RunIfStillDueAsync(job, token)
+            );
+        }
     }
 
     /// <summary>
@@ -351,16 +381,38 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     /// <summary>Runs the due jobs of a target, one at a time, until its queue is empty.</summary>
     private async Task WorkAsync(string target, CancellationToken token)
     {
-        while (_due.TryGetValue(target, out ConcurrentQueue<Job>? queue) && queue.TryDequeue(out Job? job))
+        while (_due.TryGetValue(target, out ConcurrentQueue<Work>? queue) && queue.TryDequeue(out Work? work))
         {
             try
             {
-                await RunIfStillDueAsync(job, token);
+                await work.RunAsync(token);
             }
             catch (IOException e) when (!token.IsCancellationRequested)
             {
-                OnFailed($"schedule the backup of {job.Path}", e);
+                OnFailed(work.Description, e);
             }
+        }
+    }
+
+    private async Task ClaimAndContinueAsync(OperationRecord operation, CancellationToken token)
+    {
+        await using OperationRun? run = await _catalog.Operations.TryClaimAsync(operation, token);
+        if (run is null)
+        {
+            return;
+        }
+
+        try
+        {
+            BackupAttempt attempt = new(_catalog, operation.Request, run, BackupRunner.Service)
+            {
+                OnCompleted = ReportCompleted,
+            };
+            await attempt.ContinueAsync(token);
+        }
+        catch (Exception e) when (!token.IsCancellationRequested)
+        {
+            OnOperationFailed(operation.Id, e);
         }
     }
 
@@ -377,8 +429,11 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             return;
         }
 
-        StatusRecord next = await RunJobAsync(job, volume, status, token);
-        await pool.SetOmapAsync(StatusObject, [new(job.Key, next.ToByteArray())], token);
+        StatusRecord next = await RunJobAsync(job, volume, status.Clone(), token);
+        if (!next.Equals(status))
+        {
+            await pool.SetOmapAsync(StatusObject, [new(job.Key, next.ToByteArray())], token);
+        }
     }
 
     /// <summary>
@@ -395,16 +450,18 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         long startedMs = NowMs;
         try
         {
-            await _catalog.RunAsync(
-                job.Policy.Target,
-                volume,
-                job.Name,
-                job.Retention,
-                isFull: false,
-                progress: null,
-                RecordSuccess,
-                token
-            );
+            TargetRecord target = await _catalog.ReadTargetAsync(job.Policy.Target, token);
+            BackupOrder order = new(job.Policy.Target, target, volume)
+            {
+                Policy = job.Name,
+                Retention = job.Retention,
+                OnCompleted = RecordSuccess,
+            };
+            await RunAsOperationAsync(order, token);
+        }
+        catch (VolumeException e) when (e.Reason == ErrorCode.OperationCanceled)
+        {
+            status.CanceledUnixMs = NowMs;
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
@@ -420,10 +477,30 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         void RecordSuccess(IReadOnlyList<BackupResult> results)
         {
             status = new StatusRecord { SuccessUnixMs = startedMs, Backup = results[^1].Backup.Id };
-            foreach (BackupResult result in results)
-            {
-                OnCompleted(result);
-            }
+            ReportCompleted(results);
+        }
+    }
+
+    private async Task RunAsOperationAsync(BackupOrder order, CancellationToken token)
+    {
+        OperationRequest request = BackupRequests.ForPolicy(order.Policy, order.Target, order.Record, order.Volume);
+        OperationRun? run = await _catalog.TryStartAsync(request, token);
+        if (run is null)
+        {
+            // The previous runner has lost its lock, but not yet its operation. The job stays due.
+            return;
+        }
+
+        // The status reports a failure, and the schedule repeats the run. A failed operation would be a second warning.
+        run.ClassifyError = static _ => OperationPhase.Aborted;
+        await run.RunAsync(stopping => _catalog.RunAsync(order, run, stopping), token);
+    }
+
+    private void ReportCompleted(IReadOnlyList<BackupResult> results)
+    {
+        foreach (BackupResult result in results)
+        {
+            OnCompleted(result);
         }
     }
 
@@ -437,6 +514,10 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
     /// <summary>A task that runs the due jobs of one target.</summary>
     private readonly record struct Worker(string Target, Task Task);
+
+    /// <summary>A due job or a queued operation.</summary>
+    /// <param name="Description">What is attempted, for the message if it fails.</param>
+    private sealed record Work(string Target, string Description, Func<CancellationToken, Task> RunAsync);
 
     /// <summary>The work of one policy for one volume.</summary>
     /// <param name="Name">The name of the policy.</param>
@@ -470,7 +551,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             bool hasRunSinceListed = status.SuccessUnixMs != Status.SuccessUnixMs;
             if (isDemoted && !hasRunSinceListed)
             {
-                StatusRecord neverSucceeded = new(status) { SuccessUnixMs = 0 };
+                StatusRecord neverSucceeded = new(status) { SuccessUnixMs = 0, CanceledUnixMs = 0 };
                 return Schedule.IsDue(neverSucceeded, nowMs);
             }
 

@@ -1,3 +1,7 @@
+using Cairn.Backups.Operations;
+using Cairn.Messaging.Operations;
+using Cairn.Volumes.Operations;
+
 namespace Cairn.Backups;
 
 /// <summary>
@@ -17,28 +21,24 @@ internal static class ClusterBackup
     /// Backs up a volume to another cluster (the target), by updating the volume's copy there (the standby). If that
     /// copy is the primary one after a failover, its changes are fetched instead.
     /// </summary>
-    /// <param name="name">The name of the target, which is also that of the mirror.</param>
-    /// <param name="schedules">
-    /// The standby keeps the snapshots that any of them retains, or all if there are none.
-    /// </param>
     public static async Task<BackupResult> RunAsync(
         VolumePool pool,
-        VolumeInfo volume,
-        string name,
-        TargetRecord target,
-        BackupSchedule[] schedules,
-        IProgress<CopyProgress>? progress,
+        BackupOrder order,
+        OperationRun run,
         CancellationToken token
     )
     {
+        // The mirror has the name of its target.
+        (string name, TargetRecord target, VolumeInfo volume) = order;
         await using CairnClient remote = await ConnectAsync(target, token);
 
         // The duty cycle is the percentage of time spent on reading a copy that is open for writing. It cannot be 0.
         MirrorOptions options = new()
         {
-            Progress = progress,
+            Progress = new OperationProgress(run, order.Progress),
+            Run = run,
             DutyCycle = Math.Max(target.DutyCycle, 1),
-            FindExpired = times => FindExpired(times, schedules),
+            FindExpired = times => FindExpired(times, order.Retention),
         };
 
         VolumePool remotePool = await VolumePool.OpenAsync(remote, target.ClusterPool, token);

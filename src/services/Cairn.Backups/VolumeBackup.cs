@@ -23,6 +23,12 @@ internal sealed class VolumeBackup(
     /// <summary>Whether the last run found unfinished backups, whose data may now be garbage.</summary>
     private bool _hasUncollectedData;
 
+    /// <summary>The snapshot that is being read, or was read last.</summary>
+    private volatile Volume? _source;
+
+    /// <summary>Why reading from the cluster is waiting, or null. Any thread may ask.</summary>
+    public string? WaitReason => _source?.WaitReason;
+
     /// <summary>Returns whether the name of a snapshot shows that a backup to a target has created it.</summary>
     public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot)
     {
@@ -265,6 +271,7 @@ internal sealed class VolumeBackup(
             ? null
             : await OpenSnapshotAsync(snapshots, parent.Snapshot, token);
         await using Volume source = await OpenSnapshotAsync(snapshots, record.Snapshot, token);
+        _source = source;
         try
         {
             BackupWriter writer = new(chain, source, parent, engine) { ParentSnapshot = parentSnapshot };

@@ -27,24 +27,14 @@ public sealed class BucketMaintenance(BucketStore store)
 
     private ClockReading? _lastReading;
 
-    /// <summary>Runs a pass, unless another gateway is running one.</summary>
-    public async Task RunExclusivelyAsync(Func<Task> pass, CancellationToken token)
-    {
-        Task<IObjectLock?> locking = store.Pool.TryLockAsync(ObjectName, null, token);
-        await locking.SkipIfFullAsync();
-        if (locking.IsFaulted)
-        {
-            // The cluster is too full for the lock. The pass is safe without it, and may free space.
-            await pass();
-            return;
-        }
+    /// <summary>A pass skips the buckets whose names precede this one.</summary>
+    public string FirstBucket { get; init; } = "";
 
-        await using IObjectLock? held = await locking;
-        if (held is not null)
-        {
-            await pass();
-        }
-    }
+    /// <summary>Is called for each index entry and each shard that a pass examines.</summary>
+    public Action OnStep { get; init; } = static () => { };
+
+    /// <summary>Receives what a pass could not do. Calls can be concurrent.</summary>
+    public Action<string, Exception> OnFailure { get; init; } = store.Options.OnDeferred;
 
     /// <summary>
     /// Returns the time to use for expiry. It is stored in the cluster and follows this host's clock at a limited rate,
@@ -56,7 +46,8 @@ public sealed class BucketMaintenance(BucketStore store)
         long storedMs = await ReadTimeAsync(ClockName, token);
         long limitMs = storedMs == 0 ? hostMs : GetClockLimit(storedMs);
 
-        // The stored clock follows this host's clock up to the limit, and never runs backward.
+        // The stored clock follows this host's clock up to the limit. It runs backward only if the writes of two
+        // gateways overlap, which merely delays expiry.
         long targetMs = Math.Min(hostMs, limitMs);
         long nextMs = Math.Max(storedMs, targetMs);
 
@@ -85,11 +76,16 @@ public sealed class BucketMaintenance(BucketStore store)
     /// Tidies every bucket once, and then purges the indexes that belong to no bucket. A failure in one bucket is
     /// reported, and does not keep the others from being visited.
     /// </summary>
-    /// <param name="visit">Further work for each bucket.</param>
+    /// <param name="visit">Further work for each bucket, which is done before it is tidied.</param>
     public async Task RunAsync(long nowMs, Func<Bucket, Task>? visit, CancellationToken token)
     {
         await foreach (BucketRecord record in store.Catalog.ListBucketsAsync(token))
         {
+            if (IndexNames.Compare(record.Name, FirstBucket) < 0)
+            {
+                continue;
+            }
+
             if (visit is not null)
             {
                 await RunOnBucketAsync(record, visit);
@@ -257,7 +253,7 @@ public sealed class BucketMaintenance(BucketStore store)
         catch (Exception e)
             when (e is CairnException or S3Exception or InvalidProtocolBufferException or InvariantException)
         {
-            store.Options.OnDeferred($"maintain the bucket '{record.Name}'", e);
+            OnFailure($"maintain the bucket '{record.Name}'", e);
         }
     }
 
@@ -270,6 +266,7 @@ public sealed class BucketMaintenance(BucketStore store)
         ShardMap map = bucket.Index.Map;
         await foreach (IndexShard shard in map.WalkAsync(token))
         {
+            OnStep();
             await MaintainShardAsync(map, shard, token);
         }
     }
@@ -287,6 +284,8 @@ public sealed class BucketMaintenance(BucketStore store)
             {
                 break;
             }
+
+            OnStep();
 
             // Each entry is either an upload or garbage.
             UploadRecord? upload = item.Entry.Upload;
@@ -329,7 +328,7 @@ public sealed class BucketMaintenance(BucketStore store)
         }
         catch (CairnException e) when (e.Status == CairnStatus.IoError)
         {
-            store.Options.OnDeferred($"collect garbage in the bucket '{bucket.Record.Name}'", e);
+            OnFailure($"collect garbage in the bucket '{bucket.Record.Name}'", e);
         }
     }
 

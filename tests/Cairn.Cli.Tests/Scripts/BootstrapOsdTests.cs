@@ -29,7 +29,12 @@ public sealed class BootstrapOsdTests : IDisposable
         _host.Write("etc/cairn/tls/ca.crt", "");
         foreach (
             (string from, string to) in ((string, string)[])
-                [("cairn-bootstrap-osd", "usr/sbin"), ("cairn-zap-disk", "usr/sbin"), ("bootstrap.sh", "usr/lib/cairn")]
+                [
+                    ("cairn-bootstrap", "usr/sbin"),
+                    ("cairn-bootstrap-osd", "usr/sbin"),
+                    ("cairn-zap-disk", "usr/sbin"),
+                    ("bootstrap.sh", "usr/lib/cairn"),
+                ]
         )
         {
             string text = File.ReadAllText(Path.Combine(Repository.Root, "scripts/package.lib", from));
@@ -361,6 +366,24 @@ public sealed class BootstrapOsdTests : IDisposable
         (int code, string error) = Run("--data", _data);
         Assert.Equal(1, code);
         Assert.Contains("specify --address", error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_join_names_the_OSDs_of_its_token_and_its_disks_that_it_has_not_started()
+    {
+        _host.Write("etc/cairn/cairn.conf", $"{Conf}[osd.1]\n");
+        WriteStub("bin/hostname", "echo host2");
+        WriteStub("bin/cairn", """echo '{"daemons":["osd.1","osd.2"]}'""");
+        WriteStub("bin/cairn-osd", """[ "$2" = --free ] || echo '[{"role":"data","osd":3}]'""");
+        WriteStub("bin/cairn-bootstrap-osd", "");
+        WriteStub("bin/systemctl", """[ "$1" != is-active ] || [ "$3" = cairn-osd@1 ]""");
+        WriteStub("usr/sbin/join", $"exec bash '{GetPath("usr/sbin/cairn-bootstrap")}' --join --all <<<token");
+
+        (int code, string error) = RunScript("join");
+
+        Assert.Equal(1, code);
+        ErrorAssert.Mentions(error, "osd.2 is not running", "osd.3 is not running");
+        Assert.DoesNotContain("osd.1", error, StringComparison.Ordinal);
     }
 
     private string GetPath(string path) => Path.Combine(_host.Path, path);

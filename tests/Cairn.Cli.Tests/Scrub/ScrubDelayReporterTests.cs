@@ -57,6 +57,19 @@ public sealed class ScrubDelayReporterTests
         );
     }
 
+    [Fact]
+    public async Task A_scrub_has_a_wait_reason_only_while_none_of_its_PGs_can_advance()
+    {
+        ScrubDelayReporter reporter = new(_output.WriteLine);
+        await reporter.ReportAsync([CreateStat(5, "down")], static () => Task.FromResult(Map));
+        Assert.Equal("1.5 is down and will be scrubbed once it is clean", reporter.WaitReason);
+
+        await reporter.ReportAsync([CreateStat(5, "down"), CreateStat(6, "active+clean")], static () =>
+            Task.FromResult(Map)
+        );
+        Assert.Null(reporter.WaitReason);
+    }
+
     private static PgStat CreateStat(uint seed, string state) =>
         new()
         {

@@ -34,10 +34,10 @@ public sealed class VolumeViewTests
     [Theory]
     [InlineData(VolumeOperation.None, false, "ok")]
     [InlineData(VolumeOperation.Import, true, "unavailable: being imported")]
-    [InlineData(VolumeOperation.Import, false, "unavailable: import interrupted")]
-    [InlineData(VolumeOperation.ImportDiff, false, "unavailable: diff import interrupted")]
+    [InlineData(VolumeOperation.Import, false, "unavailable: import unfinished")]
+    [InlineData(VolumeOperation.ImportDiff, false, "unavailable: diff import unfinished")]
     [InlineData(VolumeOperation.Restore, true, "unavailable: being restored")]
-    [InlineData(VolumeOperation.Shrink, false, "shrink interrupted")]
+    [InlineData(VolumeOperation.Shrink, false, "shrink unfinished")]
     public void The_state_shows_whether_an_operation_is_running(
         VolumeOperation operation,
         bool isRunning,

@@ -1,10 +1,13 @@
 using System.Text.Json.Nodes;
+using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Control;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Operations;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using Google.Protobuf;
@@ -92,6 +95,7 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         await ChangeS3Async(browser);
         await ChangeSettingsAsync(browser);
         await ChangeOsdsAsync(browser);
+        await ResumeFailedOperationAsync(browser);
         await FixWarningsAsync(browser);
 
         // A failed OSD has a test of its own.
@@ -267,13 +271,30 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
         }
 
         await browser.GoAsync("operations");
-        await browser.SelectAsync("operations", "1");
+        string listing = await Cluster.CairnAsync("operation", "ls", "--format", "json");
+        JsonNode drain = JsonNode.Parse(listing)!.AsArray().Single(static o => (string)o!["type"]! == "drain")!;
+        await browser.SelectAsync("operations", $"{drain["id"]}");
         await browser.RunAsync("operation-cancel");
         await Cluster.CairnAsync("wait", "clean");
         await browser.GoAsync("hosts");
         await browser.SelectAsync("OSDs", "osd.4");
         await browser.RunAsync("osd-retire");
         await browser.Page.GetByLabel("Select osd.4").WaitForAsync(new() { State = WaitForSelectorState.Detached });
+    }
+
+    private async Task ResumeFailedOperationAsync(ConsoleBrowser browser)
+    {
+        await using CairnClient client = await Cluster.ConnectAsync();
+        OperationRequest request = new() { Kind = OperationKind.BackupVerify, Successor = OperationSuccessor.Service };
+        OperationRun run = await MonitorOperationChannel.For(client).StartAsync(request, default);
+        await Assert.ThrowsAsync<IOException>(() => run.RunAsync(static _ => throw new IOException("broken"), default));
+
+        await browser.GoAsync("");
+        await browser.SeeAsync($"Cancel operation {run.Id}");
+        await browser.RunAsync("operation-resume");
+        await browser.GoAsync("operations");
+        await browser.SeeAsync("no backup service has taken it over yet");
+        await Cluster.CairnAsync("operation", "cancel", $"{run.Id}");
     }
 
     private async Task FixWarningsAsync(ConsoleBrowser browser)

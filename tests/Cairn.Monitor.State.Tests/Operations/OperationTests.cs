@@ -284,7 +284,7 @@ public sealed class OperationTests
         OperationRecord operation = Assert.Single(cluster.World.State.Operations.Active);
         Assert.True(cluster.World.Osd(1).Up);
         ErrorAssert.Mentions(
-            OperationPolicy.Plan(cluster.World.State, operation, cluster.Observe(), static _ => false).Blocker,
+            OsdOperationPolicy.Plan(cluster.World.State, operation, cluster.Observe(), static _ => false).Blocker,
             $"osd.{osd}",
             "cairn operation cancel 1"
         );

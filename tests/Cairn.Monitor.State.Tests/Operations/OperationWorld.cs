@@ -87,7 +87,9 @@ internal sealed class OperationWorld
         ClusterObservation seen = Observe();
         OperationPlan[] plans =
         [
-            .. World.State.Operations.Active.Select(o => OperationPolicy.Plan(World.State, o, seen, static _ => false)),
+            .. World.State.Operations.Active.Select(o =>
+                OsdOperationPolicy.Plan(World.State, o, seen, static _ => false)
+            ),
         ];
         World.Apply([.. plans.Select(static p => p.Step).OfType<Change>()]);
         foreach (OsdId osd in plans.SelectMany(static p => p.OsdsToStop).Where(World.Map.IsUp).ToArray())

@@ -437,7 +437,11 @@ public sealed class AttachmentTests
     public void The_map_lists_only_the_newest_eight_fenced_guests_and_no_absent_device()
     {
         string[] guests = [.. Enumerable.Range(0, 9).Select(static i => $"{i}")];
-        Array.ForEach(guests, StartWriter);
+        foreach (var guest in guests)
+        {
+            StartWriter(guest);
+        }
+
         Ok(Serve(CreateOpen("device", GuestKind.Device)));
         Ok(Acquire("device"));
         _world.Expire(Caller.Of(Get("device")));
@@ -492,6 +496,150 @@ public sealed class AttachmentTests
         Ok(world.Run("v", new() { Publish = publish }));
         NamespaceState state = Assert.Single(world.World.Map.Namespaces.Values);
         Assert.False(Assert.Single(state.Publications).ExcludesWriters);
+    }
+
+    [Theory]
+    [InlineData("rename", false)]
+    [InlineData("rename", true)]
+    [InlineData("remove", false)]
+    [InlineData("remove", true)]
+    [InlineData("purge", true)]
+    [InlineData("remove pool", false)]
+    public void Recovered_monitors_know_what_an_absent_guest_had_open(string action, bool isWriter)
+    {
+        Ok(Serve("vm"));
+        if (isWriter)
+        {
+            Ok(Acquire("vm"));
+        }
+
+        Close("vm", keepsGuest: true);
+        ChangeResult result = action switch
+        {
+            "rename" => _world.Update("v", new() { Name = "old" }),
+            "remove" => _world.Remove("v", force: true),
+            "purge" => _world.Remove("v", force: true, retentionMs: 0),
+            _ => _world.RemovePool("vms", force: true),
+        };
+        Ok(result);
+        Recover();
+        Recover();
+
+        GuestAttachment found = Assert.Single(Find("vm"));
+        Assert.Equal(action is "rename" or "remove" ? _key.Id : "", found.Volume.Id);
+        Assert.Equal(action != "rename", found.Attachment.IsRevoked);
+    }
+
+    [Fact]
+    public void The_arrival_of_a_guest_and_the_loss_of_its_volume_are_saved_incrementally()
+    {
+        VolumeCatalog saved = _world.Catalog;
+        Ok(Serve("vm"));
+        Assert.Single(_world.Catalog.Pools[Vms].GetDirectoryChanges(saved.Pools[Vms])!);
+
+        Ok(_world.RemovePool("vms", force: true));
+        Assert.Single(_world.Catalog.Pools[Gold].GetDirectoryChanges(saved.Pools[Gold])!);
+    }
+
+    [Fact]
+    public void No_guest_counts_as_new_before_the_catalog_is_loaded()
+    {
+        _world.Recover(MonitorState.Empty);
+        VolumeFindGuests query = new() { Guest = CreateOpen("vm").Guest, ExportName = "vms/v" };
+        ResultAssert.Is(ErrorCode.VolumeCatalogLoading, _world.Run(new() { FindGuests = query }));
+    }
+
+    [Fact]
+    public void A_migration_survives_a_monitor_recovery()
+    {
+        BeginMigration();
+        Recover();
+
+        Ok(Serve("source"));
+        Assert.Equal(AttachmentMode.Incoming, Ok(Serve("target")).Mode);
+        Ok(Acquire("target", LockIntent.Claim));
+        Assert.Equal("target", Writers);
+    }
+
+    [Theory]
+    [InlineData("open", 1)]
+    [InlineData("broken", 1)]
+    [InlineData("closed", 0)]
+    public void Removing_a_pool_reports_the_leases_of_its_clients(string state, uint expected)
+    {
+        StartWriter("vm");
+        if (state == "broken")
+        {
+            BreakLock();
+        }
+        else if (state == "closed")
+        {
+            Close("vm");
+        }
+
+        CommandResult result = _world.RemovePool("vms", force: true).ToWire();
+        Assert.Equal(CommandStatus.Ok, result.Status);
+        Assert.Equal(expected * Attachment.LeaseMs, VolumeReply.GetLeaseWait(result.Volume).TotalMilliseconds);
+    }
+
+    [Fact]
+    public void A_guest_that_has_changed_its_server_can_be_restarted_but_its_former_identity_stays_fenced()
+    {
+        ChangeResult Write(string guest)
+        {
+            VolumeOpen open = CreateOpen(guest);
+            open.Guest.Origin = "vm";
+            Ok(Serve(open));
+            return Acquire(guest);
+        }
+
+        Ok(Write("before"));
+        Ok(Write("after"));
+        Close("after");
+
+        Ok(Write("after"));
+        ResultAssert.Is(ErrorCode.VolumeFenced, Write("before"));
+
+        BreakLock();
+        ResultAssert.Is(ErrorCode.VolumeFenced, Write("elsewhere"));
+    }
+
+    [Fact]
+    public void Revoking_a_stopped_server_requires_confirmation_while_its_guest_has_the_lock()
+    {
+        Caller server = _world.AddClient("host1", BothPools);
+        ChangeResult Revoke() => _world.World.Command(new Command { AuthRevoke = new() { Entity = server.Entity } });
+        Ok(Serve("vm", server));
+        Ok(Acquire("vm"));
+        _world.Expire(server);
+
+        ResultAssert.Is(ErrorCode.ConfirmationRequired, Revoke());
+        BreakLock();
+        Ok(Revoke());
+    }
+
+    [Fact]
+    public void An_interrupted_save_does_not_leave_a_guest_twice()
+    {
+        Ok(Serve("vm"));
+        Dictionary<string, byte[]> before = _world.Save(Vms);
+        Ok(_world.Remove("v", force: true));
+        var guests = before.Where(static entry => entry.Key.StartsWith("guest/", StringComparison.Ordinal));
+        Dictionary<string, byte[]> interrupted = new(_world.Save(Vms).UnionBy(guests, static entry => entry.Key));
+        Dictionary<string, byte[]> gold = _world.Save(Gold);
+
+        _world.Recover(MonitorState.Empty);
+        _world.Load(interrupted, gold);
+
+        Assert.True(Assert.Single(Find("vm")).Attachment.IsRevoked);
+    }
+
+    private void Recover()
+    {
+        Dictionary<string, byte[]> vms = _world.Catalog.IsLoaded(Vms) ? _world.Save(Vms) : [];
+        Dictionary<string, byte[]> gold = _world.Save(Gold);
+        _world.Recover(MonitorState.Empty);
+        _world.Load(vms, gold);
     }
 
     private static string Describe(NamespaceWriter writer)

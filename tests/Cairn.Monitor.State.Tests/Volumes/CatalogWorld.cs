@@ -9,6 +9,7 @@ using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Rescue;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Volumes;
@@ -42,6 +43,8 @@ internal sealed class CatalogWorld(World world)
     public World World => world;
 
     public VolumeService Service { get; } = new();
+
+    public OperationTracker Tracker { get; } = new();
 
     public VolumeCatalog Catalog => world.State.Volumes;
 
@@ -99,6 +102,20 @@ internal sealed class CatalogWorld(World world)
         }
 
         Change change = world.Change(new Command { Volume = command });
+        change.Sender.Entity = by.Entity;
+        return world.Apply(change)[0];
+    }
+
+    public ChangeResult Operate(OperationCommand command, Caller? by = null)
+    {
+        by ??= Caller.Admin;
+        command.Process = new OperationProcess { Id = by.Id, Host = by.Host };
+        if (OperationTracker.IsQuery(command))
+        {
+            return ChangeResult.FromWire(Tracker.Answer(world.State, by.Entity, command, world.NowMs));
+        }
+
+        Change change = world.Change(new Command { Operation = command });
         change.Sender.Entity = by.Entity;
         return world.Apply(change)[0];
     }
@@ -344,7 +361,7 @@ internal sealed class CatalogWorld(World world)
             }
         );
 
-    public Caller AddClient(string name, string profile)
+    public Caller AddClient(string name, string profile, string? osdCaps = null)
     {
         Ok(
             world.Command(
@@ -353,7 +370,7 @@ internal sealed class CatalogWorld(World world)
                     AuthAdd = new AuthAdd
                     {
                         Entity = "client." + name,
-                        Caps = new Capabilities { Mon = profile, Osd = profile },
+                        Caps = new Capabilities { Mon = profile, Osd = osdCaps ?? profile },
                     },
                 }
             )
@@ -374,7 +391,11 @@ internal sealed class CatalogWorld(World world)
             Change periodic = isDue
                 ? new Change { SnapshotsDue = new SnapshotsDue() }
                 : new Change { Expire = new Expire() };
-            world.Apply([.. Service.Evaluate(world.State, world.NowMs), periodic]);
+            world.Apply([
+                .. Service.Evaluate(world.State, world.NowMs),
+                .. Tracker.Evaluate(world.State, world.NowMs),
+                periodic,
+            ]);
         }
     }
 
@@ -384,6 +405,7 @@ internal sealed class CatalogWorld(World world)
         HealthInput input = new(world.State, world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000)
         {
             BlockedVolumes = Service.GetBlockedVolumes(),
+            StalledOperations = Tracker.GetStalled(world.State, world.NowMs),
         };
         HealthReport report = HealthEvaluator.Evaluate(input);
         return string.Join('\n', report.Checks.Where(c => c.Code == code).SelectMany(static c => c.Detail));
@@ -420,8 +442,7 @@ internal sealed class CatalogWorld(World world)
 
         PoolCatalog? own = Catalog.Pools.GetValueOrDefault(pool.Id);
         CatalogLoader.DropUntrustedParents(world.Map, pool.Id, own, volumes);
-        byte[]? version = directory.GetValueOrDefault(VolumeDirectory.VersionKey);
-        foreach (Change change in CatalogLoader.CreateChanges(pool.Id, own, volumes, version))
+        foreach (Change change in CatalogLoader.CreateChanges(pool.Id, own, volumes, directory))
         {
             Ok(world.Apply(change)[0]);
         }

@@ -1,12 +1,11 @@
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Operations;
 using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
 
 namespace Cairn.Monitor.State.Tests.Volumes;
 
 public sealed class FlattenRequestTests
 {
-    private const string Interrupted = "VOLUME_OPERATION_INTERRUPTED";
-
     private readonly CatalogWorld _world = new();
 
     public FlattenRequestTests()
@@ -17,15 +16,15 @@ public sealed class FlattenRequestTests
     }
 
     [Fact]
-    public void A_flatten_that_is_left_to_a_writer_is_interrupted_only_when_the_writer_has_left()
+    public void A_flatten_that_is_left_to_a_writer_gets_a_worker_only_when_the_writer_has_left()
     {
         Caller writer = new(2, "host1");
         Ok(_world.OpenAndLock("v1", writer));
         Ok(_world.Run("v1", new() { RequestFlatten = new() }));
-        Assert.Equal("", _world.GetHealth(Interrupted));
+        Assert.Empty(WorkerPolicy.Select(_world.World.State, working: []));
 
         _world.Advance(45);
-        Assert.Contains("cairn volume flatten vms/v1", _world.GetHealth(Interrupted), StringComparison.Ordinal);
+        Assert.Single(WorkerPolicy.Select(_world.World.State, working: []));
     }
 
     [Fact]

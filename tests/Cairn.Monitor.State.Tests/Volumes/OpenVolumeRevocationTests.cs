@@ -251,7 +251,50 @@ public sealed class OpenVolumeRevocationTests
         CatalogWorld.Ok(
             world.World.Command(new Command { AuthRenew = new() { Certificate = IssuedBy(renews ? 2ul : 1) } })
         );
-        CatalogWorld.Ok(Trust(new() { Version = 3, Current = next }, confirm: !renews));
+        ChangeResult lastStep = Trust(new() { Version = 3, Current = next }, confirm: !renews);
+        CatalogWorld.Ok(lastStep);
+        Assert.Equal(!renews, lastStep.Message.Contains(host.Entity, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public void Each_step_of_a_CA_rotation_names_an_idle_client_that_has_not_renewed_its_certificate()
+    {
+        CatalogWorld world = new();
+        Caller host = world.AddClient("host1", "profile volumes pool=vms");
+        CertificateRecord idle = new()
+        {
+            Entity = host.Entity,
+            KeyId = 7,
+            IssuerKeyId = 1,
+            ExpiresUnixMs = long.MaxValue,
+        };
+        CatalogWorld.Ok(world.World.Command(new Command { AuthIssue = new() { Certificate = idle } }));
+        ByteString old = ByteString.CopyFrom(1);
+        ByteString next = ByteString.CopyFrom(2);
+        TrustedCaList[] steps =
+        [
+            new()
+            {
+                Version = 1,
+                Current = old,
+                Next = next,
+            },
+            new()
+            {
+                Version = 2,
+                Current = next,
+                Previous = old,
+            },
+            new() { Version = 3, Current = next },
+        ];
+
+        foreach (TrustedCaList step in steps)
+        {
+            AuthSetTrustedCas command = new() { TrustedCas = step, CurrentKeyId = step.Current[0] };
+            ChangeResult result = world.World.Command(new Command { AuthSetTrustedCas = command });
+            CatalogWorld.Ok(result);
+            ErrorAssert.Mentions(result.Message, host.Entity);
+        }
     }
 
     [Fact]

@@ -1,3 +1,4 @@
+using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Maps.Wire;
 using Cairn.Monitor.State.Volumes;
@@ -21,7 +22,7 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
         bool force = random.Next(2) == 0;
         int process = random.Next(1, 4);
         Caller by = new((ulong)process, $"host{process}");
-        switch (random.Next(60))
+        switch (random.Next(66))
         {
             case 0 or 1:
                 world.Create(path, by);
@@ -106,6 +107,9 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
             case 55:
                 world.Expire(by);
                 break;
+            case >= 56 and <= 61:
+                UseOperation(by);
+                break;
             default:
                 MoveToOtherPool(path, by);
                 break;
@@ -143,6 +147,49 @@ internal sealed class RandomVolumeCommands(CatalogWorld world, Random random)
     {
         string poolPrefix = path.Contains('/') ? "" : "gold/";
         world.Move(path, poolPrefix + Pick(Paths[..3]), by, steps: random.Next(1, 9));
+    }
+
+    private void UseOperation(Caller by)
+    {
+        OperationRecord[] active = [.. world.World.State.Operations.Active.Where(static o => o.HasJob)];
+        if (active.Length == 0)
+        {
+            return;
+        }
+
+        OperationRecord operation = Pick(active);
+        if (random.Next(4) == 0)
+        {
+            world.Operate(new() { Cancel = operation.Id }, by);
+        }
+        else if (operation.IsHalted)
+        {
+            world.Operate(new() { Resume = operation.Id }, by);
+        }
+        else if (operation.Phase == OperationPhase.Queued)
+        {
+            OperationReply? claimed = world.Operate(new() { Claim = operation.CurrentAttempt }, by).OperationReply;
+            VolumeTarget volume = new() { Pool = operation.Request.Volume.Pool, Id = operation.Request.Volume.Id };
+            world.Run(
+                new()
+                {
+                    Volumes = { volume },
+                    Attempt = claimed?.Attempt,
+                    ContinueJob = new(),
+                },
+                by
+            );
+        }
+        else
+        {
+            OperationUpdate update = new()
+            {
+                Attempt = operation.CurrentAttempt,
+                Checkpoint = new() { Sequence = (ulong)random.Next(3), Offset = 4096 },
+                Phase = Pick(Enum.GetValues<OperationPhase>()),
+            };
+            world.Operate(new() { Update = update }, new Caller(operation.Runner.Id, operation.Runner.Host));
+        }
     }
 
     private void CloneLiveVolume(string parent, string path, Caller by)

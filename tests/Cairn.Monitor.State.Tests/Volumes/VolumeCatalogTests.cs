@@ -191,18 +191,20 @@ public sealed class VolumeCatalogTests
     }
 
     [Fact]
-    public void An_interrupted_restore_suspends_the_schedule_and_is_reported()
+    public void An_interrupted_restore_suspends_the_schedule_and_says_what_to_do()
     {
         Ok(_world.Snapshot("v", "s"));
         Ok(_world.Schedule("v", "10s=3"));
         _world.Advance(40);
         Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));
         ulong[] before = _world.GetSnapshotIds(_world["v"]);
-        Assert.Equal((5, ""), (before.Length, _world.GetHealth("VOLUME_OPERATION_INTERRUPTED")));
+        Assert.Equal(5, before.Length);
 
         _world.Advance(60);
         Assert.Equal(before, _world.GetSnapshotIds(_world["v"]));
-        ErrorAssert.Mentions(_world.GetHealth("VOLUME_OPERATION_INTERRUPTED"), "cairn volume restore vms/v@s");
+        ErrorAssert.Mentions(_world.Open("v").Message, "cairn operation wait 1");
+        _world.Advance(600);
+        ErrorAssert.Mentions(_world.GetHealth("OPERATION_STALLED"), "restore vms/v@s");
         ResultAssert.Is(ErrorCode.VolumeRestoring, _world.RemoveSnapshot("v", "s"));
 
         Ok(_world.Begin("v", VolumeJobKind.Restore, "s"));

@@ -169,7 +169,16 @@ public sealed class VolumePublicationTests
         }
 
         Ok(Share(_node, first));
-        Assert.Equal(expected, Share(_world.AddClient("other", "profile volume-host"), second).Code);
+        Caller other = _world.AddClient("other", "profile volume-host");
+        Assert.Equal(expected, Share(other, second).Code);
+
+        // A repeated publication that starts to exclude writers follows the same rule.
+        if (second == "writer")
+        {
+            Ok(Share(_node, "reader"));
+            Ok(Share(other, "writer"));
+            ResultAssert.Is(ErrorCode.VolumeInUse, Share(_node, "file system"));
+        }
     }
 
     [Fact]

@@ -28,6 +28,7 @@ public sealed class ExportNameTests
     [InlineData("vms/db:")]
     [InlineData("vms/db:unknown:shared")]
     [InlineData("vms/db:guest=")]
+    [InlineData("vms/db:guest=a:guest=b")]
     [InlineData("vms/db:guest=a (10.0.0.1)")]
     public void A_malformed_name_is_refused(string name) => Assert.Null(ExportName.Parse(name));
 

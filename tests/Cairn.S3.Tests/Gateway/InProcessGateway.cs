@@ -26,6 +26,6 @@ internal sealed class InProcessGateway(InProcessCluster cluster, int port, param
         await _service.WaitUntilListeningAsync(new IPEndPoint(IPAddress.Parse(cluster.Address), Port + 1));
     }
 
-    /// <summary>Stops the gateway, which releases the maintenance lock.</summary>
+    /// <summary>Stops the gateway, which leaves its maintenance pass to the others.</summary>
     public ValueTask DisposeAsync() => _service?.DisposeAsync() ?? ValueTask.CompletedTask;
 }

@@ -6,6 +6,7 @@ using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Network;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Runners;
 using Cairn.Simulation.Volumes;
 using Cairn.Simulation.Workloads;
 using Cairn.Volumes;
@@ -27,6 +28,9 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
     private const string Template = "template";
     private const long SecondUs = 1_000_000;
     private const long PreparationMaxUs = 60 * SecondUs;
+
+    /// <summary>The template's data is written in stripes, each of which ends with a hole of one block.</summary>
+    private const int BlocksPerStripe = 4;
 
     /// <summary>A stall outlasts a round trip, a job's handle, the pause of a move, or any handle.</summary>
     private static readonly (int Min, int Max)[] StallSeconds = [(0, 6), (7, 8), (8, 14), (35, 60)];
@@ -74,6 +78,8 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
             HasStrictLock = HasStrictLock,
         };
         _random = random;
+        World.LongOperations = new OperationWorld(simCluster, random.Fork(), untilUs, World.Report);
+        World.LongOperations.Start();
         for (int i = 0; i < Servers; i++)
         {
             NbdHost host = new(simCluster, $"nbd{i}");
@@ -87,25 +93,40 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         }
 
         ScheduleWithin(2 * meanGapUs, StartCommands);
+        simCluster.Events.Schedule(untilUs - World.NowUs, StartWaitingForRunners);
     }
 
     public void Finish(SimCluster simCluster, long pool)
     {
         ClientProcess process = simCluster.AddClient();
-        DiskAuditor auditor = new(World, process, new DiskAdministrator(World, _random, process));
+        DiskAuditor auditor = new(World, process, new DiskAdministrator(World, _random, process))
+        {
+            FollowsAdvice = _random.NextBool(0.5),
+        };
         RunAndExit(process, auditor.RunAsync);
     }
 
-    /// <summary>A template has data in every second object.</summary>
+    /// <summary>This cannot be left to the audit, because the cluster is not idle while a move waits.</summary>
+    private void StartWaitingForRunners()
+    {
+        ClientProcess process = World.Cluster.AddClient();
+        DiskAuditor auditor = new(World, process, new DiskAdministrator(World, _random, process));
+        World.Administrators.Add(process);
+        RunAndExit(process, auditor.WaitForRunnersAsync);
+    }
+
+    /// <summary>
+    /// A template has data in every second object. Its holes, in blocks that no guest writes, give a move more extents
+    /// than it has in flight.
+    /// </summary>
     private static long[] CreateInitialTags(bool isClone)
     {
         long[] tags = new long[Blocks.Max];
-        if (isClone)
+        for (int block = 0; block < tags.Length; block++)
         {
-            for (int number = 1; number < Blocks.MaxObjects; number += 2)
-            {
-                tags.AsSpan(number * Blocks.PerObject, Blocks.PerObject).Fill(DiskHistory.TemplateTag);
-            }
+            int objectNumber = block / Blocks.PerObject;
+            bool isHole = objectNumber % 2 == 0 || block % BlocksPerStripe == BlocksPerStripe - 1;
+            tags[block] = isClone && !isHole ? DiskHistory.TemplateTag : 0;
         }
 
         return tags;
@@ -140,11 +161,11 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
 
         await pool.CreateAsync(Template, InitialSize, Blocks.ObjectBytes);
         await using Volume template = await pool.OpenAsync(Template);
-        foreach ((int number, long[] tags) in _initialTags.Chunk(Blocks.PerObject).Index())
+        foreach ((int number, long[] tags) in _initialTags.Chunk(BlocksPerStripe).Index())
         {
             if (tags[0] != 0)
             {
-                await template.WriteAsync(number * Blocks.ObjectBytes, Blocks.Encode(tags));
+                await template.WriteAsync(number * BlocksPerStripe * Blocks.Bytes, Blocks.Encode(tags[..^1]));
             }
         }
 
@@ -319,7 +340,8 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         process.HoldResult = command =>
         {
             isCounting = isCounting || isFirstStep(command.Volume);
-            if (!isCounting || command.Volume?.Heartbeat is not null)
+            bool isHeartbeat = command.Volume?.Heartbeat is not null || command.Operation?.Heartbeat is not null;
+            if (!isCounting || isHeartbeat)
             {
                 return Task.CompletedTask;
             }

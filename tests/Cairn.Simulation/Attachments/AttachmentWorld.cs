@@ -4,6 +4,7 @@ using Cairn.Monitor.State.Volumes;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Runners;
 using Cairn.Simulation.Volumes;
 using Cairn.Volumes;
 
@@ -32,6 +33,9 @@ internal sealed record AttachmentWorld(SimCluster Cluster, DiskHistory History, 
 
     /// <summary>The commands that may take the disk from its guests.</summary>
     public List<CallInterval> Evictions { get; } = [];
+
+    /// <summary>The workload sets this when it starts.</summary>
+    public OperationWorld LongOperations { get; set; } = null!;
 
     public TakeoverLog Takeovers { get; } = new(Cluster);
 

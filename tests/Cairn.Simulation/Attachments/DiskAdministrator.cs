@@ -1,8 +1,12 @@
 using Cairn.Client;
+using Cairn.Maps.Commands;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Runners;
 using Cairn.Simulation.Volumes;
 using Cairn.Volumes;
+using Cairn.Volumes.Operations;
+using Cairn.Volumes.Transfer;
 using static Cairn.Simulation.Attachments.AttachmentWorld;
 
 namespace Cairn.Simulation.Attachments;
@@ -28,29 +32,34 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
     {
         world.Operations++;
         world.Record(process, $"{command} started");
+        using SimRunner runner = world.LongOperations.AddRunner(process);
         try
         {
-            await DispatchAsync(command);
+            await DispatchAsync(command, runner);
             world.Record(process, $"{command} completed");
         }
         catch (CairnException e)
         {
             world.RecordFailure(process, $"{command}", e);
         }
-        catch (OperationCanceledException) when (command == DiskCommand.Move)
+        catch (OperationCanceledException) when (runner.Token.IsCancellationRequested)
         {
-            world.Record(process, $"{command} canceled");
+            world.Record(process, $"{command} stopped by Ctrl-C");
         }
     }
 
-    /// <summary>Moves the local copy to the other local pool.</summary>
-    public async Task MoveAsync(IProgress<string>? notices, CancellationToken cancellationToken)
+    /// <summary>Begins to move the local copy to the other local pool.</summary>
+    public async Task<BegunOperation> BeginMoveAsync(IProgress<string>? notices, CancellationToken cancellationToken)
     {
         VolumePool from = await OpenPoolAsync(world.LocalPool);
         VolumePool into = await OpenPoolAsync(from.Name == FirstPool ? SecondPool : FirstPool);
         VolumeMoveOptions options = new() { Notices = notices };
-        await from.MoveAsync(Disk, into, options, cancellationToken);
+        return await VolumeMover.BeginAsync(from, Disk, into, options, cancellationToken);
     }
+
+    /// <summary>Returns an auditor that unpublishes the disk if an operation says that it is in its way.</summary>
+    public OperationAuditor CreateOperationAuditor() =>
+        new(world.LongOperations, process) { RemoveObstacleAsync = UnpublishIfAskedAsync };
 
     /// <summary>Synchronizes the mirror, and checks the snapshot that the other copy has received.</summary>
     public async Task SynchronizeAsync()
@@ -68,18 +77,18 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
 
     public Task<VolumePool> OpenPoolAsync(string name) => VolumePool.OpenAsync(process.Client, name);
 
-    private async Task DispatchAsync(DiskCommand command)
+    private async Task DispatchAsync(DiskCommand command, SimRunner runner)
     {
         VolumePool pool = await OpenPoolAsync(world.ActivePool);
         Task running = command switch
         {
-            DiskCommand.Move => MoveUnlessBlockedAsync(),
+            DiskCommand.Move => MoveUnlessBlockedAsync(runner),
             DiskCommand.Synchronize => SynchronizeAsync(),
             DiskCommand.FailOver => FailOverAsync(pool),
             DiskCommand.Publish => EvictAsync(() => PublishAsync(pool)),
             DiskCommand.Unpublish => EvictAsync(() => pool.Provisioning.UnpublishAsync(Disk)),
             DiskCommand.BreakLock => EvictAsync(() => pool.BreakLockAsync(Disk)),
-            DiskCommand.Flatten => pool.Clones.FlattenAsync(Disk),
+            DiskCommand.Flatten => FlattenAsync(pool, runner),
             DiskCommand.Snapshot => CreateSnapshotAsync(pool),
             DiskCommand.Grow => GrowAsync(pool),
             _ => throw new ArgumentOutOfRangeException(nameof(command)),
@@ -87,25 +96,44 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
         await running;
     }
 
-    /// <summary>
-    /// A move may wait indefinitely, for example until the disk is unpublished. It is canceled at the end of the
-    /// workload if it has given a reason. One that waits silently remains unfinished, which fails the run.
-    /// </summary>
-    private async Task MoveUnlessBlockedAsync()
+    private static async Task FlattenAsync(VolumePool pool, SimRunner runner)
     {
-        using CancellationTokenSource cancellation = new();
+        BegunOperation flatten = await pool.Operations.BeginFlattenAsync(Disk, runner.Token);
+        await runner.RunOrLeaveAsync(flatten);
+    }
+
+    /// <summary>
+    /// A move may wait indefinitely, for example until the disk is unpublished. At the end of the workload, it is left
+    /// to the cluster if it has given a reason. One that waits silently remains unfinished, which fails the run.
+    /// </summary>
+    private async Task MoveUnlessBlockedAsync(SimRunner runner)
+    {
         NoticeReceiver notices = new(world, process);
-        Task move = MoveAsync(notices, cancellation.Token);
+        BegunOperation begun = await BeginMoveAsync(notices, runner.Token);
+        Task move = runner.RunOrLeaveAsync(begun);
         while (!move.IsCompleted)
         {
             await Task.WhenAny(move, process.DelayAsync(1_000_000));
             if (world.IsOver && notices.HasNotice)
             {
-                cancellation.Cancel();
+                runner.PressCtrlC();
             }
         }
 
         await move;
+    }
+
+    private async Task UnpublishIfAskedAsync(OperationStatus status)
+    {
+        if (!status.Message.Contains("published", StringComparison.Ordinal))
+        {
+            return;
+        }
+
+        OperationVolume published = status.Record.Request.Source ?? status.Record.Request.Volume;
+        VolumePool pool = VolumePool.Open(process.Client, published.Pool);
+        await EvictAsync(() => pool.Provisioning.UnpublishAsync(Disk));
+        world.LongOperations.Record($"disk unpublished for {status.Record.Kind}", status.Message);
     }
 
     /// <summary>Makes the other copy the primary. It is never promoted by force, which could lose writes.</summary>

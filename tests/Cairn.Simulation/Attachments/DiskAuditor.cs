@@ -2,8 +2,10 @@ using Cairn.Client;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Simulation.Clients;
+using Cairn.Simulation.Runners;
 using Cairn.Simulation.Volumes;
 using Cairn.Volumes;
+using Cairn.Volumes.Operations;
 using static Cairn.Simulation.Attachments.AttachmentWorld;
 
 namespace Cairn.Simulation.Attachments;
@@ -14,18 +16,38 @@ namespace Cairn.Simulation.Attachments;
 /// </summary>
 internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, DiskAdministrator administrator)
 {
+    /// <summary>Whether halted operations are resumed or canceled. Otherwise their commands are repeated.</summary>
+    public bool FollowsAdvice { get; init; }
+
     private VolumeCatalog Catalog => world.Cluster.Monitor.State.Volumes;
+
+    /// <summary>Waits for the commands and then for the workers, which may need help in order to end.</summary>
+    public async Task WaitForRunnersAsync()
+    {
+        // A command that is waiting for a lease has nothing open, but would still race with the audit.
+        IEnumerable<ClientProcess> earlier = world.Administrators.TakeWhile(other => other != process);
+        await WaitUntilAsync(() => !earlier.Any(static other => other.IsRunning));
+        await administrator.CreateOperationAuditor().WaitForRunnersAsync();
+    }
 
     public async Task RunAsync()
     {
-        // A command that is waiting for a lease has nothing open, but would still race with the audit.
-        await WaitUntilAsync(() => !world.Administrators.Any(static other => other.IsRunning));
+        await WaitForRunnersAsync();
 
         // The handles of killed processes block commands until they expire.
         await WaitUntilAsync(() => Catalog.Sessions.IsEmpty);
         try
         {
+            OperationAuditor operations = administrator.CreateOperationAuditor();
+            if (FollowsAdvice)
+            {
+                await operations.EndAllAsync();
+                await operations.CheckLeftoversAsync();
+            }
+
             await FinishCommandsAsync();
+            await operations.EndAllAsync();
+            await operations.CheckLeftoversAsync();
 
             // The disk must not depend on what a move has left in the old pool.
             await WaitUntilAsync(() => !Catalog.Pools.Values.Any(IsAboutToPurge));
@@ -67,7 +89,8 @@ internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, 
             await FinishFailoverAsync();
         }
 
-        await administrator.MoveAsync(notices: null, CancellationToken.None);
+        BegunOperation move = await administrator.BeginMoveAsync(notices: null, CancellationToken.None);
+        await move.RunAsync(progress: null, CancellationToken.None);
     }
 
     private async Task FinishFailoverAsync()

@@ -33,9 +33,7 @@ internal sealed class ServedGuest(
     private IServedDisk _disk = null!;
     private bool _hasBeenServed;
     private bool _hasWritten;
-
-    /// <summary>The value of <see cref="TakeoverLog.Recoveries"/> at the start of an unfinished handover.</summary>
-    private int? _recoveriesBeforeHandover;
+    private bool _isAwaitingHandover;
 
     public async Task RunAsync()
     {
@@ -136,7 +134,7 @@ internal sealed class ServedGuest(
             return WriteAsync(Superblock);
         }
 
-        if (kind == GuestKind.Device && _recoveriesBeforeHandover is null && random.NextBool(0.3))
+        if (kind == GuestKind.Device && !_isAwaitingHandover && random.NextBool(0.3))
         {
             return MigrateAsync();
         }
@@ -148,7 +146,6 @@ internal sealed class ServedGuest(
     /// <summary>Migrates to another host, or gives up halfway. Closing the source races with the next write.</summary>
     private async Task MigrateAsync()
     {
-        int recoveries = world.Takeovers.Recoveries;
         IServedDisk? destination = await TryAttachAsync(static volume => volume.ExclusiveLock.ExpectHandoverAsync());
         if (destination is null)
         {
@@ -165,7 +162,7 @@ internal sealed class ServedGuest(
             {
                 unused = _disk;
                 _disk = destination;
-                _recoveriesBeforeHandover = recoveries;
+                _isAwaitingHandover = true;
                 world.Record(process, "guest migrated");
             }
         }
@@ -198,13 +195,13 @@ internal sealed class ServedGuest(
             process,
             volume.RequiredHandle.InheritsLock ? $"{kind} guest resumed" : $"{kind} guest has written"
         );
-        if (_recoveriesBeforeHandover is not null)
+        if (_isAwaitingHandover)
         {
             world.Record(process, "lock handed over");
         }
 
         _hasWritten = true;
-        _recoveriesBeforeHandover = null;
+        _isAwaitingHandover = false;
     }
 
     private async Task ReadAsync(int block)
@@ -244,11 +241,10 @@ internal sealed class ServedGuest(
             return true;
         }
 
-        bool mayBeForgottenSuccessor = _recoveriesBeforeHandover < world.Takeovers.Recoveries;
         bool asksForFirstLock = kind != GuestKind.Device && !_hasWritten;
         return (error as VolumeException)?.Reason switch
         {
-            ErrorCode.VolumeFenced => world.Takeovers.HasRival(process) || mayBeForgottenSuccessor,
+            ErrorCode.VolumeFenced => world.Takeovers.HasRival(process),
             ErrorCode.VolumeInUse or ErrorCode.VolumeAttached => asksForFirstLock,
             _ => false,
         };

@@ -18,11 +18,7 @@ internal sealed class TakeoverLog
     public TakeoverLog(SimCluster simCluster)
     {
         simCluster.Monitor.Committed += (change, result, _) => OnCommitted(change.Command?.Volume, result.Status);
-        simCluster.Monitor.Recovered += () => Recoveries++;
     }
-
-    /// <summary>How often the monitors have been recovered, and so have forgotten the incoming holder.</summary>
-    public int Recoveries { get; private set; }
 
     /// <summary>Records for which guest a volume is open. Call it before the volume asks for the lock.</summary>
     public void Register(Volume volume, ClientProcess guest)

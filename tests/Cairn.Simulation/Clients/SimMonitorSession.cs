@@ -102,7 +102,7 @@ internal sealed class SimMonitorSession(
 
     private static string Describe(Command command) =>
         command.Volume is null
-            ? $"{command.ActionCase}"
+            ? $"{command.ActionCase}{command.Operation?.ActionCase}"
             : $"Volume{command.Volume.ActionCase} #{command.Volume.Handle}";
 
     private async Task<CommandResult> SendCommandAsync(Command command, CancellationToken cancellationToken)

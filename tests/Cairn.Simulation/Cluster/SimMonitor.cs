@@ -28,8 +28,8 @@ namespace Cairn.Simulation.Cluster;
 /// </summary>
 /// <remarks>
 /// This class owns the log and the state. <see cref="SimMapService"/> distributes the maps,
-/// <see cref="SimVolumeService"/> serves the volume catalog, and <see cref="SimSafetyService"/> checks destructive
-/// commands.
+/// <see cref="SimVolumeService"/> serves the volume catalog, <see cref="SimOperationService"/> the operation table, and
+/// <see cref="SimSafetyService"/> checks destructive commands.
 /// </remarks>
 public sealed class SimMonitor : INetworkNode, IMonitorLink
 {
@@ -38,6 +38,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     private readonly SimCluster _simCluster;
     private readonly SimMapService _maps;
     private readonly SimVolumeService _volumes;
+    private readonly SimOperationService _operations;
     private readonly SimSafetyService _safety;
     private readonly OsdFailureDetector _failures = new();
     private readonly ReportTimeoutDetector _silence = new();
@@ -60,6 +61,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
         _simCluster = simCluster;
         _maps = new SimMapService(simCluster, this);
         _volumes = new SimVolumeService(simCluster, this);
+        _operations = new SimOperationService(simCluster, this);
         _safety = new SimSafetyService(simCluster, this, _stats);
         _liveness = simCluster.Options.Liveness ?? DeriveLivenessOptions(simCluster.Options);
 
@@ -158,7 +160,11 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     /// </summary>
     public void Serve(Command command, Action<CommandResult> reply, ClientProcess sender)
     {
-        if (command.Volume is null)
+        if (command.Operation is not null)
+        {
+            _operations.Serve(command, ReplyWithStamp, sender);
+        }
+        else if (command.Volume is null)
         {
             Submit(command, result => ReplyWithStamp(result.ToWire()), sender);
         }
@@ -319,6 +325,13 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
         }
     }
 
+    /// <summary>Continues with a leader that has received no heartbeat of any client yet.</summary>
+    public void ChangeLeader()
+    {
+        _volumes.OnLeaderLost();
+        _operations.OnLeaderLost();
+    }
+
     /// <summary>
     /// Replaces the monitors, as <c>cairn-mon rebuild</c> or <c>restore</c> does. The volume directories are up to
     /// date.
@@ -327,6 +340,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     public void Recover(SeededRandom random, long loadMaxUs)
     {
         _volumes.OnMonitorsLost(random, loadMaxUs);
+        _operations.OnLeaderLost();
 
         MonitorState randomBackup = random.Pick(_backups);
         MonitorState backup = random.Pick([MonitorState.Empty, State, randomBackup, _backups[^1]]);
@@ -580,6 +594,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
         _simCluster.Events.Schedule(_simCluster.Options.HeartbeatIntervalUs, Tick);
         _maps.Trim();
         _volumes.Tick();
+        _operations.Tick();
         EvaluateFailures();
 
         Change? featureLevelChange = OsdFeatureLevelDetector.FindRequiredLevel(State, Map);

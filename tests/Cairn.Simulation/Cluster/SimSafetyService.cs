@@ -10,7 +10,7 @@ using Cairn.Simulation.Network;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// Drives <see cref="SafetyPolicy"/> and <see cref="OperationPolicy"/> for <see cref="SimMonitor"/>, as the leader
+/// Drives <see cref="SafetyPolicy"/> and <see cref="OsdOperationPolicy"/> for <see cref="SimMonitor"/>, as the leader
 /// does. It requires <see cref="ClusterOptions.ReportsPgStats"/>.
 /// </summary>
 internal sealed class SimSafetyService(SimCluster simCluster, SimMonitor monitor, ClusterStats stats)
@@ -52,7 +52,7 @@ internal sealed class SimSafetyService(SimCluster simCluster, SimMonitor monitor
     public void RunOperations()
     {
         simCluster.Events.Schedule(LeaderIntervalUs, RunOperations);
-        foreach (OperationRecord operation in monitor.State.Operations.Active)
+        foreach (OperationRecord operation in monitor.State.Operations.Active.Where(static o => o.IsRunByLeader))
         {
             Advance(operation);
         }
@@ -60,7 +60,7 @@ internal sealed class SimSafetyService(SimCluster simCluster, SimMonitor monitor
 
     private void Advance(OperationRecord operation)
     {
-        OperationPlan plan = OperationPolicy.Plan(monitor.State, operation, Observe(), isShuttingDown: static _ =>
+        OperationPlan plan = OsdOperationPolicy.Plan(monitor.State, operation, Observe(), isShuttingDown: static _ =>
             false
         );
         foreach (OsdId id in plan.OsdsToStop)

@@ -66,8 +66,11 @@ internal sealed class SimVolumeService(SimCluster simCluster, SimMonitor monitor
             }
         }
 
-        _service = new VolumeService();
+        OnLeaderLost();
     }
+
+    /// <summary>Discards what the leader had in memory.</summary>
+    public void OnLeaderLost() => _service = new VolumeService();
 
     /// <summary>Proposes the changes that the leader makes to the catalog on its own.</summary>
     public void Tick()
@@ -125,8 +128,8 @@ internal sealed class SimVolumeService(SimCluster simCluster, SimMonitor monitor
 
         PoolCatalog? current = monitor.State.Volumes.Pools.GetValueOrDefault(pool);
         IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool, entries);
-        byte[] versionEntry = VolumeDirectory.EncodeVersion(saved.Version);
-        foreach (Change change in CatalogLoader.CreateChanges(pool, current, volumes, versionEntry))
+        entries[VolumeDirectory.VersionKey] = VolumeDirectory.EncodeVersion(saved.Version);
+        foreach (Change change in CatalogLoader.CreateChanges(pool, current, volumes, entries))
         {
             monitor.Propose(change);
         }

@@ -18,7 +18,7 @@ namespace Cairn.Simulation.Volumes;
 /// <summary>
 /// An independent model of the catalog. It follows the commands that the monitors accept, in log order, and checks that
 /// they were right to accept them. From the product's state, it takes only the IDs and names of the snapshots that the
-/// monitors create.
+/// monitors create, and the volume and the current attempt of each operation.
 /// </summary>
 internal sealed class CatalogModel
 {
@@ -227,6 +227,8 @@ internal sealed class CatalogModel
             handle.HasExpired |= handle.OwnsSnapshot;
             handle.IsForgotten = true;
         }
+
+        Close(AllHandles.Where(static h => h.RunsJob));
     }
 
     private void OnCommitted(Change change, ChangeResult result, Func<MonitorState> getState)
@@ -250,6 +252,10 @@ internal sealed class CatalogModel
         {
             OnVolumeCommand(command.Volume, result, getState);
         }
+        else if (command?.Operation is not null)
+        {
+            OnOperationCommand(command.Operation, getState);
+        }
         else if (change.HandlesExpired is not null)
         {
             Expire(FindProcess(change.HandlesExpired.Client), change.HandlesExpired.JobsOnly);
@@ -262,6 +268,52 @@ internal sealed class CatalogModel
                 AddNewSnapshot(volume, state, isScheduled: true);
             }
         }
+
+        CloseHandlesOfEndedAttempts(getState);
+    }
+
+    private void CloseHandlesOfEndedAttempts(Func<MonitorState> getState)
+    {
+        MonitorState? state = null;
+        foreach (HandleModel handle in AllHandles.Where(static h => h.IsInUse && h.Attempt is not null))
+        {
+            state ??= getState();
+            handle.IsInUse = state.Operations.Find(handle.Attempt!.Id)?.Attempt == handle.Attempt.Number;
+        }
+    }
+
+    /// <summary>Canceling or aborting removes a new volume, and gives any other its previous content.</summary>
+    private void OnOperationCommand(OperationCommand command, Func<MonitorState> getState)
+    {
+        ulong undone = command.Update?.Phase == OperationPhase.Aborted ? command.Update.Attempt.Id : command.Cancel;
+        if (undone == 0)
+        {
+            return;
+        }
+
+        OperationRecord operation = getState().Operations.Records[undone];
+        VolumeHistory volume = Volumes.Single(v => v.Id == operation.Request.Volume.Id);
+        if (!operation.HasJob || volume.IsRemoved || !volume.IsHalfDone)
+        {
+            return;
+        }
+
+        _simCluster.Trace($"model {_clock}: the {operation.Kind} of {volume} is undone");
+        if (volume.Undo is null)
+        {
+            Remove(FindProcess(command.Process.Id), volume, isForced: true);
+        }
+        else
+        {
+            Restore(volume, volume.Undo);
+        }
+    }
+
+    private void Restore(VolumeHistory volume, SnapshotModel snapshot)
+    {
+        volume.Import = null;
+        volume.IsFlattened = false;
+        volume.Replace(Tick(), snapshot.Size, snapshot);
     }
 
     private void OnVolumeCommand(VolumeCommand command, ChangeResult result, Func<MonitorState> getState)
@@ -278,6 +330,11 @@ internal sealed class CatalogModel
 
         ulong newSnapshot = result.Volume?.Snapshot ?? 0;
         Apply(process, command, volume, newSnapshot, getState);
+        foreach (HandleModel handle in FindHandles(process, command).Where(static h => h.RunsJob))
+        {
+            handle.Attempt ??= result.Volume?.Attempt ?? command.Attempt;
+        }
+
         if (command.BreakLock is not null || command.Remove is not null)
         {
             long leaseWaitUs = result.Volume?.Evicted > 0 ? Attachment.LeaseMs * 1000 : 0;
@@ -327,6 +384,9 @@ internal sealed class CatalogModel
             case VolumeAction.BeginJob:
                 BeginJob(process, command, volume, getState);
                 break;
+            case VolumeAction.ContinueJob:
+                AddJobHandle(process, command, volume);
+                break;
             case VolumeAction.FinishJob:
                 FinishJob(volume, command.FinishJob.Kind, newSnapshot);
                 CountFlattenByWriter(FindHandles(process, command));
@@ -370,12 +430,27 @@ internal sealed class CatalogModel
 
         if (import is not null)
         {
-            volume.IsHalfDone = true;
-            volume.Import = new VolumeHistory.ImportJob(Inputs[process], Base: null, import.NewSnapshot);
-            AddJobHandle(process, command, volume);
+            BeginImport(process, command, volume);
         }
 
         return volume;
+    }
+
+    private void BeginImport(ClientProcess process, VolumeCommand command, VolumeHistory volume)
+    {
+        volume.IsHalfDone = true;
+        AddJobHandle(process, command, volume);
+
+        OperationVolume? source = command.Operation?.Source;
+        if (source is null)
+        {
+            volume.Import = new VolumeHistory.ImportJob(Inputs[process], Base: null, command.Create.Import.NewSnapshot);
+            return;
+        }
+
+        // Whichever runner completes a copy, it must equal the snapshot with which it began.
+        SnapshotModel snapshot = Volumes.Single(v => v.Id == source.Id).Snapshots.Single(s => s.Id == source.Snapshot);
+        volume.Replace(Tick(), snapshot.Size, snapshot);
     }
 
     private static void Update(VolumeHistory volume, VolumeUpdate update)
@@ -485,10 +560,7 @@ internal sealed class CatalogModel
         {
             case VolumeJobKind.Restore:
                 // A restore that names no snapshot undoes the unfinished job.
-                SnapshotModel target = named ?? volume.Undo!;
-                volume.Import = null;
-                volume.IsFlattened = false;
-                volume.Replace(Tick(), target.Size, target);
+                Restore(volume, named ?? volume.Undo!);
                 break;
             case VolumeJobKind.ImportDiff:
                 volume.Import = new VolumeHistory.ImportJob(Inputs[process], Base: named, job.NewSnapshot);

@@ -161,9 +161,7 @@ internal sealed class CheckedVolume
     public async Task<bool> ResumeAsync(HandleModel previous)
     {
         bool isStale = previous.Invalidated is not null && previous.Invalidated.By != Handle.Invalidated?.By;
-
-        // Recovered monitors have lost the revocation. The map shows only that a former writer is fenced.
-        if (isStale && !previous.IsForgotten)
+        if (isStale)
         {
             _model.Report("a guest does not resume after a forced change", $"{Handle} has resumed {previous}");
         }

@@ -1,3 +1,4 @@
+using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
 using Cairn.Simulation.Clients;
 
@@ -40,6 +41,9 @@ internal sealed class HandleModel(
     public GuestId? Guest { get; init; }
 
     public bool RunsJob { get; init; }
+
+    /// <summary>The attempt at an operation with which the handle of a job ends.</summary>
+    public OperationAttempt? Attempt { get; set; }
 
     public bool OwnsSnapshot { get; init; }
 

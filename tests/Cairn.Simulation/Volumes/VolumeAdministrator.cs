@@ -4,7 +4,9 @@ using Cairn.Monitor.State.Volumes;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Runners;
 using Cairn.Volumes;
+using Cairn.Volumes.Operations;
 
 namespace Cairn.Simulation.Volumes;
 
@@ -31,6 +33,7 @@ internal sealed class VolumeAdministrator(
         (8, new("clone", static a => a.CloneAsync())),
         (4, new("flatten", static a => a.FlattenAsync())),
         (8, new("restore", static a => a.RestoreAsync())),
+        (7, new("copy", static a => a.CopyAsync())),
         (5, new("grow", static a => a.GrowAsync())),
         (5, new("shrink", static a => a.ShrinkAsync())),
         (3, new("rename", static a => a.RenameAsync())),
@@ -56,6 +59,7 @@ internal sealed class VolumeAdministrator(
         ? target.Name
         : VolumeReference.FromId(target.Id);
     private VolumePool _pool = null!;
+    private SimRunner _runner = null!;
 
     /// <summary>Picks a size. Many volumes end within the few blocks of an object that guests write.</summary>
     public static long PickSize(SeededRandom random)
@@ -77,7 +81,10 @@ internal sealed class VolumeAdministrator(
     {
         VolumePool pool = await world.OpenPoolAsync(process, volume.Pool);
         VolumeInfo info = await pool.GetAsync(VolumeReference.FromId(volume.Id));
-        if (info.Operation == VolumeOperation.None)
+
+        // Only its operation can continue a copy, because the source may have changed since.
+        bool isCopy = info.Operation == VolumeOperation.Import && volume.Import is null;
+        if (info.Operation == VolumeOperation.None || isCopy)
         {
             return;
         }
@@ -86,7 +93,7 @@ internal sealed class VolumeAdministrator(
             info.Operation == VolumeOperation.Import || (info.Operation == VolumeOperation.ImportDiff && !undoes);
         if (repeatsImport && volume.Import is not null)
         {
-            await ImportAsync(world, process, pool, info.Name, volume.Import.Image, force);
+            await ImportAsync(world, process, pool, info.Name, volume.Import.Image, force, CancellationToken.None);
         }
         else if (info.Operation is VolumeOperation.Restore or VolumeOperation.ImportDiff)
         {
@@ -112,6 +119,8 @@ internal sealed class VolumeAdministrator(
     {
         (string name, Func<VolumeAdministrator, Task> run) = PickCommand();
         world.Cluster.Trace($"client.{process.Number}: {name} {target}{(_force ? " --force" : "")}");
+        using SimRunner runner = world.LongOperations.AddRunner(process);
+        _runner = runner;
         try
         {
             _pool = await world.OpenPoolAsync(process, target.Pool);
@@ -124,6 +133,10 @@ internal sealed class VolumeAdministrator(
             world.Cluster.Trace($"client.{process.Number}: {name} failed: {e.Message}");
             world.Cluster.Coverage.Count("volume", $"{name} failed: {e.Code}");
         }
+        catch (OperationCanceledException) when (runner.Token.IsCancellationRequested)
+        {
+            world.Cluster.Coverage.Count("volume", $"{name} stopped by Ctrl-C");
+        }
     }
 
     private static CatalogVolume? FindInCatalog(VolumeWorld world, VolumeHistory volume) =>
@@ -135,19 +148,20 @@ internal sealed class VolumeAdministrator(
         VolumePool pool,
         string name,
         ImageFile image,
-        bool force
+        bool force,
+        CancellationToken token
     )
     {
         world.Model.Inputs[process] = image;
         using MemoryStream input = new(image.Bytes);
         if (image.IsDiff)
         {
-            await pool.Transfer.ImportDiffAsync(name, input, force);
+            await pool.Transfer.ImportDiffAsync(name, input, force, cancellationToken: token);
         }
         else
         {
             var options = new VolumeImportOptions { ObjectSize = Blocks.ObjectBytes, Force = force };
-            await pool.Transfer.ImportAsync(name, input, options);
+            await pool.Transfer.ImportAsync(name, input, options, cancellationToken: token);
         }
 
         world.Cluster.Coverage.Count("volume", image.From is null ? "image imported" : "incremental diff imported");
@@ -252,14 +266,19 @@ internal sealed class VolumeAdministrator(
         IReadOnlyList<VolumeSnapshot> snapshots = await VolumeSnapshots.CreateGroupAsync(volumes, name);
         VolumeSnapshot created = snapshots[0];
 
+        ExcludeLaterWrites(created.Id, startedUs);
+        return created.Label;
+    }
+
+    /// <summary>Records that the creation of a snapshot, which began at the given time, has returned.</summary>
+    private void ExcludeLaterWrites(long snapshot, long startedUs)
+    {
         bool isKnownToAllPrimaries = world.Cluster.Events.NowUs - startedUs < PropagationUs;
         long until = isKnownToAllPrimaries ? world.Model.Tick() : BlockVersion.Never;
-        foreach (HandleModel handle in world.Model.GetHandles(process).Where(h => h.Snapshot?.Id == (ulong)created.Id))
+        foreach (HandleModel handle in world.Model.GetHandles(process).Where(h => h.Snapshot?.Id == (ulong)snapshot))
         {
             handle.Snapshot!.Until = until;
         }
-
-        return created.Label;
     }
 
     private async Task RemoveSnapshotAsync()
@@ -293,8 +312,9 @@ internal sealed class VolumeAdministrator(
         }
 
         VolumePool pool = await world.OpenPoolAsync(process, clone.Pool);
-        await pool.Clones.FlattenAsync(clone.Name);
-        if (clone.Parent is not null && random.NextBool(0.7))
+        BegunOperation flatten = await pool.Operations.BeginFlattenAsync(clone.Name, _runner.Token);
+        bool isFlat = await _runner.RunOrLeaveAsync(flatten);
+        if (isFlat && clone.Parent is not null && random.NextBool(0.7))
         {
             await RemoveParentAndReadAsync(clone, clone.Parent);
         }
@@ -320,8 +340,60 @@ internal sealed class VolumeAdministrator(
     private async Task RestoreAsync()
     {
         string snapshot = await PickOrCreateSnapshotAsync();
-        await _pool.Snapshots.RestoreAsync(_reference, snapshot, _force);
-        Complete();
+        await SometimesChangeEveryObjectAsync();
+        BegunOperation restore = await _pool.Operations.BeginRestoreAsync(_reference, snapshot, _force, _runner.Token);
+        bool isRestored = await _runner.RunOrLeaveAsync(restore);
+        if (isRestored)
+        {
+            Complete();
+        }
+    }
+
+    private async Task CopyAsync()
+    {
+        VolumePool pool = await PickPoolAsync();
+        string name = $"copy{random.NextBelow(Names)}";
+        await SometimesChangeEveryObjectAsync();
+        await using Volume source = await OpenSourceOfCopyAsync();
+
+        // These writes must not appear in the copy.
+        await SometimesChangeEveryObjectAsync();
+        BegunOperation copy = await pool.Operations.BeginCopyAsync(name, source, _runner.Token);
+        await _runner.RunOrLeaveAsync(copy);
+    }
+
+    /// <summary>Usually opens the present content of the volume, whose guests keep writing.</summary>
+    private async Task<Volume> OpenSourceOfCopyAsync()
+    {
+        string? snapshot = random.NextBool(0.3) ? PickSnapshot() : null;
+        if (snapshot is not null)
+        {
+            return await _pool.Snapshots.OpenAsync(_reference, snapshot);
+        }
+
+        long startedUs = world.Cluster.Events.NowUs;
+        Volume present = await _pool.Snapshots.OpenTemporaryAsync(_reference);
+        ExcludeLaterWrites(present.Info.SnapshotId, startedUs);
+        return present;
+    }
+
+    /// <summary>Guests change too little for a restore or a copy to have a checkpoint in its middle.</summary>
+    private async Task SometimesChangeEveryObjectAsync()
+    {
+        if (target.IsHalfDone || random.NextBool(0.5))
+        {
+            return;
+        }
+
+        Volume opened = await _pool.OpenAsync(_reference);
+        CheckedVolume volume = new(world.Cluster, world.Model, process, opened);
+
+        // Separate blocks are separate extents, of which there are then more than a copy has in flight.
+        IEnumerable<int> blocks = Enumerable
+            .Range(0, volume.Size)
+            .Where(static b => b % Blocks.PerObject is 0 or 2 or 4);
+        await Task.WhenAll(blocks.Select(block => volume.WriteAsync(block, count: 1)));
+        await volume.CloseAsync();
     }
 
     private Task GrowAsync()
@@ -339,7 +411,7 @@ internal sealed class VolumeAdministrator(
     private async Task ResizeAsync(long wantedSize, bool allowShrink)
     {
         long size = Math.Clamp(wantedSize, Blocks.Bytes, Blocks.Max * Blocks.Bytes);
-        await _pool.ResizeAsync(_reference, size, allowShrink, _force);
+        await _pool.ResizeAsync(_reference, size, allowShrink, _force, _runner.Token);
         Complete();
     }
 
@@ -498,7 +570,7 @@ internal sealed class VolumeAdministrator(
         }
 
         string name = file.IsDiff && random.NextBool(0.9) ? into.Name : PickName();
-        await ImportAsync(world, process, pool, name, file, _force);
+        await ImportAsync(world, process, pool, name, file, _force, _runner.Token);
         Complete();
     }
 
@@ -539,8 +611,8 @@ internal sealed class VolumeAdministrator(
         string name = $"replica{random.NextBelow(2)}";
         long size = PickSize(random);
         VolumeInfo replica = await pool.CreateAsync(name, size, Blocks.ObjectBytes);
-        await ImportAsync(world, process, pool, replica.Name, full, _force);
-        await ImportAsync(world, process, pool, replica.Name, incremental, _force);
+        await ImportAsync(world, process, pool, replica.Name, full, _force, _runner.Token);
+        await ImportAsync(world, process, pool, replica.Name, incremental, _force, _runner.Token);
         Complete();
     }
 

@@ -3,6 +3,7 @@ using Cairn.Client;
 using Cairn.Maps.Namespaces;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Runners;
 using Cairn.Volumes;
 
 namespace Cairn.Simulation.Volumes;
@@ -22,15 +23,7 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
         try
         {
             await RemoveSchedulesAsync();
-            await WaitAsync("the handles of dead processes expire", () =>
-                world.Cluster.Monitor.State.Volumes.Sessions.IsEmpty
-            );
-            foreach (VolumeHistory volume in Live)
-            {
-                bool undoes = volume.Import is not null;
-                await VolumeAdministrator.ResumeAsync(world, process, volume, undoes, force: false);
-            }
-
+            await FinishOperationsAsync();
             await Task.WhenAll(Live.Select(VerifyAsync));
             await RemoveSomeVolumeAsync();
             await PurgeTrashAsync();
@@ -58,6 +51,28 @@ internal sealed class VolumeAuditor(VolumeWorld world, SeededRandom random, Clie
 
             await process.DelayAsync(PollIntervalUs);
         }
+    }
+
+    /// <summary>A halted operation can be resumed or canceled, or its command can be repeated.</summary>
+    private async Task FinishOperationsAsync()
+    {
+        OperationAuditor operations = new(world.LongOperations, process);
+        await operations.WaitForRunnersAsync();
+        await WaitAsync("the handles of dead processes expire", () =>
+            world.Cluster.Monitor.State.Volumes.Sessions.IsEmpty
+        );
+
+        if (random.NextBool(0.5))
+        {
+            foreach (VolumeHistory volume in Live)
+            {
+                bool undoes = volume.Import is not null;
+                await VolumeAdministrator.ResumeAsync(world, process, volume, undoes, force: false);
+            }
+        }
+
+        await operations.EndAllAsync();
+        await operations.CheckLeftoversAsync();
     }
 
     private async Task RemoveSchedulesAsync()

@@ -5,6 +5,7 @@ using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Runners;
 using Cairn.Simulation.Workloads;
 using Cairn.Volumes;
 
@@ -37,6 +38,8 @@ public sealed class VolumeWorkload(int hosts, long meanGapUs, bool hasSecondPool
     {
         _world = new VolumeWorld(simCluster, untilUs, hasFullDisks, hasServers);
         _random = random;
+        World.LongOperations = new OperationWorld(simCluster, random.Fork(), untilUs, World.Model.Report);
+        World.LongOperations.Start();
         World.Model.Changed += OnChanged;
         if (hasSecondPool)
         {

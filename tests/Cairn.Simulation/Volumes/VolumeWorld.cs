@@ -3,6 +3,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Runners;
 using Cairn.Volumes;
 
 namespace Cairn.Simulation.Volumes;
@@ -19,6 +20,9 @@ internal sealed record VolumeWorld(SimCluster Cluster, long UntilUs, bool HasFul
     private const long LongFreezeUs = 43_000_000;
 
     public CatalogModel Model { get; } = new(Cluster);
+
+    /// <summary>The workload sets this when it starts.</summary>
+    public OperationWorld LongOperations { get; set; } = null!;
 
     public List<GuestHost> Hosts { get; } = [];
 

@@ -222,7 +222,7 @@ public sealed class ImportTests
             await world.DelayAsync(60);
 
             input.IsStalled = false;
-            await FailsAsync(ErrorCode.VolumeInvalidated, import);
+            await FailsAsync(ErrorCode.OperationCanceled, import);
             await FailsAsync(ErrorCode.VolumeRestoring, world.Pool.OpenAsync("v"));
         });
 

@@ -24,11 +24,7 @@ public sealed class MoveTests
             await world.CreateCloneAsync();
             await world.RequestFlattenAsync();
 
-            await FailsAsync(
-                ErrorCode.VolumeIncomplete,
-                world.Pool.MoveAsync("c", fast),
-                "cairn volume flatten data/c"
-            );
+            await FailsAsync(ErrorCode.VolumeIncomplete, world.Pool.MoveAsync("c", fast), "cairn operation wait 1");
         });
 
     [Fact]

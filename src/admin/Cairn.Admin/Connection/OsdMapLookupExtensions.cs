@@ -83,8 +83,9 @@ internal static class OsdMapLookupExtensions
     )
     {
         OsdMap map = await connection.GetMapAsync(cancellationToken);
+        string[] given = [.. names];
         List<int> chosen = [];
-        foreach (string name in names)
+        foreach (string name in given)
         {
             int? osd = OsdManager.ParseId(name);
             if (osd is not null)
@@ -96,7 +97,7 @@ internal static class OsdMapLookupExtensions
             chosen.AddRange(RequireOsdsInBucket(map, name));
         }
 
-        return new SelectedOsds(map, [.. chosen.Distinct()]);
+        return new SelectedOsds(map, [.. chosen.Distinct()], given);
     }
 
     private static int[] RequireOsdsInBucket(OsdMap map, string name)

@@ -114,21 +114,43 @@ public sealed class HostAdmin
     /// <param name="force">
     /// Whether to proceed even if PGs would become inactive or the monitors would lose quorum.
     /// </param>
-    public Task<CommandOutcome> EnterMaintenanceAsync(
+    public async Task<CommandOutcome> EnterMaintenanceAsync(
         string host,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) => SetMaintenanceAsync(host, release: false, force, cancellationToken);
+    )
+    {
+        SelectedOsds osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
+        return await EnterMaintenanceAsync(osds, force, cancellationToken);
+    }
+
+    /// <summary>Starts the maintenance of a host's OSDs from <see cref="OsdManager.SelectAsync"/>.</summary>
+    public Task<CommandOutcome> EnterMaintenanceAsync(
+        SelectedOsds osds,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    ) => SetMaintenanceAsync(osds, release: false, force, cancellationToken);
 
     /// <summary>Takes a host out of maintenance mode.</summary>
     /// <param name="force">
     /// Whether to proceed even if some of its OSDs are down, and will therefore be marked out.
     /// </param>
-    public Task<CommandOutcome> ExitMaintenanceAsync(
+    public async Task<CommandOutcome> ExitMaintenanceAsync(
         string host,
         bool force = false,
         CancellationToken cancellationToken = default
-    ) => SetMaintenanceAsync(host, release: true, force, cancellationToken);
+    )
+    {
+        SelectedOsds osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
+        return await ExitMaintenanceAsync(osds, force, cancellationToken);
+    }
+
+    /// <summary>Ends the maintenance of a host's OSDs from <see cref="OsdManager.SelectAsync"/>.</summary>
+    public Task<CommandOutcome> ExitMaintenanceAsync(
+        SelectedOsds osds,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    ) => SetMaintenanceAsync(osds, release: true, force, cancellationToken);
 
     /// <summary>Groups the OSDs that have a CRUSH location by host, in the order of the hosts' names.</summary>
     private static List<Host> GroupByHost(OsdMap map, DfReply usage)
@@ -183,14 +205,12 @@ public sealed class HostAdmin
     /// </summary>
     /// <param name="release">Whether to leave maintenance mode instead of entering it.</param>
     private async Task<CommandOutcome> SetMaintenanceAsync(
-        string host,
+        SelectedOsds osds,
         bool release,
         bool force,
         CancellationToken cancellationToken
     )
     {
-        SelectedOsds osds = await _monitors.SelectOsdsAsync([host], cancellationToken);
-
         // Maintenance selects maintenance mode rather than the noout flag, and Release selects whether it is cleared.
         OsdMaintenance maintenance = new()
         {
@@ -198,7 +218,7 @@ public sealed class HostAdmin
             Maintenance = true,
             Release = release,
             Force = force,
-            DisplayName = host,
+            DisplayName = osds.DisplayName,
         };
 
         long started = _monitors.Time.GetTimestamp();

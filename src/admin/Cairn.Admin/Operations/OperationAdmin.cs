@@ -2,23 +2,31 @@ using Cairn.Admin.Auth;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Osds;
 using Cairn.Maps.Commands;
-using Cairn.Messaging.Wire;
+using Cairn.Transfer;
 
 namespace Cairn.Admin.Operations;
 
 /// <summary>
-/// Starts, lists and cancels long operations. A method that starts one returns immediately, and returns the existing
-/// operation if an identical one is in progress. OSDs are selected as in <see cref="OsdManager"/>.
+/// Lists, waits for, cancels and resumes long operations of all kinds, and starts those on OSDs. A method that starts
+/// one returns immediately, and returns the existing operation if an identical one is in progress. OSDs are selected as
+/// in <see cref="OsdManager"/>.
 /// </summary>
 public sealed class OperationAdmin
 {
+    private const int RecentCount = 20;
+
     private static readonly TimeSpan MinPollInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan MaxPollInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(30);
 
     private readonly MonitorConnection _monitors;
+    private readonly MonitorOperationChannel _channel;
 
-    internal OperationAdmin(MonitorConnection monitors) => _monitors = monitors;
+    internal OperationAdmin(MonitorConnection monitors)
+    {
+        _monitors = monitors;
+        _channel = new MonitorOperationChannel(monitors.SubmitAsync, monitors.Time);
+    }
 
     /// <summary>
     /// Moves all data off OSDs by setting their CRUSH weight to zero, so that removing them later moves nothing.
@@ -107,27 +115,37 @@ public sealed class OperationAdmin
         return StartAsync(new() { OperationStart = start }, cancellationToken);
     }
 
-    /// <summary>Lists the operations in progress and the last 100 that have ended, oldest first.</summary>
+    /// <summary>
+    /// Lists the unfinished operations that this client may see, and the last 20 that have ended, oldest first. Routine
+    /// ones, such as scheduled backups, are omitted once they have ended.
+    /// </summary>
     public async Task<IReadOnlyList<OperationInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        ListOperationsReply reply = await _monitors.CallAsync(
-            static (m, call) => m.ListOperationsAsync(new(), call),
-            cancellationToken
-        );
-        return [.. reply.Operations.Select(OperationInfo.From)];
+        List<OperationStatus> all = await _channel.ListAsync(new OperationQuery(), cancellationToken);
+        IEnumerable<OperationStatus> unfinished = all.Where(static o => !o.Record.HasEnded);
+        IEnumerable<OperationStatus> ended = all.Where(static o => o.Record.HasEnded && !IsRoutine(o.Record));
+        IEnumerable<OperationStatus> recent = ended.OrderBy(static o => o.Record.EndedUnixMs).TakeLast(RecentCount);
+        return [.. unfinished.Concat(recent).Select(OperationInfo.From).OrderBy(static o => o.Id)];
+    }
+
+    /// <summary>Lists all operations that the monitors remember and this client may see, oldest first.</summary>
+    public async Task<IReadOnlyList<OperationInfo>> ListAllAsync(CancellationToken cancellationToken = default)
+    {
+        List<OperationStatus> all = await _channel.ListAsync(new OperationQuery(), cancellationToken);
+        return [.. all.Select(OperationInfo.From)];
     }
 
     /// <summary>Gets one operation.</summary>
-    /// <exception cref="AdminException">It does not exist.</exception>
+    /// <exception cref="AdminException">It does not exist, or this client may not see it.</exception>
     public async Task<OperationInfo> GetAsync(ulong id, CancellationToken cancellationToken = default)
     {
-        IReadOnlyList<OperationInfo> operations = await ListAsync(cancellationToken);
-        return operations.FirstOrDefault(o => o.Id == id)
-            ?? throw new AdminException(ErrorCode.NotFound, $"operation {id} does not exist; see 'cairn operation ls'");
+        OperationStatus status = await _channel.GetAsync(id, cancellationToken);
+        return OperationInfo.From(status);
     }
 
     /// <summary>
-    /// Cancels an operation, or undoes a completed drain, and restores the weights of its OSDs. It starts no OSD.
+    /// Cancels an operation, or undoes a completed drain. OSDs get their weights back, but are not started. A volume's
+    /// previous content is restored in the background (<see cref="OperationState.Canceling"/>).
     /// </summary>
     /// <param name="force">Whether to proceed even if its OSDs have been asked to stop and may still do so.</param>
     public async Task<CommandOutcome> CancelAsync(
@@ -136,9 +154,14 @@ public sealed class OperationAdmin
         CancellationToken cancellationToken = default
     )
     {
-        OperationInfo operation = await GetAsync(id, cancellationToken);
-        bool hasEnded = operation.EndedUnixMs != 0;
-        if (operation.Type == OperationType.RotateCa && !hasEnded)
+        OperationStatus status = await _channel.GetAsync(id, cancellationToken);
+        if (!status.Record.IsRunByLeader)
+        {
+            OperationCommand command = new() { Cancel = id };
+            return await _monitors.ApplyAsync(new() { Operation = command }, cancellationToken);
+        }
+
+        if (status.Record is { Kind: OperationKind.RotateCa, HasEnded: false })
         {
             return await new AuthAdmin(_monitors).AbortCaRotationAsync(force, cancellationToken);
         }
@@ -147,10 +170,101 @@ public sealed class OperationAdmin
         return await _monitors.ApplyAsync(new() { OperationCancel = cancel }, cancellationToken);
     }
 
+    /// <summary>Like <see cref="CancelAsync"/>, but waits until a volume's previous content has been restored.</summary>
+    /// <exception cref="AdminException">The undo has failed.</exception>
+    public async Task<CommandOutcome> CancelAndWaitAsync(
+        ulong id,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        CommandOutcome outcome = await CancelAsync(id, force, cancellationToken);
+        OperationStatus status = await _channel.GetAsync(id, cancellationToken);
+        if (!status.Record.Undoing)
+        {
+            return outcome;
+        }
+
+        _monitors.Notify(outcome.Message);
+        status = await WaitUntilStoppedAsync(id, TimeSpan.Zero, cancellationToken);
+        if (!status.Record.HasEnded)
+        {
+            throw new AdminException(GetReason(status.Record), $"operation {id} was not undone: {status.Message}");
+        }
+
+        return outcome with
+        {
+            Message = $"canceled operation {id}",
+        };
+    }
+
+    /// <summary>Has the cluster continue a failed or interrupted operation.</summary>
+    /// <exception cref="AdminException">It has ended, or it needs its caller's files.</exception>
+    public async Task<CommandOutcome> ResumeAsync(ulong id, CancellationToken cancellationToken = default)
+    {
+        OperationStatus status = await _channel.GetAsync(id, cancellationToken);
+        if (new OperationRepeater(_monitors).CanRepeat(status.Record))
+        {
+            throw new AdminException(
+                ErrorCode.Refused,
+                $"operation {id} needs the files of this host, so it cannot be resumed without waiting for it"
+            );
+        }
+
+        OperationCommand command = new() { Resume = id };
+        return await _monitors.ApplyAsync(new() { Operation = command }, cancellationToken);
+    }
+
+    /// <summary>
+    /// Resumes an operation, and waits until it has completed or its undo has. One that needs local files is repeated in
+    /// this process, provided that this client has started it on this host.
+    /// </summary>
+    /// <param name="count">Receives the progress of a repetition.</param>
+    /// <returns>The operation that has ended. A repeated import of a diff has a new ID.</returns>
+    public async Task<OperationInfo> ResumeAndWaitAsync(
+        ulong id,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    )
+    {
+        OperationStatus status = await _channel.GetAsync(id, cancellationToken);
+
+        // A process that has just been killed still counts as the runner, until the monitors notice its silence.
+        if (
+            status.Record.Phase == OperationPhase.Running
+            && status.Record.Request?.Successor == OperationSuccessor.None
+        )
+        {
+            _monitors.Notify($"operation {id} is still listed as running; waiting for it");
+            status = await WaitUntilStoppedAsync(id, TimeSpan.Zero, cancellationToken);
+            if (status.Record.Phase != OperationPhase.Interrupted)
+            {
+                return await WaitAsync(id, TimeSpan.Zero, cancellationToken);
+            }
+        }
+
+        OperationRepeater repeater = new(_monitors);
+        if (repeater.CanRepeat(status.Record))
+        {
+            await repeater.RepeatAsync(status.Record, count, cancellationToken);
+            return await FindRepetitionAsync(status.Record, cancellationToken);
+        }
+
+        if (status.Record.Undoing)
+        {
+            await CancelAndWaitAsync(id, force: false, cancellationToken);
+            return await GetAsync(id, cancellationToken);
+        }
+
+        CommandOutcome outcome = await ResumeAsync(id, cancellationToken);
+        _monitors.Notify(outcome.Message);
+        return await WaitAsync(id, TimeSpan.Zero, cancellationToken);
+    }
+
     /// <summary>Waits until an operation has completed, and sends notices about its progress.</summary>
     /// <param name="timeout">Zero means no limit.</param>
     /// <exception cref="AdminException">
-    /// The operation was canceled, or the wait timed out, in which case it continues.
+    /// The operation has failed, or was interrupted, canceled or aborted. Or the wait timed out, and it continues.
     /// </exception>
     public async Task<OperationInfo> WaitAsync(
         ulong id,
@@ -158,47 +272,90 @@ public sealed class OperationAdmin
         CancellationToken cancellationToken = default
     )
     {
+        OperationStatus status = await WaitUntilStoppedAsync(id, timeout, cancellationToken);
+        if (status.Record.Phase != OperationPhase.Completed)
+        {
+            throw new AdminException(GetReason(status.Record), $"operation {id} did not complete: {status.Message}");
+        }
+
+        return OperationInfo.From(status);
+    }
+
+    private static bool IsRoutine(OperationRecord operation) => operation.Request is { Expendable: true };
+
+    /// <summary>Returns the error code for an operation that has stopped without completing.</summary>
+    private static ErrorCode GetReason(OperationRecord operation)
+    {
+        if (operation.Phase == OperationPhase.Canceled)
+        {
+            return ErrorCode.OperationCanceled;
+        }
+
+        return ErrorCodes.FromNumber(operation.ErrorNumber) ?? ErrorCode.Failed;
+    }
+
+    private static string DescribeProgress(OperationStatus status)
+    {
+        string done = $"{Math.Floor(100 * status.Progress)}% done";
+        return status.Message.Length > 0 ? $"waiting: {status.Message} ({done})" : $"running ({done})";
+    }
+
+    /// <summary>Waits until an operation has ended or needs a person.</summary>
+    private async Task<OperationStatus> WaitUntilStoppedAsync(ulong id, TimeSpan timeout, CancellationToken token)
+    {
         long started = _monitors.Time.GetTimestamp();
-        TimeSpan nextReportAfter = TimeSpan.Zero;
+        TimeSpan nextReportAfter = ReportInterval;
+        bool wasWaiting = false;
         while (true)
         {
-            OperationInfo operation = await GetAsync(id, cancellationToken);
-            TimeSpan waited = _monitors.Time.GetElapsedTime(started);
-            bool hasEnded = operation.EndedUnixMs > 0;
-            if (hasEnded)
+            OperationStatus status = await _channel.GetAsync(id, token);
+            if (status.Record.HasEnded || status.Record.IsHalted)
             {
-                ThrowIfNotCompleted(id, operation);
-                return operation;
+                return status;
             }
 
+            TimeSpan waited = _monitors.Time.GetElapsedTime(started);
             if (timeout > TimeSpan.Zero && waited > timeout)
             {
+                string state = status.Message.Length > 0 ? status.Message : DescribeProgress(status);
                 throw new AdminException(
                     ErrorCode.TimedOut,
-                    $"timed out after {UnitFormatter.FormatDuration(timeout)}: {operation.Status}. "
+                    $"timed out after {UnitFormatter.FormatDuration(timeout)}: {state}. "
                         + $"The operation continues; run 'cairn operation wait {id}' or 'cairn operation cancel {id}'"
                 );
             }
 
-            if (waited >= nextReportAfter && operation.Status.Length > 0)
+            // An operation is normally queued only for a moment, so that is left to the periodic report.
+            bool isWaiting = status.Message.Length > 0 && status.Record.Phase != OperationPhase.Queued;
+            if (waited >= nextReportAfter || (isWaiting && !wasWaiting))
             {
-                _monitors.Notify($"operation {id} is waiting: {operation.Status}");
+                _monitors.Notify($"operation {id} is {DescribeProgress(status)}");
                 nextReportAfter = waited + ReportInterval;
             }
 
-            await Task.Delay(GetPollInterval(waited), _monitors.Time, cancellationToken);
+            wasWaiting = isWaiting;
+            await Task.Delay(GetPollInterval(waited), _monitors.Time, token);
         }
     }
 
-    private static void ThrowIfNotCompleted(ulong id, OperationInfo operation)
+    /// <summary>Finds the record of a repetition, which is a new one if the original had to be undone first.</summary>
+    private async Task<OperationInfo> FindRepetitionAsync(OperationRecord original, CancellationToken token)
     {
-        if (operation.State != OperationState.Completed)
+        OperationInfo same = await GetAsync(original.Id, token);
+        if (same.State != OperationState.Canceled)
         {
-            throw new AdminException(
-                ErrorCode.ConcurrentChange,
-                $"operation {id} did not complete: {operation.Status}"
-            );
+            return same;
         }
+
+        List<OperationStatus> later = await _channel.ListAsync(new OperationQuery { AfterId = original.Id }, token);
+        OperationStatus? repetition = later.FindLast(status => IsRepetition(status.Record));
+        return repetition is null ? same : OperationInfo.From(repetition);
+
+        bool IsRepetition(OperationRecord other) =>
+            other.Kind == original.Kind
+            && other.Request.File == original.Request.File
+            && other.Runner?.Host == original.Runner.Host
+            && other.Runner.Name == MonitorOperationChannel.ProcessName;
     }
 
     /// <summary>Moving data takes hours, so the interval grows with the time that has been waited.</summary>

@@ -163,11 +163,21 @@ public sealed class OsdManager
     )
     {
         SelectedOsds osds = await _monitors.SelectOsdsAsync(names, cancellationToken);
+        return await SetNoOutAsync(osds, isSet, cancellationToken);
+    }
+
+    /// <summary>Sets or unsets noout on OSDs from <see cref="SelectAsync"/>.</summary>
+    public async Task<CommandOutcome> SetNoOutAsync(
+        SelectedOsds osds,
+        bool isSet,
+        CancellationToken cancellationToken = default
+    )
+    {
         OsdMaintenance change = new()
         {
             Osds = { osds.Ids },
             Release = !isSet,
-            DisplayName = string.Join(' ', names),
+            DisplayName = osds.DisplayName,
         };
         return await _monitors.ApplyAsync(osds.Bind(new() { OsdMaintenance = change }), cancellationToken);
     }

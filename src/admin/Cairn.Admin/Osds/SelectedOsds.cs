@@ -14,9 +14,10 @@ public sealed class SelectedOsds
 {
     private readonly SortedDictionary<int, ResourceReference> _references = [];
 
-    internal SelectedOsds(OsdMap map, IReadOnlyList<int> ids)
+    internal SelectedOsds(OsdMap map, IReadOnlyList<int> ids, IEnumerable<string> names)
     {
         Ids = ids;
+        DisplayName = string.Join(' ', names);
         foreach (int id in ids)
         {
             _references.Add(id, ResourceIdentity.Resolve(map, ResourceKind.Osd, $"osd.{id}"));
@@ -35,6 +36,9 @@ public sealed class SelectedOsds
             return Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(osds)));
         }
     }
+
+    /// <summary>The names by which they were selected, for messages.</summary>
+    internal string DisplayName { get; }
 
     /// <summary>Makes a command conditional on the identities of all these OSDs, and returns it.</summary>
     internal Command Bind(Command command)

@@ -1,9 +1,12 @@
 using System.Text.Json;
 using Cairn.Admin.Connection;
+using Cairn.Admin.Operations;
 using Cairn.Admin.Osds;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
+using Cairn.Messaging.Operations;
 using Cairn.Messaging.Wire;
 using Grpc.Core;
 
@@ -13,10 +16,6 @@ namespace Cairn.Admin.Pgs;
 public sealed class PgAdmin
 {
     private const int MaxListedObjects = 5;
-    private const int MaxListedPgs = 8;
-
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(300);
-    private static readonly TimeSpan RecheckInterval = TimeSpan.FromSeconds(15);
 
     private readonly MonitorConnection _monitors;
 
@@ -148,9 +147,8 @@ public sealed class PgAdmin
         }
     }
 
-    /// <summary>Scrubs PGs and waits for the result. A PG defers its scrub until it is clean.</summary>
-    /// <param name="targets">Pools, PGs or OSDs, or none for all PGs.</param>
-    /// <exception cref="AdminException">The wait timed out. The requested scrubs still take place.</exception>
+    /// <summary>Scrubs PGs and waits for the result. See <see cref="BeginScrubAsync"/>.</summary>
+    /// <exception cref="AdminException">The wait timed out. The cluster continues the operation.</exception>
     public async Task<ScrubResult> ScrubAsync(
         IReadOnlyCollection<string> targets,
         ScrubDepth depth,
@@ -158,36 +156,30 @@ public sealed class PgAdmin
         CancellationToken cancellationToken = default
     )
     {
-        TimeProvider time = _monitors.Time;
-        long started = time.GetTimestamp();
+        StartedOperation<ScrubResult> scrub = await BeginScrubAsync(targets, depth, timeout, cancellationToken);
+        return await scrub.RunAsync(count: new(), cancellationToken);
+    }
+
+    /// <summary>
+    /// Begins to scrub the PGs that the targets have now. A PG defers its scrub until it is clean. Remaining errors are
+    /// part of the result, and end the operation as aborted.
+    /// </summary>
+    /// <param name="targets">Pools, PGs or OSDs, or none for all PGs.</param>
+    /// <param name="timeout">How long this process runs it before leaving it to the cluster. Zero means no limit.</param>
+    public async Task<StartedOperation<ScrubResult>> BeginScrubAsync(
+        IReadOnlyCollection<string> targets,
+        ScrubDepth depth,
+        TimeSpan timeout = default,
+        CancellationToken cancellationToken = default
+    )
+    {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        OperationRequest request = ScrubRequests.Create(targets, SelectPgs(map, targets), depth);
 
-        bool isDeep = depth >= ScrubDepth.Deep;
-        bool isRepair = depth == ScrubDepth.Repair;
-        ScrubTracker tracker = new(_monitors, isDeep, isRepair, [.. SelectPgs(map, targets)]);
-        ScrubDelayReporter delayReporter = new(_monitors.Notify);
-        using OsdAdminClients admins = new(_monitors);
-
-        // Each round sends the requests that are due, collects the finished scrubs, and explains any new delays.
-        while (tracker.Waiting.Count > 0)
-        {
-            if (time.GetElapsedTime(started) > timeout)
-            {
-                throw new AdminException(
-                    ErrorCode.TimedOut,
-                    $"{tracker.Waiting.Count} PG(s) were not scrubbed within {UnitFormatter.FormatDuration(timeout)}: "
-                        + string.Join(", ", tracker.Waiting.Take(MaxListedPgs))
-                );
-            }
-
-            await tracker.RequestScrubAsync(admins, RecheckInterval, cancellationToken);
-            await Task.Delay(PollInterval, time, cancellationToken);
-            await tracker.CollectResultsAsync(cancellationToken);
-            await delayReporter.ReportAsync(tracker.WaitingStats, () => _monitors.GetMapAsync(cancellationToken));
-        }
-
-        double seconds = time.GetElapsedTime(started).TotalSeconds;
-        return new ScrubResult(isDeep, tracker.CompletedCount, tracker.Inconsistent, tracker.Errors, seconds);
+        MonitorOperationChannel channel = new(_monitors.SubmitAsync, _monitors.Time);
+        OperationRun run = await channel.StartAsync(request, cancellationToken);
+        ScrubAttempt attempt = new(_monitors, request, run) { HasCaller = true, Timeout = timeout };
+        return new(run.Id, (_, token) => attempt.RunAsync(token), () => run.DisposeAsync().AsTask());
     }
 
     private static IEnumerable<PgId> SelectPgs(OsdMap map, IReadOnlyCollection<string> targets)

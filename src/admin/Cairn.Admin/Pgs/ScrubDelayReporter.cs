@@ -12,14 +12,22 @@ internal sealed class ScrubDelayReporter(Action<string> notify)
 {
     private readonly HashSet<PgId> _reported = [];
 
+    /// <summary>Why none of the waiting PGs can be scrubbed, or null if some can. Any thread may ask.</summary>
+    public string? WaitReason { get; private set; }
+
     /// <summary>
     /// Notifies the user of the waiting PGs that are not clean, once for each PG. A PG that is being repaired gets its
     /// own notice, and all others share one.
     /// </summary>
     /// <param name="waiting">The PGs that were asked to scrub and have not done so yet.</param>
     /// <param name="getMapAsync">Fetches the map. It is called only if there is something to report.</param>
-    public async Task ReportAsync(IEnumerable<PgStat> waiting, Func<Task<OsdMap>> getMapAsync)
+    public async Task ReportAsync(IReadOnlyList<PgStat> waiting, Func<Task<OsdMap>> getMapAsync)
     {
+        bool canAdvance = waiting.Any(static s =>
+            s.States.HasFlag(PgStates.Clean) || s.States.HasFlag(PgStates.Repair)
+        );
+        WaitReason = canAdvance || waiting.Count == 0 ? null : DescribeDelayedPgs(waiting);
+
         List<PgStat> delayed = [];
         foreach (PgStat stat in waiting.Where(static s => !s.States.HasFlag(PgStates.Clean)))
         {
@@ -49,7 +57,7 @@ internal sealed class ScrubDelayReporter(Action<string> notify)
         notify(DescribeDelayedPgs(delayed) + DescribeDownOsds(map));
     }
 
-    private static string DescribeDelayedPgs(List<PgStat> delayed)
+    private static string DescribeDelayedPgs(IReadOnlyList<PgStat> delayed)
     {
         PgStat first = delayed[0];
         string example = $"{new PgId(first.Pool, first.Seed)} is {first.State}";

@@ -18,7 +18,13 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
     /// <summary>The PGs that are not done yet.</summary>
     public SortedSet<PgId> Waiting { get; } = [.. pgs];
 
-    public int CompletedCount { get; private set; }
+    public int CompletedCount => Consistent.Count + Inconsistent.Count;
+
+    /// <summary>Whether any PG is being scrubbed. The waiting ones may be queued behind one that was not chosen.</summary>
+    public bool IsAnyPgScrubbing => _stats.Any(static s => s.States.HasFlag(PgStates.Scrubbing));
+
+    /// <summary>The PGs that are done and have no errors.</summary>
+    public HashSet<PgId> Consistent { get; } = [];
 
     /// <summary>The PGs that are done and have errors.</summary>
     public List<string> Inconsistent { get; } = [];
@@ -48,7 +54,12 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
         }
 
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
-        await Task.WhenAll(due.Select(pg => SendRequestAsync(admins, map, pg, cancellationToken)));
+
+        // The PGs of a pool that has been removed would be awaited forever.
+        Waiting.RemoveWhere(pg => !map.Pools.ContainsKey(pg.Pool));
+        await Task.WhenAll(
+            due.Where(Waiting.Contains).Select(pg => SendRequestAsync(admins, map, pg, cancellationToken))
+        );
     }
 
     /// <summary>
@@ -66,11 +77,14 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
             }
 
             Waiting.Remove(pg);
-            CompletedCount++;
             Errors += stat.ScrubErrors;
             if (stat.ScrubErrors > 0)
             {
                 Inconsistent.Add(pg.ToString());
+            }
+            else
+            {
+                Consistent.Add(pg);
             }
         }
     }

@@ -133,7 +133,9 @@ public sealed class PoolAdmin
             }
         }
 
-        return await _monitors.ApplyAsync(command, cancellationToken);
+        CommandResult result = await _monitors.ExecuteCommandAsync(command, cancellationToken);
+        await Task.Delay(VolumeReply.GetLeaseWait(result.Volume), _monitors.Time, cancellationToken);
+        return CommandOutcome.From(result);
     }
 
     /// <summary>Renames a pool.</summary>

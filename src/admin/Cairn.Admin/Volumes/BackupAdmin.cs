@@ -1,17 +1,25 @@
 using Cairn.Admin.Auth;
+using Cairn.Admin.Connection;
 using Cairn.Admin.Encryption;
+using Cairn.Admin.Operations;
 using Cairn.Admin.Pools;
 using Cairn.Backups;
+using Cairn.Backups.Operations;
+using Cairn.Backups.Records;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Operations;
 using Cairn.Transfer;
 using Cairn.Volumes;
+using Cairn.Volumes.Operations;
 
 namespace Cairn.Admin.Volumes;
 
 /// <summary>
-/// The backup workflows that involve pools, capabilities or local files. All others are in <see cref="BackupCatalog"/>.
+/// The backup workflows that are operations, or involve pools, capabilities or local files. All others are in
+/// <see cref="BackupCatalog"/>.
 /// </summary>
 public sealed class BackupAdmin
 {
@@ -53,12 +61,104 @@ public sealed class BackupAdmin
     }
 
     /// <summary>
+    /// Begins to create a volume from a backup in a location that need not be a target of the cluster. Only this
+    /// process can run that. If the backup cannot be read, the volume is removed.
+    /// </summary>
+    /// <param name="source">It must stay open until the operation has run.</param>
+    /// <param name="needsSuccessor">Whether to refuse unless the cluster can continue the operation.</param>
+    public static async Task<StartedOperation<VolumeInfo>> BeginRestoreAsync(
+        BackupRepository source,
+        string backup,
+        VolumePool pool,
+        string name,
+        bool needsSuccessor = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        BackupOperations.RefuseIfSuccessorIsNeeded(needsSuccessor, BackupOperations.NotATarget);
+        OperationRequest request = new() { Kind = OperationKind.BackupRestore, Backup = backup };
+        BackupInfo found = await source.GetAsync(backup, cancellationToken);
+        RunningJob job = await RestoreJob.BeginAsync(request, found, pool, name, cancellationToken);
+        return new StartedOperation<VolumeInfo>(job.Run.Id, RunAsync, job.CloseAsync) { HasSuccessor = false };
+
+        async Task<VolumeInfo> RunAsync(TransferCounter count, CancellationToken token) =>
+            pool.ToInfo(await RestoreJob.RunAsync(job, source, found, count.CountData(), token));
+    }
+
+    /// <summary>Prepares to verify the backups in a location. That needs no cluster, so its ID is 0.</summary>
+    /// <param name="source">It must stay open until the verification has run.</param>
+    /// <param name="ids">The backups, or none for all.</param>
+    /// <param name="needsSuccessor">Whether to refuse unless the cluster can continue the operation.</param>
+    public static StartedOperation<IReadOnlyList<BackupVerification>> BeginVerify(
+        BackupRepository source,
+        IReadOnlyCollection<string> ids,
+        bool needsSuccessor = false
+    )
+    {
+        BackupOperations.RefuseIfSuccessorIsNeeded(needsSuccessor, BackupOperations.NotATarget);
+        return new(id: 0, RunAsync, static () => Task.CompletedTask) { HasSuccessor = false };
+
+        async Task<IReadOnlyList<BackupVerification>> RunAsync(TransferCounter count, CancellationToken token) =>
+            await source.VerifyAsync(ids, count, token).ToListAsync(token);
+    }
+
+    /// <summary>
+    /// Waits for any running backup of a volume to a target, and begins a new one, which is kept until it is removed by
+    /// hand. The result is that backup, preceded by an interrupted one if that was completed first.
+    /// </summary>
+    /// <param name="isFull">Whether to use nothing of earlier backups, for example because they are damaged.</param>
+    /// <param name="needsSuccessor">Whether to refuse unless the cluster can continue the operation.</param>
+    public async Task<StartedOperation<IReadOnlyList<BackupResult>>> BeginBackupAsync(
+        string target,
+        VolumeInfo volume,
+        bool isFull = false,
+        bool needsSuccessor = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor, cancellationToken);
+        return await operations.BeginBackupAsync(volume, isFull, cancellationToken);
+    }
+
+    /// <summary>Begins to create a volume from a backup. If the backup is damaged, the volume is removed.</summary>
+    /// <param name="needsSuccessor">Whether to refuse unless the cluster can continue the operation.</param>
+    public async Task<StartedOperation<VolumeInfo>> BeginRestoreAsync(
+        string target,
+        string backup,
+        VolumePool pool,
+        string name,
+        bool needsSuccessor = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor, cancellationToken);
+        return await operations.BeginRestoreAsync(backup, pool, name, cancellationToken);
+    }
+
+    /// <summary>
+    /// Begins to verify backups. Damage is part of the result, and leaves the operation failed. No operation is
+    /// recorded, and the ID is 0, for a client that can only read the targets, or for more than 200 IDs.
+    /// </summary>
+    /// <param name="ids">The backups, or none for all.</param>
+    /// <param name="needsSuccessor">Whether to refuse unless the cluster can continue the operation.</param>
+    public async Task<StartedOperation<IReadOnlyList<BackupVerification>>> BeginVerifyAsync(
+        string target,
+        IReadOnlyCollection<string> ids,
+        bool needsSuccessor = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor, cancellationToken);
+        return await operations.BeginVerifyAsync(ids, cancellationToken);
+    }
+
+    /// <summary>
     /// Opens the targets and policies. The result is valid until the <see cref="CairnAdmin"/> is disposed.
     /// </summary>
     /// <param name="create">Whether to create their pool if it does not exist.</param>
     public async Task<BackupCatalog> OpenAsync(bool create = false, CancellationToken cancellationToken = default)
     {
-        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+        CairnClient client = await _monitors.GetOperationClientAsync(cancellationToken);
         PoolContext pool = await OpenPoolAsync(create, cancellationToken);
         return new BackupCatalog(client, pool, CreateKeyring(), _monitors.Time);
     }
@@ -133,6 +233,28 @@ public sealed class BackupAdmin
         await file.WriteAsync(key, cancellationToken);
     }
 
+    /// <summary>Runs an operation that a worker has claimed, and records the result. It opens only buckets.</summary>
+    internal Task ContinueAsync(OperationRecord operation, OperationRun run, CancellationToken token)
+    {
+        // This outer call records the errors that occur before the catalog has been opened.
+        run.ClassifyError = RunningJob.ClassifyError;
+        return run.RunAsync(OpenAndContinueAsync, token);
+
+        async Task OpenAndContinueAsync(CancellationToken stopping)
+        {
+            BackupCatalog catalog = await OpenAsync(create: false, stopping);
+            await new BackupAttempt(catalog, operation.Request, run, BackupRunner.Worker).ContinueAsync(token);
+        }
+    }
+
+    /// <summary>Repeats a failed or interrupted operation that has no successor, in this process.</summary>
+    internal async Task RepeatAsync(OperationRecord operation, TransferCounter count, CancellationToken token)
+    {
+        string target = operation.Request.BackupTarget;
+        BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor: false, token);
+        await operations.RepeatAsync(operation.Request, count, token);
+    }
+
     /// <summary>Seals the secrets of release 0.1, and lists the targets whose secrets are unreadable.</summary>
     internal async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken token)
     {
@@ -153,24 +275,36 @@ public sealed class BackupAdmin
     }
 
     /// <summary>
-    /// Updates backups after a volume has moved to another pool. It notifies the user of each policy that no longer
-    /// selects the volume, and gives the backup service access to the new pool if a policy needs that. A failure only
-    /// sends a notice.
+    /// Notifies the user of each policy that will no longer select a volume. That is done when a move begins, because
+    /// the user may have left when it ends.
     /// </summary>
     /// <param name="before">The volume in its old pool.</param>
     /// <param name="after">The volume in its new pool.</param>
-    internal async Task FollowMoveAsync(VolumeInfo before, VolumeInfo after, CancellationToken token)
+    internal Task AnnounceMoveAsync(VolumeInfo before, VolumeInfo after, CancellationToken token)
     {
-        try
+        return TryWithCatalogAsync(CheckPoliciesAsync, token);
+
+        async Task CheckPoliciesAsync(BackupCatalog catalog)
         {
-            BackupCatalog catalog = await OpenAsync(create: false, token);
             IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(token);
             foreach (BackupPolicy policy in policies)
             {
                 NotifyIfNoLongerSelected(policy, before, after);
             }
+        }
+    }
 
-            await GrantAccessIfBackedUpAsync(catalog, after.Pool, token);
+    /// <summary>Gives the backup service access to the pool to which a volume has moved, if a policy needs that.</summary>
+    internal Task FollowMoveAsync(string newPool, CancellationToken token) =>
+        TryWithCatalogAsync(catalog => GrantAccessIfBackedUpAsync(catalog, newPool, token), token);
+
+    /// <summary>Runs a step of a move that concerns backups. A failure only sends a notice.</summary>
+    private async Task TryWithCatalogAsync(Func<BackupCatalog, Task> step, CancellationToken token)
+    {
+        try
+        {
+            BackupCatalog catalog = await OpenAsync(create: false, token);
+            await step(catalog);
         }
         catch (AdminException e) when (e.Reason == ErrorCode.NotFound)
         {
@@ -185,6 +319,17 @@ public sealed class BackupAdmin
     }
 
     private ServiceKeyring CreateKeyring() => new(ServiceKeyOwner.Backup, _monitors);
+
+    private async Task<BackupOperations> OpenOperationsAsync(
+        string target,
+        bool needsSuccessor,
+        CancellationToken token
+    )
+    {
+        BackupCatalog catalog = await OpenAsync(create: false, token);
+        TargetRecord record = await catalog.ReadTargetAsync(target, token);
+        return new BackupOperations(_monitors, catalog, target, record) { NeedsSuccessor = needsSuccessor };
+    }
 
     private void NotifyIfNoLongerSelected(BackupPolicy policy, VolumeInfo before, VolumeInfo after)
     {

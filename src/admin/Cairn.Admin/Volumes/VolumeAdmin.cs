@@ -1,10 +1,15 @@
+using Cairn.Admin.Connection;
+using Cairn.Admin.Operations;
 using Cairn.Admin.Status;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
 using Cairn.Messaging;
 using Cairn.Transfer;
 using Cairn.Volumes;
+using Cairn.Volumes.Operations;
+using Cairn.Volumes.Transfer;
 
 namespace Cairn.Admin.Volumes;
 
@@ -35,7 +40,7 @@ public sealed class VolumeAdmin
     /// <summary>Opens a pool's volumes. The result is valid until the <see cref="CairnAdmin"/> is disposed.</summary>
     public async Task<VolumePool> OpenPoolAsync(string pool, CancellationToken cancellationToken = default)
     {
-        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+        CairnClient client = await _monitors.GetOperationClientAsync(cancellationToken);
         return await VolumePool.OpenAsync(client, pool, cancellationToken);
     }
 
@@ -361,85 +366,169 @@ public sealed class VolumeAdmin
     {
         VolumePool volumes = await OpenPoolAsync(source.Pool, cancellationToken);
         VolumeInfo volume = await GetVolumeOrSnapshotAsync(volumes, source, cancellationToken);
-        string? snapshotId = source.Snapshot is null ? null : $"{volume.SnapshotId}";
-
-        // The size of a diff is not known in advance.
-        count.TotalBytes = isDiff ? null : volume.Size;
-        IProgress<CopyProgress> progress = isDiff ? count.CountData() : count.CountImage();
-
-        if (stream is not null)
-        {
-            await WriteToAsync(stream);
-            return (volume, Replaced: false);
-        }
-
-        await using ExportFileStream file = ExportFileStream.Open(path, size: count.TotalBytes ?? 0);
-        await WriteToAsync(file);
-        bool replaced = file.Commit();
+        VolumeExport export = new(volume, path, stream, isDiff, since);
+        bool replaced = await new VolumeFileTransfer(_monitors).ExportAsync(export, count, cancellationToken);
         return (volume, replaced);
-
-        async Task WriteToAsync(Stream output)
-        {
-            if (isDiff)
-            {
-                await volumes.Transfer.ExportDiffAsync(volume, output, since, snapshotId, progress, cancellationToken);
-            }
-            else
-            {
-                await volumes.Transfer.ExportAsync(volume, output, snapshotId, progress, cancellationToken);
-            }
-        }
     }
 
     /// <summary>Creates a volume from a raw image. The size of a block device is detected.</summary>
-    public async Task<VolumeInfo> ImportAsync(
+    public Task<VolumeInfo> ImportAsync(
         VolumePath path,
         Stream input,
         VolumeImportOptions options,
         TransferCounter count,
         CancellationToken cancellationToken = default
+    ) => new VolumeFileTransfer(_monitors).ImportAsync(path, input, options, count, cancellationToken);
+
+    /// <summary>Applies a diff to a volume. See <see cref="VolumeTransfer.ImportDiffAsync"/>.</summary>
+    public Task<DiffImportResult> ImportDiffAsync(
+        VolumePath path,
+        Stream input,
+        bool force,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    ) => new VolumeFileTransfer(_monitors).ImportDiffAsync(path, input, force, count, cancellationToken);
+
+    /// <summary>Begins to restore a volume to a snapshot. See <see cref="VolumeSnapshots.RestoreAsync"/>.</summary>
+    public async Task<StartedOperation<VolumeSnapshot?>> BeginRestoreAsync(
+        VolumeSnapshot snapshot,
+        bool force,
+        CancellationToken cancellationToken = default
     )
     {
-        if (options.Size is null && input is FileStream disk)
+        VolumePool pool = await OpenPoolAsync(snapshot.Volume.PoolId, cancellationToken);
+        BegunOperation restore = await pool.Operations.BeginRestoreAsync(
+            snapshot.Volume,
+            $"{snapshot.Id}",
+            force,
+            cancellationToken
+        );
+        return new(restore.Id, RunAsync, restore.LeaveToClusterAsync);
+
+        async Task<VolumeSnapshot?> RunAsync(TransferCounter count, CancellationToken token)
         {
-            options = options with { Size = ExportFileStream.GetDiskSize(disk) };
+            VolumeReply reply = await restore.RunAsync(count.CountData(), token);
+            return pool.Snapshots.GetUndoSnapshot(reply);
         }
-
-        bool hasLength = input is { CanSeek: true, Length: > 0 };
-        count.TotalBytes = hasLength ? input.Length : options.Size;
-
-        VolumePool volumes = await OpenPoolAsync(path.Pool, cancellationToken);
-        return await volumes.Transfer.ImportAsync(path.Name, input, options, count.CountData(), cancellationToken);
     }
 
     /// <summary>
-    /// Copies a snapshot, or one instant of a volume, to a new volume that does not depend on it. Holes stay holes.
+    /// Sets a volume's size, and begins to free the data beyond its new end. If the size is not smaller than before,
+    /// nothing is left to do. See <see cref="VolumePool.ResizeAsync"/>.
+    /// </summary>
+    public async Task<StartedOperation<VolumeInfo>> BeginShrinkAsync(
+        VolumeInfo volume,
+        long size,
+        bool force,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(size);
+        VolumePool pool = await OpenPoolAsync(volume.PoolId, cancellationToken);
+        if (!VolumePool.WouldShrink(volume, size))
+        {
+            VolumeInfo resized = await pool.ResizeAsync(volume, size, allowShrink: true, force, cancellationToken);
+            return new(id: 0, (_, _) => Task.FromResult(resized), static () => Task.CompletedTask);
+        }
+
+        BegunOperation shrink = await pool.Operations.BeginShrinkAsync(volume, (ulong)size, force, cancellationToken);
+        return new(shrink.Id, RunAsync, shrink.LeaveToClusterAsync);
+
+        async Task<VolumeInfo> RunAsync(TransferCounter count, CancellationToken token)
+        {
+            VolumeReply reply = await shrink.RunAsync(count.CountData(), token);
+            VolumeInfo shrunk = pool.ToInfo(reply);
+            if (shrunk.Size >= size)
+            {
+                return shrunk;
+            }
+
+            // Another process has made the volume even smaller since it was looked up.
+            return await pool.ResizeAsync(shrunk, size, cancellationToken: token);
+        }
+    }
+
+    /// <summary>Begins to flatten a clone. See <see cref="VolumeClones.FlattenAsync"/>.</summary>
+    public async Task<StartedOperation<VolumeInfo>> BeginFlattenAsync(
+        VolumeInfo clone,
+        CancellationToken cancellationToken = default
+    )
+    {
+        VolumePool pool = await OpenPoolAsync(clone.PoolId, cancellationToken);
+        BegunOperation flatten = await pool.Operations.BeginFlattenAsync(clone, cancellationToken);
+        return new(flatten.Id, RunAsync, flatten.LeaveToClusterAsync);
+
+        async Task<VolumeInfo> RunAsync(TransferCounter count, CancellationToken token)
+        {
+            VolumeUser? writer = clone.Users.FirstOrDefault(static user => user.OwnsLock && !user.RunsOperation);
+            if (writer is not null && clone.CloneDepth > 0)
+            {
+                _monitors.Notify(
+                    $"waiting for {writer.Process} on {writer.Host}, which has {clone} open, to flatten it; "
+                        + "that continues if this command is interrupted"
+                );
+            }
+
+            await flatten.RunAsync(count.CountData(), token);
+            return await pool.GetAsync(clone, token);
+        }
+    }
+
+    /// <summary>
+    /// Begins to copy a snapshot, or this instant of a volume, to a new volume that does not depend on it.
     /// </summary>
     /// <remarks>
-    /// An interrupted copy cannot be opened until it is repeated. Snapshots, labels and limits are not copied.
+    /// The copy cannot be opened until it is complete. Holes stay holes. Snapshots, labels and limits are not copied.
     /// </remarks>
-    public async Task<VolumeInfo> CopyAsync(
+    public async Task<StartedOperation<VolumeInfo>> BeginCopyAsync(
         VolumePath from,
         VolumePath to,
-        TransferCounter count,
         CancellationToken cancellationToken = default
     )
     {
         VolumePool volumes = await OpenPoolAsync(from.Pool, cancellationToken);
         VolumePool destination = await OpenPoolAsync(to.Pool, cancellationToken);
-        await using Volume source = from.Snapshot is null
+        Volume source = from.Snapshot is null
             ? await volumes.Snapshots.OpenTemporaryAsync(from.Name, cancellationToken)
             : await volumes.Snapshots.OpenAsync(from.Name, from.Snapshot, cancellationToken);
-        return await destination.Transfer.CopyAsync(to.Name, source, count.CountData(), cancellationToken);
+
+        BegunOperation copy;
+        try
+        {
+            copy = await destination.Operations.BeginCopyAsync(to.Name, source, cancellationToken);
+        }
+        catch
+        {
+            await source.DisposeAsync();
+            throw;
+        }
+
+        return new(copy.Id, RunAsync, LeaveAsync);
+
+        async Task<VolumeInfo> RunAsync(TransferCounter count, CancellationToken token)
+        {
+            await using (source)
+            {
+                VolumeReply reply = await copy.RunAsync(count.CountData(), token);
+                return destination.ToInfo(reply);
+            }
+        }
+
+        async Task LeaveAsync()
+        {
+            await using (source)
+            {
+                await copy.LeaveToClusterAsync();
+            }
+        }
     }
 
-    /// <summary>Moves a volume to another pool. See <see cref="VolumePool.MoveAsync"/>.</summary>
+    /// <summary>Begins to move a volume to another pool. See <see cref="VolumePool.MoveAsync"/>.</summary>
     /// <exception cref="AdminException">The volume does not fit.</exception>
-    public async Task<VolumeInfo> MoveAsync(
+    public async Task<StartedOperation<VolumeInfo>> BeginMoveAsync(
         VolumePath from,
         VolumePath to,
         bool force,
-        TransferCounter count,
         CancellationToken cancellationToken = default
     )
     {
@@ -454,20 +543,35 @@ public sealed class VolumeAdmin
         long neededBytes = await GetBytesToMoveAsync(origin, source, cancellationToken);
         ThrowIfTooLarge(from, to, neededBytes, availableBytes);
 
+        VolumeInfo afterward = source.Volume with { Pool = to.Pool, Name = to.Name };
+        await new BackupAdmin(_monitors).AnnounceMoveAsync(source.Volume, afterward, cancellationToken);
+
         // A quota is enforced from the OSDs' periodic usage reports, so QuotaDelay allows time for the next report.
         VolumeMoveOptions options = new()
         {
             NewName = to.Name,
             Force = force,
-            Progress = count.CountData(),
             Notices = new NoticeForwarder(_monitors),
             QuotaDelay = hasQuota ? QuotaDelay : TimeSpan.Zero,
         };
-        VolumeInfo moved = await origin.MoveAsync(source.Volume, destination, options, cancellationToken);
+        BegunOperation move = await VolumeMover.BeginAsync(
+            origin,
+            source.Volume,
+            destination,
+            options,
+            cancellationToken
+        );
+        return new(move.Id, RunAsync, move.LeaveToClusterAsync);
 
-        // Backup policies and their grants refer to pools, so they may be affected by the move.
-        await new BackupAdmin(_monitors).FollowMoveAsync(source.Volume, moved, cancellationToken);
-        return moved;
+        async Task<VolumeInfo> RunAsync(TransferCounter count, CancellationToken token)
+        {
+            VolumeReply reply = await move.RunAsync(count.CountData(), token);
+            VolumeInfo moved = destination.ToInfo(reply);
+
+            // Backup policies and their grants refer to pools, so they may be affected by the move.
+            await new BackupAdmin(_monitors).FollowMoveAsync(moved.Pool, token);
+            return moved;
+        }
     }
 
     /// <summary>
@@ -482,7 +586,7 @@ public sealed class VolumeAdmin
                 ErrorCode.QuotaExceeded,
                 $"cannot move volume {from}: it needs {UnitFormatter.FormatBytes(neededBytes)}, "
                     + $"but pool '{to.Pool}' has room for {UnitFormatter.FormatBytes(availableBytes)}; "
-                    + "raise its quota, add disks, or remove what an interrupted move has left"
+                    + "raise its quota, add disks, or cancel an unfinished move (see 'cairn operation ls')"
             );
         }
     }

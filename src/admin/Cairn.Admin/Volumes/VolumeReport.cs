@@ -83,7 +83,7 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
             VolumeOperation.Shrink => ("being shrunk", "shrink"),
             _ => ("being flattened", "flatten"),
         };
-        return IsInterrupted ? $"{noun} interrupted" : inProgress;
+        return IsInterrupted ? $"{noun} unfinished" : inProgress;
     }
 
     /// <returns>Null if the volume is not mirrored.</returns>

@@ -1,5 +1,6 @@
 using Cairn.Admin.Operations;
 using Cairn.Cli.Shell;
+using Cairn.Client;
 
 namespace Cairn.Cli.Commands;
 
@@ -14,10 +15,13 @@ internal static class OperationCommands
         get
         {
             Parameter<TimeSpan> timeout = Timeout;
-            Parameter<bool> noWait = Flag("--no-wait", "Return as soon as the operation has started.");
+            Parameter<bool> noWait = NoWait;
             return Combine<TimeSpan?>([timeout, noWait], cli => noWait.Get(cli) ? null : timeout.Get(cli));
         }
     }
+
+    public static Parameter<bool> NoWait =>
+        Flag("--no-wait", "Return as soon as the operation has started. The cluster continues it.");
 
     private static Parameter<TimeSpan> Timeout =>
         Duration("--timeout", "Maximum time to wait. The operation continues after a timeout or Ctrl-C.");
@@ -27,10 +31,12 @@ internal static class OperationCommands
     public static Command Create() =>
         Group(
             "operation",
-            "Manage long operations, which the monitors run: draining, replacing and removing OSDs and hosts.",
+            "Manage long operations, such as drains, imports, restores, copies, moves and backups.",
             DefineList(),
+            DefineInfo(),
             DefineWait(),
-            DefineCancel()
+            DefineCancel(),
+            DefineResume()
         );
 
     /// <summary>Waits until an operation has completed, unless the timeout is null, and prints its state.</summary>
@@ -43,6 +49,64 @@ internal static class OperationCommands
         }
 
         await cli.Show(operation, static result => [FormatResult(result)]);
+    }
+
+    /// <summary>Runs an operation in this process with a progress bar, or leaves it to the cluster.</summary>
+    /// <param name="title">The title of the bar, or null for no bar.</param>
+    /// <param name="show">Prints the result, if this process has completed the operation.</param>
+    public static async Task RunAsync<T>(
+        Invocation cli,
+        string? title,
+        StartedOperation<T> operation,
+        bool noWait,
+        Func<T, TransferView, Task> show
+    )
+    {
+        ulong id = operation.Id;
+        if (noWait && id != 0)
+        {
+            await operation.LeaveToClusterAsync();
+            Warn();
+            await RunAsync(cli, cli.Admin.Operations.GetAsync(id, cli.Token), timeout: null);
+            return;
+        }
+
+        // The notice does not wait for the work to stop, because the process may be ended before that.
+        await using CancellationTokenRegistration interruption = cli.Token.Register(NotifyIfItContinues);
+        try
+        {
+            (T result, TransferView moved) = await TransferProgress.RunForResultAsync(cli, title, count =>
+                operation.RunAsync(count, cli.Token)
+            );
+            await show(result, moved);
+        }
+        catch (CairnException e) when (e.Code == ErrorCode.OperationTakenOver.GetName())
+        {
+            cli.Notify($"another process has taken over operation {id}; waiting for it");
+            await RunAsync(cli, cli.Admin.Operations.GetAsync(id, cli.Token), TimeSpan.Zero);
+        }
+        catch (OperationTimeoutException)
+        {
+            NotifyIfItContinues();
+            throw;
+        }
+
+        void NotifyIfItContinues()
+        {
+            if (id != 0 && operation.HasSuccessor)
+            {
+                cli.Notify($"operation {id} continues; {FormatNextSteps(id)}");
+                Warn();
+            }
+        }
+
+        void Warn()
+        {
+            if (operation.WarningIfLeft is not null)
+            {
+                cli.Notify(operation.WarningIfLeft);
+            }
+        }
     }
 
     private static Command DefineDrain() =>
@@ -77,8 +141,28 @@ internal static class OperationCommands
         );
 
     private static Command DefineList() =>
-        Define("ls", "List the operations in progress and the last 100 that have ended.", cli =>
-            cli.ShowAsync(cli.Admin.Operations.ListAsync(cli.Token), FormatOperations)
+        Define(
+            "ls",
+            "List the unfinished operations and the last 20 that have ended.",
+            Flag(
+                "--all",
+                "Include the last 100 of each type that have ended, and routine ones such as scheduled backups."
+            ),
+            ListAsync
+        );
+
+    private static Task ListAsync(Invocation cli, bool all)
+    {
+        OperationAdmin operations = cli.Admin.Operations;
+        return cli.ShowAsync(
+            all ? operations.ListAllAsync(cli.Token) : operations.ListAsync(cli.Token),
+            FormatOperations
+        );
+    }
+
+    private static Command DefineInfo() =>
+        Define("info", "Show an operation's state, its process, and why it is waiting or has failed.", Id, (cli, id) =>
+            cli.ShowAsync(cli.Admin.Operations.GetAsync(id, cli.Token), FormatDetails)
         );
 
     private static Command DefineWait() =>
@@ -89,11 +173,48 @@ internal static class OperationCommands
     private static Command DefineCancel() =>
         Define(
             "cancel",
-            "Cancel an operation, or undo a completed drain, and restore the weights of its OSDs.",
+            "Cancel an operation, or undo a completed drain. OSDs get their weights back, an unfinished new volume is "
+                + "removed, and a restore or the import of a diff is undone.",
             Id,
             Force("Proceed even if its OSDs have been asked to stop, or are down and would leave a PG without an OSD."),
-            (cli, id, force) => cli.ShowAsync(cli.Admin.Operations.CancelAsync(id, force, cli.Token))
+            Flag("--no-wait", "Do not wait until a volume's previous content has been restored."),
+            CancelAsync
         );
+
+    private static Task CancelAsync(Invocation cli, ulong id, bool force, bool noWait)
+    {
+        if (noWait)
+        {
+            return cli.ShowAsync(cli.Admin.Operations.CancelAsync(id, force, cli.Token));
+        }
+
+        return cli.ShowAsync(cli.Admin.Operations.CancelAndWaitAsync(id, force, cli.Token));
+    }
+
+    private static Command DefineResume() =>
+        Define(
+            "resume",
+            "Resume an operation that has failed or was interrupted. "
+                + "One that uses local files must be resumed by the same client on the same host, and starts over.",
+            Id,
+            NoWait,
+            ResumeAsync
+        );
+
+    private static async Task ResumeAsync(Invocation cli, ulong id, bool noWait)
+    {
+        if (noWait)
+        {
+            await cli.Admin.Operations.ResumeAsync(id, cli.Token);
+            await RunAsync(cli, cli.Admin.Operations.GetAsync(id, cli.Token), timeout: null);
+            return;
+        }
+
+        (OperationInfo ended, _) = await TransferProgress.RunForResultAsync(cli, $"operation {id}", count =>
+            cli.Admin.Operations.ResumeAndWaitAsync(id, count, cli.Token)
+        );
+        await cli.Show(ended, static result => [FormatResult(result)]);
+    }
 
     private static IEnumerable<string> FormatDrain(OperationInfo drain) =>
         [
@@ -107,24 +228,56 @@ internal static class OperationCommands
             [
                 operation.Id,
                 Invocation.GetName(operation.Type),
-                FormatTarget(operation),
+                operation.Target,
                 operation.Owner,
                 FormatTimestamp(operation.StartedUnixMs),
-                Invocation.GetName(operation.State),
+                FormatState(operation),
                 $"{100 * operation.Progress:0}%",
                 operation.Status,
             ]
         );
 
-    private static string FormatTarget(OperationInfo operation) =>
-        operation.Host.Length > 0 ? operation.Host : FormatOsds(operation, separator: ",");
+    private static IEnumerable<string> FormatDetails(OperationInfo operation)
+    {
+        (string Label, string? Value)[] fields =
+        [
+            ("operation:", $"{operation.Id}"),
+            ("type:", Invocation.GetName(operation.Type)),
+            ("target:", operation.Target),
+            ("owner:", operation.Owner),
+            ("process:", operation.Runner),
+            ("started:", FormatTimestamp(operation.StartedUnixMs)),
+            ("ended:", operation.EndedUnixMs == 0 ? null : FormatTimestamp(operation.EndedUnixMs)),
+            ("state:", FormatState(operation)),
+            ("progress:", $"{100 * operation.Progress:0}%"),
+            ("data:", operation.Bytes == 0 ? null : FormatBytes(operation.Bytes)),
+            ("status:", operation.Status),
+            ("error:", operation.ErrorCode),
+        ];
+        return fields.Where(static f => !string.IsNullOrEmpty(f.Value)).Select(static f => $"{f.Label, -11}{f.Value}");
+    }
+
+    private static string FormatState(OperationInfo operation)
+    {
+        string state = Invocation.GetName(operation.State);
+        return operation.IsStalled ? $"{state} (stalled)" : state;
+    }
+
+    private static string FormatNextSteps(ulong id) =>
+        $"run 'cairn operation wait {id}' or 'cairn operation cancel {id}'";
 
     /// <summary>Describes the outcome of an operation, and what the user should do next.</summary>
     private static string FormatResult(OperationInfo operation)
     {
+        if (operation.State is OperationState.Running or OperationState.Stopping or OperationState.Queued)
+        {
+            return $"operation {operation.Id} is in progress; {FormatNextSteps(operation.Id)}";
+        }
+
+        string details = operation.Status.Length > 0 ? $": {operation.Status}" : "";
         if (operation.State != OperationState.Completed)
         {
-            return $"operation {operation.Id} is in progress; see 'cairn operation ls'";
+            return $"operation {operation.Id} is in the state '{FormatState(operation)}'{details}";
         }
 
         switch (operation.Type)
@@ -142,10 +295,10 @@ internal static class OperationCommands
                     + "To wipe its disks, run 'cairn-zap-disk DISK' on the host";
 
             default:
-                return $"operation {operation.Id} has completed";
+                return $"operation {operation.Id} has completed{details}";
         }
     }
 
-    private static string FormatOsds(OperationInfo operation, string separator = ", ") =>
-        string.Join(separator, operation.Osds.Select(static id => $"osd.{id}"));
+    private static string FormatOsds(OperationInfo operation) =>
+        string.Join(", ", operation.Osds.Select(static id => $"osd.{id}"));
 }

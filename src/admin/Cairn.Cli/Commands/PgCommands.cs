@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Cairn.Admin.Operations;
 using Cairn.Admin.Pgs;
 using Cairn.Admin.Status;
 using Cairn.Cli.Shell;
@@ -27,7 +28,8 @@ internal static class PgCommands
                 "Perform a deep scrub, which reads and verifies all object data in addition to sizes and attributes."
             ),
             Flag("--repair", "Repair inconsistent replicas from the authoritative copy. Implies --deep."),
-            Duration("--timeout", "Maximum time to wait for the scrubs to finish. Default: 1h.", "1h"),
+            Duration("--timeout", "Maximum time to wait for the scrubs, which continue afterward. Default: 1h.", "1h"),
+            OperationCommands.NoWait,
             ScrubAsync
         );
 
@@ -52,7 +54,14 @@ internal static class PgCommands
         return $"pg {placement.Pgid} -> up {up} acting {acting}";
     }
 
-    private static async Task ScrubAsync(Invocation cli, string[]? targets, bool deep, bool repair, TimeSpan timeout)
+    private static async Task ScrubAsync(
+        Invocation cli,
+        string[]? targets,
+        bool deep,
+        bool repair,
+        TimeSpan timeout,
+        bool noWait
+    )
     {
         ScrubDepth depth = ScrubDepth.Shallow;
         if (repair)
@@ -64,9 +73,12 @@ internal static class PgCommands
             depth = ScrubDepth.Deep;
         }
 
-        ScrubResult result = await cli.Admin.Pgs.ScrubAsync(targets!, depth, timeout, cli.Token);
-        cli.HasFailed = result.Errors > 0;
-        await cli.Show(result, _ => FormatScrubResult(result, depth));
+        StartedOperation<ScrubResult> scrub = await cli.Admin.Pgs.BeginScrubAsync(targets!, depth, timeout, cli.Token);
+        await OperationCommands.RunAsync(cli, title: null, scrub, noWait, (result, _) =>
+        {
+            cli.HasFailed = result.Errors > 0;
+            return cli.Show(result, _ => FormatScrubResult(result, depth));
+        });
     }
 
     private static IEnumerable<string> FormatScrubResult(ScrubResult result, ScrubDepth depth)

@@ -15,13 +15,14 @@ internal static class TransferProgress
     private static readonly TimeSpan RefreshInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Runs a transfer, which reports its progress to the counter that it receives.</summary>
+    /// <param name="title">The title of the bar, or null for no bar.</param>
     /// <returns>The amount of data transferred and the time taken.</returns>
-    public static async Task<TransferView> RunAsync(Invocation cli, string title, Func<TransferCounter, Task> transfer)
+    public static async Task<TransferView> RunAsync(Invocation cli, string? title, Func<TransferCounter, Task> transfer)
     {
         TransferCounter count = new();
         long started = cli.Time.GetTimestamp();
         Task running = transfer(count);
-        if (!Console.IsErrorRedirected && !cli.IsJson)
+        if (title is not null && !Console.IsErrorRedirected && !cli.IsJson)
         {
             await ShowProgressBarAsync(PrintableText.Sanitize(title), count, running, cli.Time);
         }
@@ -34,7 +35,7 @@ internal static class TransferProgress
     /// <summary>Like <see cref="RunAsync"/>, but also returns the result of the transfer.</summary>
     public static async Task<(T Result, TransferView Moved)> RunForResultAsync<T>(
         Invocation cli,
-        string title,
+        string? title,
         Func<TransferCounter, Task<T>> transfer
     )
     {

@@ -1,8 +1,8 @@
+using Cairn.Admin.Operations;
 using Cairn.Admin.Volumes;
 using Cairn.Backups;
 using Cairn.Cli.Commands;
 using Cairn.Common;
-using Cairn.Transfer;
 using Cairn.Volumes;
 using static Cairn.Cli.Volumes.VolumeCommands;
 
@@ -294,19 +294,17 @@ internal static class BackupCommands
             TargetName,
             VolumeCommands.Volume,
             Flag("--full", "Use nothing of earlier backups, for example because they are damaged."),
+            OperationCommands.NoWait,
             CreateAsync
         );
 
-    private static async Task CreateAsync(Invocation cli, string target, VolumePath path, bool isFull)
+    private static async Task CreateAsync(Invocation cli, string target, VolumePath path, bool isFull, bool noWait)
     {
-        BackupCatalog catalog = await OpenAsync(cli);
         (_, VolumeInfo volume) = await FindAsync(cli, path);
-
-        (IReadOnlyList<BackupResult> results, _) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
-            catalog.CreateAsync(target, volume, isFull, count.CountData(), cli.Token)
+        var backup = await cli.Admin.Backups.BeginBackupAsync(target, volume, isFull, noWait, cli.Token);
+        await OperationCommands.RunAsync(cli, path.Name, backup, noWait, (results, _) =>
+            cli.Show(results, static all => all.Select(FormatResult))
         );
-
-        await cli.Show(results, static all => all.Select(FormatResult));
     }
 
     private static string FormatResult(BackupResult result)
@@ -396,21 +394,30 @@ internal static class BackupCommands
             "Read and check all data of backups. The command fails if one cannot be restored, or none exists.",
             Repository,
             Texts("backup", "IDs of the backups. Default: all.").Optional(),
+            OperationCommands.NoWait,
             VerifyAsync
         );
 
     /// <summary>
     /// Verifies backups, and prints their problems. The command fails if one has a problem, or if there are none.
     /// </summary>
-    private static async Task VerifyAsync(Invocation cli, RepositoryArguments repository, string[]? ids)
+    private static async Task VerifyAsync(Invocation cli, RepositoryArguments repository, string[]? ids, bool noWait)
     {
-        using BackupRepository target = await OpenRepositoryAsync(cli, repository);
+        using BackupRepository? location = await OpenIfLocationAsync(cli, repository);
+        StartedOperation<IReadOnlyList<BackupVerification>> verification = location is null
+            ? await cli.Admin.Backups.BeginVerifyAsync(repository.Target, ids ?? [], noWait, cli.Token)
+            : BackupAdmin.BeginVerify(location, ids ?? [], noWait);
+        await OperationCommands.RunAsync(cli, "verify", verification, noWait, (results, read) =>
+            ShowVerificationAsync(cli, results, read)
+        );
+    }
 
-        async Task<IReadOnlyList<BackupVerification>> VerifyAllAsync(TransferCounter count) =>
-            await target.VerifyAsync(ids ?? [], count, cli.Token).ToListAsync(cli.Token);
-
-        var (results, read) = await TransferProgress.RunForResultAsync(cli, "verify", VerifyAllAsync);
-
+    private static async Task ShowVerificationAsync(
+        Invocation cli,
+        IReadOnlyList<BackupVerification> results,
+        TransferView read
+    )
+    {
         BackupVerification[] failures = [.. results.Where(static result => result.Problem != "")];
         cli.HasFailed = failures.Length > 0 || results.Count == 0;
 
@@ -434,6 +441,7 @@ internal static class BackupCommands
                 "--file FILE",
                 "File or block device to write, or - for standard output. A file is replaced only on success."
             ),
+            OperationCommands.NoWait,
             RestoreAsync
         );
 
@@ -443,11 +451,10 @@ internal static class BackupCommands
         RepositoryArguments repository,
         string id,
         VolumePath? volume,
-        string? file
+        string? file,
+        bool noWait
     )
     {
-        using BackupRepository source = await OpenRepositoryAsync(cli, repository);
-
         bool hasVolume = volume is not null;
         bool hasFile = file is not null;
         if (hasVolume == hasFile)
@@ -455,31 +462,39 @@ internal static class BackupCommands
             throw Usage("specify either --volume or --file");
         }
 
-        BackupInfo backup = await source.GetAsync(id, cli.Token);
+        if (hasFile && noWait)
+        {
+            throw Usage("--no-wait applies only to --volume, because the cluster cannot write a local file");
+        }
+
         if (volume is not null)
         {
-            await RestoreToVolumeAsync(cli, source, backup, id, volume);
+            await RestoreToVolumeAsync(cli, repository, id, volume, noWait);
         }
         else if (file is not null)
         {
+            using BackupRepository source = await OpenRepositoryAsync(cli, repository);
+            BackupInfo backup = await source.GetAsync(id, cli.Token);
             await RestoreToFileAsync(cli, source, backup, id, file);
         }
     }
 
     private static async Task RestoreToVolumeAsync(
         Invocation cli,
-        BackupRepository target,
-        BackupInfo backup,
+        RepositoryArguments repository,
         string id,
-        VolumePath volume
+        VolumePath volume,
+        bool noWait
     )
     {
-        TransferView moved = await TransferProgress.RunAsync(cli, id, async count =>
-        {
-            VolumePool pool = await VolumeCommands.OpenAsync(cli, volume);
-            await target.RestoreAsync(backup, pool, volume.Name, count.CountData(), cli.Token);
-        });
-        await VolumeTransferCommands.ShowTransfer(cli, moved, $"restored backup {id} to {volume}: {moved.Throughput}");
+        using BackupRepository? location = await OpenIfLocationAsync(cli, repository);
+        VolumePool pool = await VolumeCommands.OpenAsync(cli, volume);
+        StartedOperation<VolumeInfo> restore = location is null
+            ? await cli.Admin.Backups.BeginRestoreAsync(repository.Target, id, pool, volume.Name, noWait, cli.Token)
+            : await BackupAdmin.BeginRestoreAsync(location, id, pool, volume.Name, noWait, cli.Token);
+        await OperationCommands.RunAsync(cli, id, restore, noWait, (_, moved) =>
+            VolumeTransferCommands.ShowTransfer(cli, moved, $"restored backup {id} to {volume}: {moved.Throughput}")
+        );
     }
 
     /// <summary>Writes a backup as a raw image to a file, a device or standard output.</summary>
@@ -598,6 +613,19 @@ internal static class BackupCommands
     /// </summary>
     private static async Task<BackupRepository> OpenRepositoryAsync(Invocation cli, RepositoryArguments repository)
     {
+        BackupRepository? location = await OpenIfLocationAsync(cli, repository);
+        if (location is not null)
+        {
+            return location;
+        }
+
+        BackupCatalog catalog = await OpenAsync(cli);
+        return await catalog.OpenTargetAsync(repository.Target, cli.Token);
+    }
+
+    /// <returns>Null if the argument is the name of a target.</returns>
+    private static async Task<BackupRepository?> OpenIfLocationAsync(Invocation cli, RepositoryArguments repository)
+    {
         bool isLocation = repository.Target.Contains('/', StringComparison.Ordinal);
         if (isLocation)
         {
@@ -613,8 +641,7 @@ internal static class BackupCommands
             );
         }
 
-        BackupCatalog catalog = await OpenAsync(cli);
-        return await catalog.OpenTargetAsync(repository.Target, cli.Token);
+        return null;
     }
 
     private static string ParseLocation(string text) =>

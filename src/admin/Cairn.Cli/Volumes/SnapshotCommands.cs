@@ -1,4 +1,6 @@
+using Cairn.Admin.Operations;
 using Cairn.Admin.Volumes;
+using Cairn.Cli.Commands;
 using Cairn.Cli.Shell;
 using Cairn.Client;
 using Cairn.Volumes;
@@ -38,6 +40,7 @@ internal static class SnapshotCommands
                 static text => ParseTime(text, TimeProvider.System)
             ),
             Evict("Restore the volume even if it is open."),
+            OperationCommands.NoWait,
             RestoreAsync
         );
 
@@ -57,6 +60,7 @@ internal static class SnapshotCommands
             "Flatten a cloned volume by copying the remaining data from its parent, "
                 + "so that the parent can be removed. The volume can be in use.",
             PathOf("volume", "Cloned volume, as POOL/NAME."),
+            OperationCommands.NoWait,
             FlattenAsync
         );
 
@@ -198,7 +202,13 @@ internal static class SnapshotCommands
     /// <summary>
     /// Restores a volume to a snapshot, which is either named in the path or is the newest one at the given time.
     /// </summary>
-    private static async Task RestoreAsync(Invocation cli, VolumePath path, DateTimeOffset? time, bool force)
+    private static async Task RestoreAsync(
+        Invocation cli,
+        VolumePath path,
+        DateTimeOffset? time,
+        bool force,
+        bool noWait
+    )
     {
         bool hasSnapshot = path.Snapshot is not null;
         bool hasTime = time is not null;
@@ -213,10 +223,10 @@ internal static class SnapshotCommands
             : await pool.Snapshots.FindAsync(path.Name, time.Value, cli.Token);
 
         // The restore saves the volume's previous contents as an undo snapshot, which is null if none was needed.
-        (VolumeSnapshot? undo, _) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
-            pool.Snapshots.RestoreAsync(target.Volume, $"{target.Id}", force, count.CountData(), cli.Token)
+        StartedOperation<VolumeSnapshot?> restore = await cli.Admin.Volumes.BeginRestoreAsync(target, force, cli.Token);
+        await OperationCommands.RunAsync(cli, path.Name, restore, noWait, (undo, _) =>
+            ShowRestoreAsync(cli, pool, target, undo)
         );
-        await ShowRestoreAsync(cli, pool, target, undo);
     }
 
     /// <summary>Reports a completed restore, and how to undo it if that is possible.</summary>
@@ -260,25 +270,17 @@ internal static class SnapshotCommands
         await Show(cli, clone, $"created volume {clone} from {source}");
     }
 
-    private static async Task FlattenAsync(Invocation cli, VolumePath path)
+    private static async Task FlattenAsync(Invocation cli, VolumePath path, bool noWait)
     {
-        (VolumePool pool, VolumeInfo clone) = await FindAsync(cli, path);
-        VolumeUser? writer = clone.Users.FirstOrDefault(static user => user.OwnsLock && !user.RunsOperation);
-        if (writer is not null && clone.CloneDepth > 0)
-        {
-            cli.Notify(
-                $"waiting for {writer.Process} on {writer.Host}, which has {clone} open, to flatten it; "
-                    + "that continues if this command is interrupted"
-            );
-        }
+        (_, VolumeInfo clone) = await FindAsync(cli, path);
+        StartedOperation<VolumeInfo> flatten = await cli.Admin.Volumes.BeginFlattenAsync(clone, cli.Token);
+        await OperationCommands.RunAsync(cli, path.Name, flatten, noWait, (volume, _) => ShowFlattened(cli, volume));
+    }
 
-        await TransferProgress.RunAsync(cli, path.Name, count =>
-            pool.Clones.FlattenAsync(clone, count.CountData(), cli.Token)
-        );
-
-        VolumeInfo flattened = await pool.GetAsync(clone, cli.Token);
-        string note = flattened.IsClone ? "; snapshots taken before flattening still depend on the parent" : "";
-        await Show(cli, flattened, $"flattened volume {flattened}{note}");
+    private static Task ShowFlattened(Invocation cli, VolumeInfo volume)
+    {
+        string note = volume.IsClone ? "; snapshots taken before flattening still depend on the parent" : "";
+        return Show(cli, volume, $"flattened volume {volume}{note}");
     }
 
     private static async Task DiffAsync(Invocation cli, VolumePath from, VolumePath? to)

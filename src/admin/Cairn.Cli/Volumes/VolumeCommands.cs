@@ -1,3 +1,4 @@
+using Cairn.Admin.Operations;
 using Cairn.Admin.Volumes;
 using Cairn.Cli.Commands;
 using Cairn.Cli.Shell;
@@ -158,25 +159,40 @@ internal static class VolumeCommands
                 "Allow the volume to shrink. Data beyond the new size is lost. The volume must not be in use."
             ),
             Evict("Shrink the volume even if it is open."),
+            Flag("--no-wait", "Return as soon as the volume has shrunk. The cluster frees the discarded data."),
             ResizeAsync
         );
 
-    private static async Task ResizeAsync(Invocation cli, VolumePath path, NewSize size, bool allowShrink, bool force)
+    private static async Task ResizeAsync(
+        Invocation cli,
+        VolumePath path,
+        NewSize size,
+        bool allowShrink,
+        bool force,
+        bool noWait
+    )
     {
-        VolumePool pool = await OpenAsync(cli, path);
-
-        VolumeInfo volume;
-        if (size.IsIncrement)
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+        if (allowShrink && !size.IsIncrement)
         {
-            volume = await pool.GrowAsync(path.Name, size.Bytes, force, cli.Token);
-        }
-        else
-        {
-            volume = await pool.ResizeAsync(path.Name, size.Bytes, allowShrink, force, cli.Token);
+            StartedOperation<VolumeInfo> shrink = await cli.Admin.Volumes.BeginShrinkAsync(
+                volume,
+                size.Bytes,
+                force,
+                cli.Token
+            );
+            await OperationCommands.RunAsync(cli, path.Name, shrink, noWait, (shrunk, _) => ShowResized(cli, shrunk));
+            return;
         }
 
-        await Show(cli, volume, $"resized volume {volume} to {FormatBytes(volume.Size)}");
+        VolumeInfo grown = size.IsIncrement
+            ? await pool.GrowAsync(volume, size.Bytes, force, cli.Token)
+            : await pool.ResizeAsync(volume, size.Bytes, allowShrink: false, force, cli.Token);
+        await ShowResized(cli, grown);
     }
+
+    private static Task ShowResized(Invocation cli, VolumeInfo volume) =>
+        Show(cli, volume, $"resized volume {volume} to {FormatBytes(volume.Size)}");
 
     private static Command DefineRename() =>
         Define(

@@ -1,4 +1,6 @@
+using Cairn.Admin.Operations;
 using Cairn.Admin.Volumes;
+using Cairn.Cli.Commands;
 using Cairn.Cli.Shell;
 using Cairn.Common;
 using Cairn.Transfer;
@@ -38,15 +40,16 @@ internal static class VolumeTransferCommands
                 + "to a new and independent volume in any pool.",
             Source,
             PathOf("copy", "Volume to create, as POOL/NAME."),
+            OperationCommands.NoWait,
             CopyAsync
         );
 
-    private static async Task CopyAsync(Invocation cli, VolumePath source, VolumePath copy)
+    private static async Task CopyAsync(Invocation cli, VolumePath source, VolumePath copy, bool noWait)
     {
-        TransferView moved = await TransferProgress.RunAsync(cli, source.Name, count =>
-            cli.Admin.Volumes.CopyAsync(source, copy, count, cli.Token)
+        StartedOperation<VolumeInfo> operation = await cli.Admin.Volumes.BeginCopyAsync(source, copy, cli.Token);
+        await OperationCommands.RunAsync(cli, source.Name, operation, noWait, (_, moved) =>
+            ShowTransfer(cli, moved, $"copied {source} to {copy}: {moved.Throughput}")
         );
-        await ShowTransfer(cli, moved, $"copied {source} to {copy}: {moved.Throughput}");
     }
 
     private static Command DefineMove() =>
@@ -57,20 +60,26 @@ internal static class VolumeTransferCommands
             VolumeCommands.Volume,
             Text("destination", "Pool to move it to, or POOL/NAME to rename it as well."),
             Force("Proceed even if clients that do not have the volume open would lose access to it."),
+            OperationCommands.NoWait,
             MoveAsync
         );
 
-    private static async Task MoveAsync(Invocation cli, VolumePath source, string poolOrPath, bool force)
+    private static async Task MoveAsync(Invocation cli, VolumePath source, string poolOrPath, bool force, bool noWait)
     {
         bool hasNewName = poolOrPath.Contains('/', StringComparison.Ordinal);
         VolumePath destination = hasNewName
             ? ParsePath(poolOrPath, VolumePathKind.Volume)
             : new VolumePath(poolOrPath, source.Name);
 
-        TransferView moved = await TransferProgress.RunAsync(cli, source.Name, count =>
-            cli.Admin.Volumes.MoveAsync(source, destination, force, count, cli.Token)
+        StartedOperation<VolumeInfo> move = await cli.Admin.Volumes.BeginMoveAsync(
+            source,
+            destination,
+            force,
+            cli.Token
         );
-        await ShowTransfer(cli, moved, $"moved {source} to {destination}: {moved.Throughput}");
+        await OperationCommands.RunAsync(cli, source.Name, move, noWait, (_, moved) =>
+            ShowTransfer(cli, moved, $"moved {source} to {destination}: {moved.Throughput}")
+        );
     }
 
     private static Command DefineExport() =>
@@ -171,10 +180,9 @@ internal static class VolumeTransferCommands
     private static async Task ImportDiffAsync(Invocation cli, string file, VolumePath path, bool force)
     {
         await using Stream input = FileTransfer.OpenSource(file);
-        VolumePool pool = await OpenAsync(cli, path);
 
         var (result, moved) = await TransferProgress.RunForResultAsync(cli, path.Name, count =>
-            pool.Transfer.ImportDiffAsync(path.Name, input, force, count.CountData(), cli.Token)
+            cli.Admin.Volumes.ImportDiffAsync(path, input, force, count, cli.Token)
         );
 
         await ShowTransfer(cli, moved, DescribeDiffImport(result, moved));

@@ -2,6 +2,8 @@ using System.Runtime.CompilerServices;
 using Cairn.Client;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
+using Cairn.Messaging.Operations;
+using Cairn.Volumes.Operations;
 using Google.Protobuf;
 
 namespace Cairn.Volumes.Catalog;
@@ -35,8 +37,6 @@ internal sealed class CatalogClient
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
 
     private static readonly ConditionalWeakTable<CairnClient, CatalogClient> Instances = [];
-    private static readonly string ProcessName =
-        $"{File.ReadAllText("/proc/self/comm").Trim()}[{Environment.ProcessId}]";
 
     private readonly Lock _lock = new();
 
@@ -46,9 +46,18 @@ internal sealed class CatalogClient
     private ulong _lastNumber;
     private bool _isSendingHeartbeats;
 
-    private CatalogClient(CairnClient client) => Client = client;
+    private CatalogClient(CairnClient client)
+    {
+        Client = client;
+        Operations = new ClientOperationChannel(client);
+    }
 
     public CairnClient Client { get; }
+
+    public OperationChannel Operations { get; }
+
+    /// <summary>The most extents in one batch of a copy. The simulator lowers it, because its volumes are tiny.</summary>
+    public int ExtentsPerBatch { get; set; } = 32;
 
     public TimeProvider Time => Client.Time;
 
@@ -74,7 +83,7 @@ internal sealed class CatalogClient
         {
             Id = Client.Id,
             Host = Client.HostName,
-            Process = ProcessName,
+            Process = OperationChannel.ProcessName,
         };
 
         Command envelope = new() { Volume = command };
@@ -117,7 +126,7 @@ internal sealed class CatalogClient
     /// </summary>
     public Task WaitForLeasesAsync(VolumeReply? reply, CancellationToken cancellationToken)
     {
-        TimeSpan delay = reply?.Evicted > 0 ? OpenHandle.Lease : TimeSpan.Zero;
+        TimeSpan delay = VolumeReply.GetLeaseWait(reply);
         return Task.Delay(delay, Time, cancellationToken);
     }
 
@@ -163,7 +172,7 @@ internal sealed class CatalogClient
     /// stray handles, which the monitors still list although this client has closed them.
     /// </summary>
     /// <param name="confirm">
-    /// Whether the reply must reflect every completed command. This is false for the periodic heartbeat.
+    /// Whether only these handles are checked, without any delay. This is false for the periodic heartbeat.
     /// </param>
     /// <returns>False if the monitors could not check all of them.</returns>
     public async Task<bool> CheckAsync(IReadOnlyList<OpenHandle> handles, bool confirm)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Client;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 
 namespace Cairn.Volumes.Catalog;
@@ -23,6 +24,10 @@ internal sealed class OpenHandle
 
     /// <summary>The action that registers the handle again if the monitors have dropped it.</summary>
     private readonly VolumeOpen _reopenAction;
+
+    /// <summary>The attempt at an operation with which this handle ends, or null.</summary>
+    private readonly OperationAttempt? _attempt;
+
     private volatile VolumeTarget[] _targets;
     private volatile VolumeException? _error;
     private long _confirmedAt;
@@ -37,6 +42,7 @@ internal sealed class OpenHandle
         Description = reply.Volumes.FirstOrDefault()
             ?? throw new VolumeNotFoundException("the volume was removed while it was being opened");
         _catalog = catalog;
+        _attempt = reply.Attempt ?? command.Attempt;
         _confirmedAt = sentAt;
         Load = new VolumeLoadMeter(catalog.Time);
         Number = command.Handle;
@@ -152,7 +158,13 @@ internal sealed class OpenHandle
         };
 
     /// <summary>Creates a command that refers to this handle.</summary>
-    public VolumeCommand CreateCommand() => new() { Volumes = { _targets }, Handle = Number };
+    public VolumeCommand CreateCommand() =>
+        new()
+        {
+            Volumes = { _targets },
+            Handle = Number,
+            Attempt = _attempt,
+        };
 
     /// <summary>Checks the handle with the monitors now.</summary>
     /// <exception cref="VolumeException">It is invalid, or cannot be checked at the moment.</exception>

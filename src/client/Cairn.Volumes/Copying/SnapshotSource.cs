@@ -6,7 +6,6 @@ namespace Cairn.Volumes.Copying;
 /// <summary>Creates the sources that read the data of a snapshot, or its changes since an earlier snapshot.</summary>
 internal static class SnapshotSource
 {
-    private const int ExtentsPerBatch = 32;
     private const int BatchWindow = 4;
 
     /// <summary>Returns a source with one extent in each batch, so that an ordered sink can begin early.</summary>
@@ -21,7 +20,7 @@ internal static class SnapshotSource
     /// <param name="since">The ID of the earlier snapshot, or null to list all data.</param>
     /// <param name="startOffset">See <see cref="ExtentSource.StartOffset"/>.</param>
     public static ExtentSource InBatches(Volume snapshot, long? since, long startOffset = 0) =>
-        Create(snapshot, since, startOffset, ExtentsPerBatch, BatchWindow);
+        Create(snapshot, since, startOffset, snapshot.RequiredHandle.Catalog.ExtentsPerBatch, BatchWindow);
 
     /// <summary>Returns a batch whose data extents are read from a snapshot.</summary>
     /// <param name="concurrency">The most reads in flight for this batch.</param>

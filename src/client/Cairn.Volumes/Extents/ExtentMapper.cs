@@ -55,6 +55,7 @@ internal sealed class ExtentMapper(Volume volume)
             long batchEnd = Math.Min(end, GetBatchEnd(offset));
             IEnumerable<VolumeExtent> batch = await volume
                 .Views.QueryAsync(view => MapBatchAsync(view, offset, batchEnd, existence))
+                .WaitAsync(cancellationToken)
                 .NoContext();
             foreach (VolumeExtent extent in batch)
             {

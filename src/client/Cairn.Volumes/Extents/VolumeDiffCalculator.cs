@@ -40,7 +40,9 @@ internal sealed class VolumeDiffCalculator(Volume volume)
             IEnumerable<Task<IEnumerable<VolumeExtent>>> queries = batch.Select(number =>
                 GetChangedObjectExtentsAsync(number, earlier)
             );
-            IEnumerable<VolumeExtent>[] extentsByObject = await Task.WhenAll(queries).NoContext();
+            IEnumerable<VolumeExtent>[] extentsByObject = await Task.WhenAll(queries)
+                .WaitAsync(cancellationToken)
+                .NoContext();
             foreach (VolumeExtent extent in extentsByObject.SelectMany(static extents => extents))
             {
                 yield return extent;
@@ -60,12 +62,16 @@ internal sealed class VolumeDiffCalculator(Volume volume)
     /// </summary>
     public async Task RestoreObjectsAsync(
         long snapshot,
+        long startOffset,
         IProgress<CopyProgress>? progress,
         CancellationToken cancellationToken
     )
     {
         long[] changed = await ListOwnChangedObjectsAsync(snapshot, cancellationToken).NoContext();
-        ObjectCopy rollback = new(volume, _ => changed.ToAsyncEnumerable(), RestoreObjectAsync);
+        ObjectCopy rollback = new(volume, _ => changed.ToAsyncEnumerable(), RestoreObjectAsync)
+        {
+            StartOffset = startOffset,
+        };
         await rollback.RunAsync(new CopyEngine(progress), Volume.ObjectConcurrency, cancellationToken).NoContext();
 
         async Task RestoreObjectAsync(long number)

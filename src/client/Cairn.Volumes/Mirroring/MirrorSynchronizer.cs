@@ -3,6 +3,7 @@ using Cairn.Client;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Copying;
+using Cairn.Volumes.Operations;
 using Cairn.Volumes.Transfer;
 
 namespace Cairn.Volumes.Mirroring;
@@ -455,7 +456,7 @@ internal sealed class MirrorSynchronizer(
                 : await BeginDiffImportAsync(source, destination, snapshot).NoContext();
             VolumeImporter importer = new(destination?.Pool ?? remotePool);
             VolumeInfo received = await importer
-                .RunAsync(job, import => TransferAsync(transfer, import), token)
+                .RunAsync(job, stopping => TransferAsync(transfer, job, stopping), token)
                 .NoContext();
             return new SentSnapshot(snapshot, received, transfer.CopiedBytes);
         }
@@ -469,7 +470,7 @@ internal sealed class MirrorSynchronizer(
     }
 
     /// <summary>Copies a snapshot's data into the volume of an import job, and records that in the transfer.</summary>
-    private async Task TransferAsync(SnapshotTransfer transfer, RunningJob import)
+    private async Task TransferAsync(SnapshotTransfer transfer, RunningJob import, CancellationToken stopping)
     {
         MirrorCopy source = transfer.Source;
         if (transfer.Standby is not null)
@@ -483,13 +484,20 @@ internal sealed class MirrorSynchronizer(
         await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > baseId)).NoContext();
 
         long? since = (long?)transfer.CommonBase?.Id;
-        transfer.CopiedBytes = await CopyAsync(source, since, until: transfer.Snapshot.Id, import.Volume).NoContext();
+        transfer.CopiedBytes = await CopyAsync(source, since, until: transfer.Snapshot.Id, import, stopping)
+            .NoContext();
         transfer.IsDataCopied = true;
     }
 
     /// <summary>Copies the changes between two snapshots, and returns the number of bytes of data.</summary>
     /// <param name="since">The base snapshot, or null to copy everything.</param>
-    private async Task<long> CopyAsync(MirrorCopy source, long? since, long until, Volume destination)
+    private async Task<long> CopyAsync(
+        MirrorCopy source,
+        long? since,
+        long until,
+        RunningJob import,
+        CancellationToken stopping
+    )
     {
         // The base is not read, but must not be removed in the meantime.
         Volume held = await source.Pool.Snapshots.OpenAsync(source.Info, $"{since ?? until}", token).NoContext();
@@ -498,11 +506,12 @@ internal sealed class MirrorSynchronizer(
             Volume content = await source.Pool.Snapshots.OpenAsync(source.Info, $"{until}", token).NoContext();
             await using (content.NoContext())
             {
+                options.Run?.GetWaitReason = () => content.WaitReason ?? import.Volume.WaitReason;
                 bool hasWriters = source.Info.Users.Any(static user => user.IsWritable);
                 Pacer pacer = hasWriters ? new Pacer(options.DutyCycle, source.Pool.Catalog.Time) : Pacer.Unlimited;
-                CopyEngine engine = new(options.Progress, pacer);
+                CopyEngine engine = new(new OperationProgress(import.Run, options.Progress), pacer);
                 ExtentSource changes = SnapshotSource.InBatches(content, since);
-                CopyTotals copied = await engine.RunAsync(changes, new VolumeSink(destination), token).NoContext();
+                CopyTotals copied = await engine.RunAsync(changes, new VolumeSink(import.Volume), stopping).NoContext();
                 return copied.DataBytes;
             }
         }

@@ -1,4 +1,5 @@
 using Cairn.Maps.Volumes;
+using Cairn.Messaging.Operations;
 using Cairn.Volumes.Copying;
 
 namespace Cairn.Volumes.Transfer;
@@ -8,6 +9,9 @@ namespace Cairn.Volumes.Transfer;
 /// </summary>
 internal sealed class VolumeExporter(VolumePool pool)
 {
+    /// <summary>The operation that reports why the export is waiting, or null.</summary>
+    public OperationRun? Run { get; init; }
+
     public async Task ExportImageAsync(
         VolumeReference volume,
         Stream output,
@@ -19,6 +23,7 @@ internal sealed class VolumeExporter(VolumePool pool)
         Volume source = await OpenAsync(volume, snapshot, cancellationToken).NoContext();
         await using (source.NoContext())
         {
+            Run?.GetWaitReason = () => source.WaitReason;
             ExtentSource data = SnapshotSource.ByExtent(source, since: null);
             await RawImageWriter.CopyAsync(new CopyEngine(progress), data, output, cancellationToken).NoContext();
         }
@@ -57,6 +62,7 @@ internal sealed class VolumeExporter(VolumePool pool)
             Volume source = await OpenAsync(info, endId, cancellationToken).NoContext();
             await using (source.NoContext())
             {
+                Run?.GetWaitReason = () => source.WaitReason;
                 await WriteDiffAsync(source, start, end, output, progress, cancellationToken).NoContext();
 
                 // This keeps a schedule from removing the end snapshot, which the next diff needs, and releases the old

@@ -1,8 +1,9 @@
 using System.Runtime.CompilerServices;
 using Cairn.Client;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
-using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Copying;
+using Cairn.Volumes.Operations;
 
 namespace Cairn.Volumes.Transfer;
 
@@ -16,6 +17,9 @@ namespace Cairn.Volumes.Transfer;
 /// </remarks>
 internal sealed class VolumeImporter(VolumePool pool)
 {
+    /// <summary>What the import's operation records about its input, or null.</summary>
+    public OperationRequest? Origin { get; init; }
+
     public async Task<VolumeInfo> ImportImageAsync(
         string name,
         Stream input,
@@ -26,14 +30,15 @@ internal sealed class VolumeImporter(VolumePool pool)
     {
         RawImageReader reader = await RawImageReader.OpenAsync(input, options, cancellationToken).NoContext();
         VolumeCommand create = CreateCommand(reader.Size, options.ObjectSize, newSnapshot: null, options.Force);
+        create.Operation = Origin;
         RunningJob job = await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
         return await RunAsync(job, WriteImageAsync, cancellationToken).NoContext();
 
-        Task WriteImageAsync(RunningJob import)
+        Task WriteImageAsync(CancellationToken stopping)
         {
-            ExtentSource image = CreateSource(import.Volume.Size, reader.ReadRecordsAsync);
-            VolumeSink sink = new(import.Volume) { OmitsZeros = true };
-            return new CopyEngine(progress).RunAsync(image, sink, cancellationToken);
+            ExtentSource image = CreateSource(job.Volume.Size, reader.ReadRecordsAsync);
+            VolumeSink sink = new(job.Volume) { OmitsZeros = true };
+            return new CopyEngine(new OperationProgress(job.Run, progress)).RunAsync(image, sink, stopping);
         }
     }
 
@@ -50,8 +55,11 @@ internal sealed class VolumeImporter(VolumePool pool)
         RunningJob job = await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
         return await RunAsync(job, CopyContentAsync, cancellationToken).NoContext();
 
-        Task CopyContentAsync(RunningJob import) =>
-            new CopyEngine(progress).RunAsync(source, new VolumeSink(import.Volume), cancellationToken);
+        Task CopyContentAsync(CancellationToken stopping)
+        {
+            CopyEngine engine = new(new OperationProgress(job.Run, progress));
+            return engine.RunAsync(source, new VolumeSink(job.Volume), stopping);
+        }
     }
 
     /// <summary>Applies a diff to the volume with this name, or creates that volume from a full diff.</summary>
@@ -73,7 +81,8 @@ internal sealed class VolumeImporter(VolumePool pool)
         VolumeInfo result = await RunAsync(job, ApplyDiff, cancellationToken).NoContext();
         return new DiffImportResult(result, header.To, GetRenamedSnapshots(original));
 
-        Task ApplyDiff(RunningJob import) => ApplyDiffAsync(import, reader, header, progress, cancellationToken);
+        Task ApplyDiff(CancellationToken stopping) =>
+            ApplyDiffAsync(job, reader, header, new OperationProgress(job.Run, progress), stopping);
     }
 
     /// <summary>Undoes an unfinished import of a diff, or completes such an undo if it was interrupted.</summary>
@@ -307,6 +316,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         {
             // A diff does not specify an object size, and 0 selects the default.
             VolumeCommand create = CreateCommand(header.Size, objectSize: 0, header.To, force);
+            create.Operation = new OperationRequest(Origin ?? new()) { Kind = OperationKind.ImportDiff };
             return await pool.BeginJobAsync(name, create, cancellationToken).NoContext();
         }
 
@@ -345,6 +355,7 @@ internal sealed class VolumeImporter(VolumePool pool)
         }
 
         VolumeCommand command = CreateDiffCommand(header, fromId, force);
+        command.Operation = Origin;
         return await pool.BeginJobAsync(volume, command, cancellationToken).NoContext();
     }
 
@@ -361,72 +372,56 @@ internal sealed class VolumeImporter(VolumePool pool)
     }
 
     /// <summary>
-    /// Runs the work of an import job, and completes the job. If the work fails because of bad input, it checks that
-    /// the job is still this process's, closes it, and undoes it. Any other error only closes the job.
+    /// Runs the work of an import job, and completes the job. Bad input aborts the operation, which undoes the job.
     /// </summary>
     public async Task<VolumeInfo> RunAsync(
         RunningJob job,
-        Func<RunningJob, Task> work,
+        Func<CancellationToken, Task> work,
         CancellationToken cancellationToken
     )
     {
-        // Once the work is done, no error leads to an undo, because the job may have been completed regardless.
-        bool isWorkDone = false;
+        job.Run.ClassifyError = static e => IsBadInput(e) ? OperationPhase.Aborted : RunningJob.ClassifyError(e);
         try
         {
-            // Leaving this block disposes of the job, which closes its volume, before the outer catch block runs.
-            await using (job.NoContext())
-            {
-                try
-                {
-                    await work(job).NoContext();
-                }
-                catch (Exception error) when (IsBadInput(error))
-                {
-                    // If another process has replaced the job, this throws a different error, which skips the undo.
-                    await ThrowIfJobWasReplacedAsync(job).NoContext();
-                    throw;
-                }
-
-                isWorkDone = true;
-                VolumeReply reply = await job.FinishAsync(cancellationToken).NoContext();
-                return pool.ToInfo(reply);
-            }
+            VolumeReply reply = await job.RunAsync(WorkAndFinishAsync, cancellationToken).NoContext();
+            return pool.ToInfo(reply);
         }
-        catch (Exception error) when (!isWorkDone && IsBadInput(error))
+        catch (Exception error) when (IsBadInput(error))
         {
-            // The undo needs the volume to be closed, so it runs only after the job has been disposed.
-            await UndoFailedImportAsync(job, error, cancellationToken).NoContext();
+            await WaitForUndoAsync(job.Run.Id, error, cancellationToken).NoContext();
             throw;
+        }
+
+        async Task<VolumeReply> WorkAndFinishAsync(CancellationToken stopping)
+        {
+            await work(stopping).NoContext();
+            return await job.FinishAsync(stopping).NoContext();
         }
     }
 
-    /// <summary>
-    /// Another process may replace a job whose input has stalled. That invalidates its handle, so a refresh fails.
-    /// </summary>
-    private static Task ThrowIfJobWasReplacedAsync(RunningJob job) => job.Volume.RefreshAsync();
-
-    /// <summary>Removes the volume that an import has created, or restores the one that it has changed.</summary>
     /// <param name="error">Why the import failed. If the undo fails too, the exception reports both errors.</param>
-    private async Task UndoFailedImportAsync(RunningJob job, Exception error, CancellationToken cancellationToken)
+    private async Task WaitForUndoAsync(ulong operation, Exception error, CancellationToken cancellationToken)
     {
+        string problem;
         try
         {
-            if (job.Job.Kind == VolumeJobKind.Import)
+            OperationStatus status = await pool
+                .Operations.SeeThroughAsync(operation, progress: null, cancellationToken)
+                .NoContext();
+            if (status.Record.HasEnded)
             {
-                await pool.RemoveAsync(job.Volume.Info, cancellationToken: cancellationToken).NoContext();
+                return;
             }
-            else
-            {
-                await UndoJobAsync(job.Volume.Info, force: false, cancellationToken).NoContext();
-            }
+
+            problem = status.Message;
         }
         catch (CairnException undoError)
         {
-            ErrorCode reason = (error as VolumeException)?.Reason ?? ErrorCode.IoError;
-            string message = $"{error.Message}. The import could not be undone: {undoError.Message}";
-            throw new VolumeException(reason, message, error);
+            problem = undoError.Message;
         }
+
+        ErrorCode reason = (error as VolumeException)?.Reason ?? ErrorCode.IoError;
+        throw new VolumeException(reason, $"{error.Message}. The import could not be undone: {problem}", error);
     }
 
     /// <summary>Undoes the volume's unfinished job, which is what a restore without a snapshot does.</summary>

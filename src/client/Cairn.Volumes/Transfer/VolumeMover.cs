@@ -1,6 +1,9 @@
+using System.Globalization;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Copying;
+using Cairn.Volumes.Operations;
 
 namespace Cairn.Volumes.Transfer;
 
@@ -10,7 +13,8 @@ namespace Cairn.Volumes.Transfer;
 /// </summary>
 /// <remarks>
 /// The source remains the volume until a single command commits the move. The pause and the rate limits belong to the
-/// pacer's handle, so they end with that handle even if this process is killed.
+/// pacer's handle, so they end with that handle even if this process is killed. Before each pass, a checkpoint names
+/// the two snapshots between which it copies, so that the next attempt can finish that pass first.
 /// </remarks>
 /// <param name="pacer">The handle that restrains the clients of the source.</param>
 internal sealed class VolumeMover(
@@ -18,11 +22,13 @@ internal sealed class VolumeMover(
     VolumeInfo source,
     VolumePool into,
     OpenHandle pacer,
-    Volume copy,
+    RunningJob job,
     VolumeMoveOptions options,
     CancellationToken token
 )
 {
+    private const string QuotaDelayOption = "quota-delay-ms";
+
     /// <summary>The move is converging if a round takes less than this fraction of the previous one.</summary>
     private const double ConvergenceRatio = 0.7;
 
@@ -45,9 +51,15 @@ internal sealed class VolumeMover(
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(3);
 
     private readonly TimeProvider _time = pool.Catalog.Time;
-    private readonly CopyEngine _engine = new(options.Progress);
+    private readonly CopyEngine _engine = new(
+        new OperationProgress(job.Run, options.Progress) { SetsCheckpoints = true }
+    );
+    private readonly Volume _copy = job.Volume;
     private VolumeMovePace _pace = new();
     private string _lastNotice = "";
+
+    /// <summary>What kept the last round from completing the move, or null.</summary>
+    private volatile string? _obstacle;
 
     /// <summary>
     /// Whether I/O had to wait during this round. Its duration is then no reason to slow the clients.
@@ -65,10 +77,10 @@ internal sealed class VolumeMover(
     /// <summary>The snapshot that the copy equals. It is open, so that it cannot be removed.</summary>
     private Volume? _lastCopiedSnapshot;
 
-    /// <summary>
-    /// Moves a volume to another pool, and returns it as it is there. If that fails, the copy is removed.
-    /// </summary>
-    public static async Task<VolumeInfo> MoveAsync(
+    private string? IoWaitReason => _copy.WaitReason ?? _lastCopiedSnapshot?.WaitReason;
+
+    /// <summary>Creates the copy, which an import job keeps other clients from opening.</summary>
+    public static async Task<BegunOperation> BeginAsync(
         VolumePool pool,
         VolumeReference volume,
         VolumePool into,
@@ -77,90 +89,85 @@ internal sealed class VolumeMover(
     )
     {
         VolumeInfo source = await pool.GetAsync(volume, token).NoContext();
+        OperationRequest details = new();
+        details.AddOption(QuotaDelayOption, $"{(long)options.QuotaDelay.TotalMilliseconds}");
+        VolumeCommand begin = new()
+        {
+            Volumes = { pool.GetTarget(source) },
+            MoveBegin = new VolumeMoveBegin(),
+            Force = options.Force,
+            Operation = details,
+        };
+        RunningJob job = await into.BeginJobAsync(options.NewName ?? source.Name, begin, token).NoContext();
 
-        // The pacer is a handle through which the move can slow down or pause the volume's clients.
-        OpenHandle pacer = await OpenPacerAsync(pool, source, into, token).NoContext();
+        // The move's own notices already say why it is waiting.
+        job.Run.NotifyWait = null;
 
-        VolumeMover? mover = null;
-        RunningJob? job = null;
-        bool isMoved = false;
+        // The caller receives any error, so the copy is removed instead of being kept for a person to look at.
+        job.Run.ClassifyError = static e =>
+            RunningJob.ClassifyError(e) == OperationPhase.Failed ? OperationPhase.Aborted : OperationPhase.Interrupted;
+        return new BegunOperation(job.Run.Id, job, RunJobAsync);
+
+        Task<VolumeReply> RunJobAsync(IProgress<CopyProgress>? progress, CancellationToken caller) =>
+            job.RunAsync(stopping => MoveAsync(into, job, options with { Progress = progress }, stopping), caller);
+    }
+
+    /// <summary>Runs a move that another attempt has begun.</summary>
+    public static Task<VolumeReply> ContinueAsync(
+        VolumePool into,
+        RunningJob job,
+        OperationRequest request,
+        CancellationToken token
+    )
+    {
+        return job.RunAsync(ReadOptionsAndMoveAsync, token);
+
+        Task<VolumeReply> ReadOptionsAndMoveAsync(CancellationToken stopping)
+        {
+            long delayMs = long.Parse(request.FindOption(QuotaDelayOption) ?? "0", CultureInfo.InvariantCulture);
+            VolumeMoveOptions options = new() { QuotaDelay = TimeSpan.FromMilliseconds(delayMs) };
+            return MoveAsync(into, job, options, stopping);
+        }
+    }
+
+    private static async Task<VolumeReply> MoveAsync(
+        VolumePool into,
+        RunningJob job,
+        VolumeMoveOptions options,
+        CancellationToken token
+    )
+    {
+        VolumeTarget from = job.Job.MoveSource;
+        VolumePool pool = VolumePool.Open(into.Catalog.Client, from.Pool);
+
+        // The pacer has no limits yet. The second target identifies only the destination pool.
+        VolumeCommand open = new()
+        {
+            Volumes =
+            {
+                new VolumeTarget { Pool = from.Pool, Id = from.Id },
+                into.GetTarget(volume: default),
+            },
+            Attempt = job.Run.Attempt,
+            MovePace = new VolumeMovePace(),
+        };
+        (OpenHandle pacer, VolumeReply opened) = await pool.Catalog.OpenAsync(open, token).NoContext();
+
+        VolumeMover mover = new(pool, pool.ToInfo(opened), into, pacer, job, options, token);
+        job.Run.GetWaitReason = () => mover.IoWaitReason ?? mover._obstacle;
         try
         {
-            // The copy is a new volume, which an import job keeps other clients from opening.
-            VolumeCommand begin = CreateBeginCommand(pool.GetTarget(source), options.Force);
-            job = await into.BeginJobAsync(options.NewName ?? source.Name, begin, token).NoContext();
-
-            mover = new VolumeMover(pool, source, into, pacer, copy: job.Volume, options, token);
-            VolumeInfo moved = await mover.RunAsync().NoContext();
-            isMoved = true;
-            return moved;
+            await mover.FinishInterruptedPassAsync().NoContext();
+            return await mover.RunAsync().NoContext();
         }
         finally
         {
             // The pacer is closed first, because that ends any pause or slowdown of the volume's clients.
             await pacer.CloseAsync().NoContext();
-            if (mover is not null)
+            if (mover._lastCopiedSnapshot is not null)
             {
-                await mover.CloseLastCopiedSnapshotAsync().NoContext();
+                await mover._lastCopiedSnapshot.DisposeAsync().NoContext();
             }
-
-            if (job is not null)
-            {
-                await job.DisposeAsync().NoContext();
-                if (!isMoved)
-                {
-                    await TryRemoveCopyAsync(into, job.Volume.Info).NoContext();
-                }
-            }
-        }
-    }
-
-    private static VolumeCommand CreateBeginCommand(VolumeTarget moving, bool force) =>
-        new()
-        {
-            Volumes = { moving },
-            MoveBegin = new(),
-            Force = force,
-        };
-
-    private async Task CloseLastCopiedSnapshotAsync()
-    {
-        if (_lastCopiedSnapshot is not null)
-        {
-            await _lastCopiedSnapshot.DisposeAsync().NoContext();
-        }
-    }
-
-    /// <summary>
-    /// Opens the handle through which a move slows down and pauses the volume's clients. It has no limits yet.
-    /// </summary>
-    private static async Task<OpenHandle> OpenPacerAsync(
-        VolumePool pool,
-        VolumeInfo source,
-        VolumePool into,
-        CancellationToken token
-    )
-    {
-        // The second target identifies only the destination pool.
-        VolumeCommand open = new()
-        {
-            Volumes = { pool.GetTarget(source), into.GetTarget(volume: default) },
-            MovePace = new VolumeMovePace(),
-        };
-        (OpenHandle pacer, _) = await pool.Catalog.OpenAsync(open, token).NoContext();
-        return pacer;
-    }
-
-    /// <summary>
-    /// Removes the copy after a failed move, ignoring errors. The copy is removed by name: if the commit was applied
-    /// without a reply, the copy has become the volume, and has kept its ID but changed its name.
-    /// </summary>
-    private static async Task TryRemoveCopyAsync(VolumePool into, VolumeInfo copy)
-    {
-        if (copy.Operation == VolumeOperation.Import)
-        {
-            Task removal = into.RemoveAsync(copy.Name);
-            await removal.NoContext(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -199,16 +206,41 @@ internal sealed class VolumeMover(
                 or ErrorCode.VolumeExists
                 or ErrorCode.QuotaExceeded;
 
+    /// <summary>Completes the pass that the previous attempt has begun, so that the copy equals a snapshot again.</summary>
+    private async Task FinishInterruptedPassAsync()
+    {
+        OperationCheckpoint pass = job.Run.Checkpoint;
+        if (pass.Snapshot == 0)
+        {
+            return;
+        }
+
+        if (pass.BaseSnapshot != 0)
+        {
+            _lastCopiedSnapshot = await OpenSnapshotAsync(pass.BaseSnapshot).NoContext();
+        }
+
+        Volume snapshot = await OpenSnapshotAsync(pass.Snapshot).NoContext();
+        await CopyAsync(snapshot, (long)pass.Offset).NoContext();
+
+        // If that snapshot is a temporary one, the commit discards its copy.
+        await SendStepAsync(new VolumeMoveStep { Snapshot = pass.Snapshot }).NoContext();
+    }
+
+    private Task<Volume> OpenSnapshotAsync(ulong snapshot) =>
+        pool.Operations.OpenSnapshotAsync(source.Id, snapshot, job.Run, token);
+
     /// <summary>
     /// Copies the volume's changes in rounds, until few enough remain to switch the clients to the copy.
     /// </summary>
-    private async Task<VolumeInfo> RunAsync()
+    private async Task<VolumeReply> RunAsync()
     {
         while (true)
         {
             try
             {
-                VolumeInfo? moved = await RunRoundAsync().NoContext();
+                VolumeReply? moved = await RunRoundAsync().NoContext();
+                _obstacle = null;
                 if (moved is not null)
                 {
                     return moved;
@@ -216,8 +248,10 @@ internal sealed class VolumeMover(
             }
             catch (VolumeException e) when (IsTemporaryObstacle(e))
             {
-                // A default pace neither slows nor pauses the clients, so they run freely while the move waits.
+                _obstacle = e.Message;
                 Notify($"waiting: {e.Message}");
+
+                // A default pace neither slows nor pauses the clients, so they run freely while the move waits.
                 _pace = new VolumeMovePace();
                 await SetPaceAsync(_pace).NoContext();
                 await Task.Delay(RetryDelay, _time, token).NoContext();
@@ -228,8 +262,8 @@ internal sealed class VolumeMover(
     /// <summary>
     /// Copies what has changed since the previous round, and then decides whether to switch to the copy.
     /// </summary>
-    /// <returns>The moved volume, or null if another round is needed.</returns>
-    private async Task<VolumeInfo?> RunRoundAsync()
+    /// <returns>The reply to the commit, or null if another round is needed.</returns>
+    private async Task<VolumeReply?> RunRoundAsync()
     {
         Round round = await CatchUpAsync().NoContext();
         bool isConverging = IsConverging(round);
@@ -261,12 +295,12 @@ internal sealed class VolumeMover(
     }
 
     /// <summary>Acts on the result of a round.</summary>
-    /// <returns>The moved volume, or null if another round is needed.</returns>
-    private async Task<VolumeInfo?> SwitchOrSlowDownAsync(Round round, bool isConverging)
+    /// <returns>The reply to the commit, or null if another round is needed.</returns>
+    private async Task<VolumeReply?> SwitchOrSlowDownAsync(Round round, bool isConverging)
     {
         if (ShouldSwitch(round, isConverging))
         {
-            VolumeInfo? moved = await TrySwitchAsync().NoContext();
+            VolumeReply? moved = await TrySwitchAsync().NoContext();
             if (moved is not null)
             {
                 return moved;
@@ -285,7 +319,7 @@ internal sealed class VolumeMover(
     /// <returns>The size and the duration of that last step.</returns>
     private async Task<Round> CatchUpAsync()
     {
-        Volume present = await pool.Snapshots.OpenTemporaryAsync(source, token).NoContext();
+        Volume present = await pool.Snapshots.OpenTemporaryForAttemptAsync(source, job.Run.Attempt, token).NoContext();
         try
         {
             await CopySnapshotsBeforeAsync(present).NoContext();
@@ -349,7 +383,7 @@ internal sealed class VolumeMover(
     {
         try
         {
-            return await pool.Snapshots.OpenAsync(source, $"{snapshot}", token).NoContext();
+            return await OpenSnapshotAsync(snapshot).NoContext();
         }
         catch (VolumeNotFoundException)
         {
@@ -358,27 +392,36 @@ internal sealed class VolumeMover(
     }
 
     /// <summary>
-    /// Makes the move's destination volume (<c>copy</c>) equal to a snapshot of the source, by transferring the changes
+    /// Makes the move's destination volume equal to a snapshot of the source, by transferring the changes
     /// since the previously copied snapshot.
     /// </summary>
     /// <param name="snapshot">The snapshot, which this method takes ownership of.</param>
-    private async Task<CopyTotals> CopyAsync(Volume snapshot)
+    /// <param name="startOffset">The offset below which an earlier attempt has copied these changes.</param>
+    private async Task<CopyTotals> CopyAsync(Volume snapshot, long startOffset = 0)
     {
         // The field takes the snapshot now, so that it is closed at the end of the move even if this method fails.
         Volume? previous = _lastCopiedSnapshot;
         _lastCopiedSnapshot = snapshot;
         try
         {
+            OperationCheckpoint pass = new()
+            {
+                BaseSnapshot = previous?.RequiredHandle.Snapshot ?? 0,
+                Snapshot = snapshot.RequiredHandle.Snapshot,
+                Offset = (ulong)startOffset,
+            };
+            await job.Run.SaveCheckpointAsync(pass, token).NoContext();
+
             // If the source has grown, the copy must grow before the changes can be written to it.
-            if (snapshot.Size > copy.Size)
+            if (snapshot.Size > _copy.Size)
             {
                 await SendStepAsync(new VolumeMoveStep { Size = (ulong)snapshot.Size }).NoContext();
-                await copy.RefreshAsync(token).NoContext();
+                await _copy.RefreshAsync(token).NoContext();
             }
 
-            ExtentSource changes = SnapshotSource.InBatches(snapshot, since: previous?.Info.SnapshotId);
-            Task<CopyTotals> copying = _engine.RunAsync(changes, new VolumeSink(copy), token);
-            await ReportWaitReasonsAsync(copying, snapshot).NoContext();
+            ExtentSource changes = SnapshotSource.InBatches(snapshot, since: previous?.Info.SnapshotId, startOffset);
+            Task<CopyTotals> copying = _engine.RunAsync(changes, new VolumeSink(_copy), token);
+            await ReportWaitReasonsAsync(copying).NoContext();
             return await copying.NoContext();
         }
         catch (VolumeException e) when (IsTemporaryObstacle(e))
@@ -397,7 +440,7 @@ internal sealed class VolumeMover(
     }
 
     /// <summary>Periodically reports why the I/O of a transfer is blocked, if it is, until the transfer ends.</summary>
-    private async Task ReportWaitReasonsAsync(Task copying, Volume snapshot)
+    private async Task ReportWaitReasonsAsync(Task copying)
     {
         while (true)
         {
@@ -408,7 +451,7 @@ internal sealed class VolumeMover(
                 return;
             }
 
-            string? reason = copy.WaitReason ?? snapshot.WaitReason;
+            string? reason = IoWaitReason;
             if (reason is not null)
             {
                 _wasBlocked = true;
@@ -420,8 +463,8 @@ internal sealed class VolumeMover(
     /// <summary>
     /// Completes a move: pauses the volume's clients, copies the last changes, and replaces the source by the copy.
     /// </summary>
-    /// <returns>The moved volume, or null if the copying took too long. The clients have then been resumed.</returns>
-    private async Task<VolumeInfo?> TrySwitchAsync()
+    /// <returns>The reply to the commit, or null if the copying took too long. The clients have then been resumed.</returns>
+    private async Task<VolumeReply?> TrySwitchAsync()
     {
         // The pace is the limit that the move puts on the clients' I/O. Sending _pace again ends the pause.
         VolumeMovePace pause = new(_pace) { Paused = true, EndsReadLeases = true };
@@ -436,7 +479,7 @@ internal sealed class VolumeMover(
         if (hasTimedOut)
         {
             Notify(
-                "the last changes took too long to copy, so the volume has been resumed; "
+                "the last changes took too long to copy, so the volume is being resumed; "
                     + "if this continues, run 'cairn health'"
             );
 
@@ -464,14 +507,13 @@ internal sealed class VolumeMover(
         await leasesExpired.NoContext();
     }
 
-    /// <summary>Replaces the source by the copy with a single command, and returns the moved volume.</summary>
-    private async Task<VolumeInfo> CommitAsync()
+    /// <summary>Replaces the source by the copy with a single command, which also completes the operation.</summary>
+    private Task<VolumeReply> CommitAsync()
     {
-        VolumeCommand commit = copy.RequiredHandle.CreateCommand();
+        VolumeCommand commit = _copy.RequiredHandle.CreateCommand();
         commit.Volumes.Add(pool.GetTarget(source));
-        commit.MoveCommit = new VolumeMoveCommit { LockEpoch = (uint)copy.ExclusiveLock.AcquiredEpoch };
-        VolumeReply reply = await pool.Catalog.SendAsync(commit, token).NoContext();
-        return into.ToInfo(reply);
+        commit.MoveCommit = new VolumeMoveCommit { LockEpoch = (uint)_copy.ExclusiveLock.AcquiredEpoch };
+        return pool.Catalog.SendAsync(commit, token);
     }
 
     /// <summary>
@@ -499,13 +541,14 @@ internal sealed class VolumeMover(
     private VolumeCommand CreatePaceCommand(VolumeMovePace pace) =>
         new()
         {
-            Volumes = { pool.GetTarget(source), into.GetTarget(options.NewName ?? source.Name) },
+            Volumes = { pool.GetTarget(source), into.GetTarget(job.Job.MoveSource.Name) },
+            Attempt = job.Run.Attempt,
             Handle = pacer.Number,
             MovePace = pace,
         };
 
     private Task<VolumeReply> SendStepAsync(VolumeMoveStep step) =>
-        into.SendAsync(copy.Info, new VolumeCommand { MoveStep = step }, token);
+        into.SendAsync(_copy.Info, new VolumeCommand { MoveStep = step, Attempt = job.Run.Attempt }, token);
 
     /// <summary>Reports a notice to the caller, unless it is the same as the last one.</summary>
     private void Notify(string notice)

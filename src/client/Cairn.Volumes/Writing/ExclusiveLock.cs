@@ -29,11 +29,6 @@ internal sealed class ExclusiveLock
 {
     private static readonly TimeSpan DrainInterval = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>
-    /// How often the owner of a clone looks for a flatten job in the record that its heartbeats bring.
-    /// </summary>
-    private static readonly TimeSpan FlattenCheckInterval = TimeSpan.FromSeconds(1);
-
     private readonly Volume _volume;
     private readonly CatalogClient _catalog;
     private readonly RetryPolicy _retryPolicy;
@@ -578,36 +573,10 @@ internal sealed class ExclusiveLock
             return;
         }
 
-        // The scope keeps the next period of ownership from beginning before the wait has ended.
+        // The scope keeps the next period of ownership from beginning before the flatten has stopped.
         using WriteScope scope = BeginWrite();
-        bool isDue = await WaitUntilFlattenIsDueAsync().NoContext();
-        if (!isDue)
-        {
-            return;
-        }
-
-        Flattener flattener = new(_volume, clone, _catalog.Time);
-        await flattener.RunAsync(this, _closing.Token).NoContext();
-    }
-
-    /// <returns>False if the volume was closed, or the period of ownership has ended.</returns>
-    private async Task<bool> WaitUntilFlattenIsDueAsync()
-    {
         using var stopping = CancellationTokenSource.CreateLinkedTokenSource(_closing.Token, WritesToken);
-        int depth = _volume.Ancestors.Count();
-        try
-        {
-            while (!FlattenPolicy.IsDueInBackground(_volume.RequiredHandle.Record, depth))
-            {
-                await Task.Delay(FlattenCheckInterval, _catalog.Time, stopping.Token).NoContext();
-            }
-
-            return true;
-        }
-        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
-        {
-            return false;
-        }
+        await new Flattener(_volume, clone).RunInBackgroundAsync(stopping.Token).NoContext();
     }
 
     /// <summary>A write in flight. See <see cref="BeginWrite"/>.</summary>

@@ -24,7 +24,8 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
     /// <param name="isHint">
     /// Whether the request is only a discard hint, so that the caller does not rely on the zeros.
     /// </param>
-    public async ValueTask PunchAsync(long offset, long length, bool isHint)
+    /// <param name="onObject">Receives the offset of each object before it is changed.</param>
+    public async ValueTask PunchAsync(long offset, long length, bool isHint, Action<long>? onObject = null)
     {
         long end = offset + length;
         long started = volume.GetTimestamp();
@@ -54,7 +55,7 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
                     // Only now is the size certain. If the volume has grown, the extension may contain data.
                     bool isAtVolumeEnd = end >= volume.Size;
                     long punchEnd = isAtVolumeEnd ? extendedEnd : end;
-                    await PunchRangeAsync(offset, punchEnd, isHint).NoContext();
+                    await PunchRangeAsync(offset, punchEnd, isHint, onObject).NoContext();
                     return;
                 }
                 catch (LockInterruptedException)
@@ -85,14 +86,14 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
     private long RoundUpToObjectBoundary(long offset) => layout.GetObjectStart(layout.CountObjects(offset));
 
     /// <summary>Removes the data beyond the volume's end after it has been shrunk.</summary>
-    public ValueTask TrimBeyondEndAsync()
+    public ValueTask TrimBeyondEndAsync(Action<long> onObject)
     {
         if (volume.Info.DataEnd <= volume.Size)
         {
             return ValueTask.CompletedTask;
         }
 
-        return PunchAsync(volume.Size, volume.Info.DataEnd - volume.Size, isHint: false);
+        return PunchAsync(volume.Size, volume.Info.DataEnd - volume.Size, isHint: false, onObject);
     }
 
     /// <summary>
@@ -100,12 +101,13 @@ internal sealed class HolePuncher(Volume volume, ObjectLayout layout, ExclusiveL
     /// because the new owner may have created objects that this process does not know of.
     /// </summary>
     /// <param name="isHint">Whether the request is only a discard, whose caller does not rely on the zeros.</param>
-    private async Task PunchRangeAsync(long from, long to, bool isHint)
+    private async Task PunchRangeAsync(long from, long to, bool isHint, Action<long>? onObject)
     {
         bool hasSentWrite = false;
         Task PunchOneAsync(long number)
         {
             hasSentWrite = true;
+            onObject?.Invoke(layout.GetObjectStart(number));
             return PunchObjectAsync(number, from, to, isHint);
         }
 

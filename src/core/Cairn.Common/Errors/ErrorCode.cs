@@ -65,6 +65,12 @@ public enum ErrorCode
     /// <summary>A daemon or this client must be upgraded first.</summary>
     UpgradeRequired = 18,
 
+    /// <summary>A long operation was canceled, or replaced by another one.</summary>
+    OperationCanceled = 19,
+
+    /// <summary>This process no longer runs a long operation, which has not been canceled.</summary>
+    OperationTakenOver = 20,
+
     /// <summary>A file, device or network operation failed.</summary>
     IoError = 100,
 

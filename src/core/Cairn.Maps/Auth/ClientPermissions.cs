@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.Globalization;
 using System.Text;
 using Cairn.Common;
+using Cairn.Maps.Monitors;
 
 namespace Cairn.Maps.Auth;
 
@@ -14,7 +15,9 @@ namespace Cairn.Maps.Auth;
 /// </param>
 /// <param name="generation">The generation of the entity's certificate.</param>
 /// <param name="keyId">The ID of the certificate's key.</param>
-/// <param name="gateway">The client that acts for the entity, or null. The certificate is then the gateway's.</param>
+/// <param name="gateway">
+/// The client or monitor that acts for the entity, or null. The certificate is then the gateway's.
+/// </param>
 public sealed class ClientPermissions(string entity, uint generation = 0, ulong keyId = 0, string? gateway = null)
 {
     private const uint DaemonEntityHash = 1;
@@ -111,6 +114,7 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
             map.Auth,
             map.Blocklist,
             map.Revocations,
+            map.Monitors,
             revocation,
             caps,
             isBlocklisted,
@@ -146,11 +150,12 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
     private static ulong ParseIncarnation(ReadOnlySpan<char> text) =>
         ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong incarnation) ? incarnation : 0;
 
-    /// <summary>The entity's permissions, and the three parts of the map from which they were computed.</summary>
+    /// <summary>The entity's permissions, and the parts of the map from which they were computed.</summary>
     private sealed record CacheEntry(
         ImmutableSortedDictionary<string, ClientCaps> Auth,
         ImmutableSortedDictionary<string, long> Blocklist,
         RevocationList Revocations,
+        MonitorMap Monitors,
         string? Revocation,
         OsdCaps Caps,
         bool IsBlocklisted,
@@ -160,6 +165,7 @@ public sealed class ClientPermissions(string entity, uint generation = 0, ulong 
         public bool IsValidFor(OsdMap map) =>
             ReferenceEquals(Auth, map.Auth)
             && ReferenceEquals(Blocklist, map.Blocklist)
-            && ReferenceEquals(Revocations, map.Revocations);
+            && ReferenceEquals(Revocations, map.Revocations)
+            && ReferenceEquals(Monitors, map.Monitors);
     }
 }

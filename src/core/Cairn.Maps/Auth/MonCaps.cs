@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Common;
 using Cairn.Maps.Namespaces;
 
 namespace Cairn.Maps.Auth;
@@ -100,10 +101,16 @@ public sealed record MonCaps(Access Access)
 
     /// <summary>
     /// Returns the reason why a gateway cannot act for a user, or null if it can. A wildcard never matches an
-    /// administrator, because the gateway could then grant itself anything.
+    /// administrator, because the gateway could then grant itself anything. A monitor can act for any client,
+    /// which its workers do to give up the monitor's own rights.
     /// </summary>
     public static string? GetActAsDenial(OsdMap map, string gateway, string user)
     {
+        if (EntityName.TryParse(gateway, out EntityName name) && name.Type == EntityType.Monitor)
+        {
+            return map.Monitors.FindMember(name.Id) is null ? $"{gateway} is not a monitor in this cluster" : null;
+        }
+
         MonCaps userCaps = Parse(ClientCaps.Get(map, user).Mon);
         MonCaps gatewayCaps = Parse(ClientCaps.Get(map, gateway).Mon);
         bool isAdministrator = userCaps.Allows(Access.All);

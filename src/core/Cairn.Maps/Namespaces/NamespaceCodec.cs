@@ -16,6 +16,7 @@ internal static class NamespaceCodec
             Pool = state.Id.Pool,
             Name = state.Id.Name,
             ChangedIn = state.Generation.Value,
+            Successor = state.Successor is null ? null : ToWire(state.Successor),
         };
 
         wire.Writers.AddRange(state.Writers.Select(ToWire));
@@ -67,6 +68,7 @@ internal static class NamespaceCodec
             Generation = new Epoch(wire.ChangedIn),
             Writers = [.. wire.Writers.Select(FromWire)],
             FencedGuests = [.. wire.FencedGuests.Select(FromWire)],
+            Successor = wire.Successor is null ? null : FromWire(wire.Successor),
             PreviousServers = [.. wire.PreviousServers.Select(FromWire)],
             Publications = [.. wire.Publications],
             Removal = wire.Removal is null ? null : FromWire(wire.Removal),

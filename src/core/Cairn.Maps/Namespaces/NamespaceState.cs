@@ -26,6 +26,9 @@ public sealed record NamespaceState(NamespaceId Id)
     /// <summary>The guests that have lost the lock of a volume, and must not get it again.</summary>
     public ImmutableArray<NamespaceWriter> FencedGuests { get; init; } = [];
 
+    /// <summary>The incoming holder in the live migration of a volume's guest, or null. It cannot write yet.</summary>
+    public NamespaceWriter? Successor { get; init; }
+
     /// <summary>What release 0.1 recorded instead of <see cref="FencedGuests"/>.</summary>
     public ImmutableArray<PreviousServer> PreviousServers { get; init; } = [];
 
@@ -39,7 +42,12 @@ public sealed record NamespaceState(NamespaceId Id)
 
     /// <summary>Whether the state holds no information and can be dropped.</summary>
     public bool IsEmpty =>
-        Writers.IsEmpty && FencedGuests.IsEmpty && PreviousServers.IsEmpty && Publications.IsEmpty && Removal is null;
+        Writers.IsEmpty
+        && FencedGuests.IsEmpty
+        && Successor is null
+        && PreviousServers.IsEmpty
+        && Publications.IsEmpty
+        && Removal is null;
 
     /// <summary>
     /// This state's part of the map encoding. It is cached, because an epoch changes only a few of thousands of

@@ -29,7 +29,21 @@ public sealed partial class Attachment
     /// <summary>Whether the holder is a guest that looks the same to its server after it has been restarted.</summary>
     public bool HidesRestarts => Guest?.Kind is GuestKind.Named or GuestKind.Unnamed;
 
-    public bool HasSameGuest(Attachment other) => Guest is not null && Guest.Equals(other.Guest);
+    /// <summary>The origins are not compared, because a record can have lost its origin to a later one.</summary>
+    public bool HasSameGuest(Attachment other) =>
+        Guest is not null
+        && other.Guest is not null
+        && Guest.Kind == other.Guest.Kind
+        && Guest.Endpoint == other.Guest.Endpoint
+        && Guest.Name == other.Guest.Name
+        && Guest.Remote == other.Guest.Remote;
+
+    /// <summary>Whether the holder may be this guest, which has since changed its address or its server.</summary>
+    public bool MayHaveBecome(GuestId? guest)
+    {
+        bool hasSameOrigin = guest is not null && guest.Origin.Length > 0 && guest.Origin == Guest?.Origin;
+        return hasSameOrigin && !Equals(Guest, guest);
+    }
 
     public bool HasSameProcess(Attachment other) => Entity == other.Entity && Client.Id == other.Client.Id;
 

@@ -139,12 +139,8 @@ public static class VolumeDirectory
             return ReplaceInvalidRecord(id, record, error);
         }
 
-        // A larger previous size means that a shrink is unfinished, so the volume needs a job to finish it.
-        if (record.PreviousSize > record.Size)
-        {
-            record.Job ??= new VolumeJob { Kind = VolumeJobKind.Shrink };
-        }
-        else
+        // Only a larger previous size means that a shrink is unfinished or was canceled.
+        if (record.PreviousSize <= record.Size)
         {
             record.PreviousSize = 0;
         }
@@ -258,7 +254,7 @@ public static class VolumeDirectory
     }
 
     /// <summary>Parses a message and drops its unknown fields. Returns null if it is malformed.</summary>
-    private static T? TryParse<T>(MessageParser<T> parser, byte[] bytes)
+    internal static T? TryParse<T>(MessageParser<T> parser, byte[] bytes)
         where T : class, IMessage<T>
     {
         try

@@ -34,6 +34,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The reply to a volume command, or null.</summary>
     public Maps.Volumes.VolumeReply? Volume { get; init; }
 
+    /// <summary>The reply to an operation command, or null.</summary>
+    public OperationReply? OperationReply { get; init; }
+
     /// <summary>The epoch that contains the change, or the current epoch if nothing had to change.</summary>
     public uint Epoch { get; init; }
 
@@ -89,6 +92,7 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
             RedeemedEntity = RedeemedEntity,
             ErrorNumber = (uint)(Code ?? 0),
             Volume = Volume,
+            OperationReply = OperationReply,
         };
 
     /// <summary>Returns the form in which the result is kept for retries of its command.</summary>
@@ -111,6 +115,7 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
             Snapshot = result.Snapshot,
             Epoch = result.Epoch,
             Volume = result.Volume,
+            OperationReply = result.OperationReply,
             Operation = result.Operation,
             Generation = result.Generation,
             RedeemedEntity = result.RedeemedEntity,

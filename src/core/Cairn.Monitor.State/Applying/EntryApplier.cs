@@ -188,6 +188,7 @@ internal sealed class EntryApplier
             _results[i] = ApplyWithSafetyRevision(_entry.Changes[i], i);
         }
 
+        JobOperations.Reconcile(_draft);
         RemoveExpired(_draft);
 
         // The results are completed and logged only now, because they include the epoch that the entry has produced.
@@ -406,7 +407,7 @@ internal sealed class EntryApplier
             Change.KindOneofCase.CatalogFreeze => CatalogLoader.Freeze(draft, change.CatalogFreeze),
             Change.KindOneofCase.CatalogLoad => CatalogLoader.Load(draft, change.CatalogLoad),
             Change.KindOneofCase.HandlesExpired => DetachHandler.Expire(draft, change.HandlesExpired),
-            Change.KindOneofCase.OperationStep => OperationHandler.Advance(draft, change.OperationStep),
+            Change.KindOneofCase.OperationStep => ApplyOperationStep(draft, change.OperationStep),
             Change.KindOneofCase.TrimMaps => RequestMapTrim(draft, change.TrimMaps),
             Change.KindOneofCase.Genesis => ChangeResult.Exists("the cluster has already been created"),
             Change.KindOneofCase.Expire => ChangeResult.Ok(),
@@ -415,6 +416,11 @@ internal sealed class EntryApplier
                 "this monitor's release does not support this type of Raft log entry"
             ),
         };
+
+    private static ChangeResult ApplyOperationStep(Draft draft, OperationStep step) =>
+        draft.Operations.Find(step.Id) is { IsRunByLeader: false }
+            ? OperationCommandHandler.Observe(draft, step)
+            : OsdOperationHandler.Advance(draft, step);
 
     /// <summary>Executes a command and records its result, unless it has or may have been executed before.</summary>
     /// <param name="session">Null for the leader's own commands, which it proposes only once.</param>
@@ -500,7 +506,7 @@ internal sealed class EntryApplier
         {
             string entity = sender?.Entity ?? "";
             ChangeResult result = RunHandler(draft, command, entity, sender);
-            OperationHandler.TrackCaRotation(draft, map.Revocations.TrustedCas, entity);
+            OsdOperationHandler.TrackCaRotation(draft, map.Revocations.TrustedCas, entity);
             return result;
         }
         catch (CrushException refused)

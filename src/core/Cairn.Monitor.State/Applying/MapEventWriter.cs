@@ -197,6 +197,11 @@ internal static class MapEventWriter
             return $"{name} ('{state.Removal.Label}') moved to the trash";
         }
 
+        if (state.Successor is not null)
+        {
+            return $"{name} is being handed over to {state.Successor}";
+        }
+
         if (state.Writers.IsEmpty && !state.Publications.IsEmpty)
         {
             return $"{name} published, and not locked";

@@ -2,6 +2,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Volumes;
 using Cairn.Maps.Wire;
 using Cairn.Monitor.State.Conversion;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Attachments;
@@ -159,6 +160,7 @@ internal static class AttachHandler
         };
         attachment.Entity = editor.Entity;
         attachment.Number = command.Handle;
+        attachment.Operation = command.Attempt?.Id ?? 0;
         attachment.SinceUnixMs = editor.Draft.StampUnixMs;
     }
 
@@ -175,6 +177,12 @@ internal static class AttachHandler
     /// </summary>
     public static ulong FindSnapshotToOpen(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
     {
+        ulong? pinned = JobOperations.FindPinnedSnapshot(editor, command, volume);
+        if (pinned is not null)
+        {
+            return pinned.Value;
+        }
+
         ulong snapshot = command.Snapshot.Length > 0 ? editor.FindSnapshot(volume, command.Snapshot) : 0;
         if (snapshot == 0 && volume.Pace is { Paused: true })
         {
@@ -214,6 +222,7 @@ internal static class AttachHandler
                 Endpoint = open.Guest.Endpoint,
                 Name = open.Guest.Name,
                 Remote = open.Guest.Remote,
+                Origin = open.Guest.Origin,
             };
             attachment.ExportName = open.ExportName;
         }
@@ -237,7 +246,8 @@ internal static class AttachHandler
         }
 
         Attachment[] ofGuest = FindOthersOfGuest(editor, volume, attachment);
-        string? revocation = ofGuest.FirstOrDefault(static a => a.IsRevoked)?.Revocation;
+        Attachment[] history = ofGuest.Length > 0 ? ofGuest : FindFormerIdentities(editor, volume, attachment);
+        string? revocation = history.FirstOrDefault(static a => a.IsRevoked)?.Revocation;
         VolumeRefusedException.ThrowIf(revocation, ErrorCode.VolumeInvalidated);
 
         // If an unnamed guest has had several connections, the one that returns first continues as the writer.
@@ -303,7 +313,9 @@ internal static class AttachHandler
             throw new VolumeRefusedException(ErrorCode.VolumeInvalidated, "another server has taken over this client");
         }
 
-        if (earlier is null && open.Fenced && editor.Allows(VolumeAccess.Use, volume.Pool, volume.Record.Id))
+        // A reader that was rebuilt after a recovery comes from the volume directory, which may be outdated.
+        bool mayLackFence = earlier is null or { OpenedVersion: 0, Mode: AttachmentMode.Read };
+        if (mayLackFence && open.Fenced && editor.Allows(VolumeAccess.Use, volume.Pool, volume.Record.Id))
         {
             attachment.Fenced = true;
         }
@@ -342,6 +354,13 @@ internal static class AttachHandler
     private static Attachment[] FindOthersOfGuest(CatalogView view, CatalogVolume volume, Attachment attachment) =>
         volume
             .Attachments.Where(a => a.HasSameGuest(attachment) && a.Snapshot == attachment.Snapshot)
+            .Where(a => MayServe(view, volume.Key, a))
+            .ToArray();
+
+    /// <summary>Returns the attachments that the guest may have had at another address or server.</summary>
+    private static Attachment[] FindFormerIdentities(CatalogView view, CatalogVolume volume, Attachment attachment) =>
+        volume
+            .Attachments.Where(a => a.MayHaveBecome(attachment.Guest) && a.Snapshot == attachment.Snapshot)
             .Where(a => MayServe(view, volume.Key, a))
             .ToArray();
 

@@ -103,9 +103,7 @@ internal static class AttachmentEditor
         string reason
     )
     {
-        // During the grace period after a recovery, the catalog may not know that a lock was broken.
-        bool mayHaveUnlistedLease = editor.Draft.ClockMs < volume.LeaseEndsMs || editor.IsInGracePeriod(volume.Pool);
-        int leases = Math.Max(volume.Attended.Count(isSelected), mayHaveUnlistedLease ? 1 : 0);
+        int leases = editor.CountLeases(volume, isSelected);
         editor.Reply.Evicted = Math.Max(editor.Reply.Evicted, (uint)leases);
 
         editor.FenceReaders(volume);
@@ -114,6 +112,14 @@ internal static class AttachmentEditor
             record.ValidFrom = record.Version
         );
         return editor.ChangeAttachments(volume, isSelected, a => a.AsRevoked(reason));
+    }
+
+    /// <summary>Counts the selected attachments that may have a lease. Unknown ones count as one.</summary>
+    public static int CountLeases(this CatalogEditor editor, CatalogVolume volume, Func<Attachment, bool> isSelected)
+    {
+        // During the grace period after a recovery, the catalog may not know that a lock was broken.
+        bool mayHaveUnlistedLease = editor.Draft.ClockMs < volume.LeaseEndsMs || editor.IsInGracePeriod(volume.Pool);
+        return Math.Max(volume.Attended.Count(isSelected), mayHaveUnlistedLease ? 1 : 0);
     }
 
     /// <summary>Fences all writers. They count as open again, as readers, only if their processes respond.</summary>

@@ -32,6 +32,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
         if (!requester.IsWriter)
         {
             RequireNotFenced(requester, intent);
+            RequireNotFencedElsewhere(requester);
             RequireNoNewerConnection(requester);
             RequireNotPublishedToOthers(requester, intent);
             RequireRivalsYield(requester, intent);
@@ -57,10 +58,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
     /// </summary>
     public List<Attachment> Publish(Publication publication)
     {
-        if (Publications.Any(other => !CanCoexist(publication, other)))
-        {
-            throw InUse($"cannot publish volume '{path}': {CatalogView.DescribePublications(Publications, path)}");
-        }
+        RequireCompatibleHosts(publication);
 
         Attachment[] running = [.. attachments.Where(a => IsUnpublishedWriter(a) && !a.Unattended)];
         if (running.Length > 0)
@@ -71,6 +69,15 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
         }
 
         IEnumerable<Attachment> others = attachments.Select(a => IsUnpublishedWriter(a) ? a.AsFenced() : a);
+        return [.. others, AttachmentProjection.ToAttachment(publication)];
+    }
+
+    /// <summary>Replaces the publication to a host, whose processes keep their attachments.</summary>
+    public List<Attachment> Republish(Publication publication)
+    {
+        RequireCompatibleHosts(publication);
+
+        IEnumerable<Attachment> others = attachments.Where(a => a.Publication?.Entity != publication.Entity);
         return [.. others, AttachmentProjection.ToAttachment(publication)];
     }
 
@@ -127,12 +134,27 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             return new Attachment(other.AsFenced()) { Guest = null, ExportName = "" };
         }
 
+        if (other.MayHaveBecome(requester.Guest))
+        {
+            // The guest has moved, and will never close this record, which must not refuse it after its next restart.
+            GuestId withoutOrigin = new(other.Guest) { Origin = "" };
+            return new Attachment(other.AsFenced()) { Guest = withoutOrigin };
+        }
+
         return other.AsFenced();
     }
 
     private static VolumeRefusedException InUse(string message) => new(ErrorCode.VolumeInUse, message);
 
     private bool IsPublishedTo(string entity) => Publications.Any(publication => publication.Entity == entity);
+
+    private void RequireCompatibleHosts(Publication publication)
+    {
+        if (Publications.Any(other => other.Entity != publication.Entity && !CanCoexist(publication, other)))
+        {
+            throw InUse($"cannot publish volume '{path}': {CatalogView.DescribePublications(Publications, path)}");
+        }
+    }
 
     /// <summary>Shared writers never displace each other, so those of crashed hosts make room only here.</summary>
     private void EnforceWriterLimit(List<Attachment> granted)
@@ -186,6 +208,25 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
         }
 
         throw new VolumeRefusedException(ErrorCode.VolumeFenced, message);
+    }
+
+    /// <summary>A fenced guest must not pass for a new one by changing its address or its server.</summary>
+    private void RequireNotFencedElsewhere(Attachment requester)
+    {
+        Attachment? fenced = attachments.FirstOrDefault(a => a.Fenced && a.MayHaveBecome(requester.Guest));
+        bool isGuestWriter = attachments.Any(a => a.IsWriter && a.HasSameGuest(requester));
+        if (fenced is null || isGuestWriter)
+        {
+            return;
+        }
+
+        string remedy = requester.HidesRestarts
+            ? $"restart it with a new name, as in '{path}:guest=NAME'"
+            : "restart it";
+        throw new VolumeRefusedException(
+            ErrorCode.VolumeFenced,
+            $"this client may be '{fenced.Guest.Name}', which has lost the lock on the volume; {remedy}"
+        );
     }
 
     /// <summary>A write that is left on a lost connection must not undo what the guest has written since.</summary>

@@ -10,7 +10,7 @@ namespace Cairn.Monitor.State.Attachments;
 
 /// <summary>
 /// Derives from a volume's attachments what the OSDs enforce: its writers and its publications in the map. The map also
-/// lists the fenced guests. It survives the loss of all monitors, so the attachments that protect data can be rebuilt.
+/// lists the fenced guests and the incoming holder. It survives the loss of all monitors, so these can be rebuilt.
 /// </summary>
 internal static class AttachmentProjection
 {
@@ -33,6 +33,7 @@ internal static class AttachmentProjection
             {
                 Writers = GetWriters(volume),
                 FencedGuests = GetFencedGuests(volume),
+                Successor = GetSuccessor(volume),
                 PreviousServers = [],
             }
         );
@@ -56,13 +57,14 @@ internal static class AttachmentProjection
         NamespaceState state = view.GetLock(volume);
         return state.Writers.SequenceEqual(GetWriters(volume))
             && state.FencedGuests.SequenceEqual(GetFencedGuests(volume))
+            && state.Successor == GetSuccessor(volume)
             && state.PreviousServers.IsEmpty
             && view.GetPublications(volume).SequenceEqual(GetPublications(volume));
     }
 
     /// <summary>
-    /// Replaces a volume's attachments by those that the map shows. They are unattended until their processes register
-    /// them again. Only the owners of temporary snapshots are kept, because those snapshots would end with them.
+    /// Replaces a volume's attachments by those that the map shows, and its saved guests. They are unattended until
+    /// their processes register them again. The owners of temporary snapshots are kept, or those would end with them.
     /// </summary>
     public static void Rebuild(CatalogEditor editor, CatalogVolume volume)
     {
@@ -74,8 +76,11 @@ internal static class AttachmentProjection
 
         List<Attachment> attachments = [.. volume.Attachments.Where(static a => a.OwnsSnapshot)];
         attachments.AddRange(editor.GetPublications(volume).Select(ToAttachment));
-        attachments.AddRange(state.Writers.Where(static writer => writer.Attachment != 0).Select(ToAttachment));
-        attachments.AddRange(state.FencedGuests.Select(static guest => ToAttachment(guest).AsFenced()));
+
+        List<Attachment> holders = ReadHolders(state);
+        Attachment[] savedGuests = [.. SavedGuests.From(volume.Attachments)];
+        attachments.AddRange(savedGuests.Where(saved => !holders.Any(holder => IsSavedCopy(saved, holder))));
+        attachments.AddRange(holders.Select(holder => AddSavedFields(holder, savedGuests)));
         editor.SetAttachments(volume, attachments);
     }
 
@@ -110,6 +115,42 @@ internal static class AttachmentProjection
         editor.SetLock(state with { Publications = state.Publications.Remove(publication) });
         UpdateCloneCounts(editor, publication, change: -1);
     }
+
+    private static List<Attachment> ReadHolders(NamespaceState state)
+    {
+        List<Attachment> holders = [.. state.Writers.Where(static w => w.Attachment != 0).Select(ToAttachment)];
+        holders.AddRange(state.FencedGuests.Select(static guest => ToAttachment(guest).AsFenced()));
+        if (state.Successor is not null)
+        {
+            holders.Add(new Attachment(ToAttachment(state.Successor)) { Mode = AttachmentMode.Incoming });
+        }
+
+        return holders;
+    }
+
+    /// <summary>The handles can differ, because the guest may have reconnected since it was saved.</summary>
+    private static bool IsSavedCopy(Attachment saved, Attachment holder)
+    {
+        bool hasSameHandle = saved.HasSameProcess(holder) && saved.Number == holder.Number;
+        return hasSameHandle || (saved.HasSameGuest(holder) && saved.Writable && saved.Shared == holder.Shared);
+    }
+
+    /// <summary>Completes a holder from the map with what only the volume directory knows.</summary>
+    private static Attachment AddSavedFields(Attachment holder, Attachment[] savedGuests)
+    {
+        Attachment? saved = savedGuests.LastOrDefault(guest => IsSavedCopy(guest, holder));
+        if (saved is null)
+        {
+            return holder;
+        }
+
+        // A revoked guest is fenced in the map, unless it has been readmitted since it was saved.
+        string revocation = holder.Fenced ? saved.Revocation : "";
+        return new Attachment(holder) { ExportName = saved.ExportName, Revocation = revocation };
+    }
+
+    private static NamespaceWriter? GetSuccessor(CatalogVolume volume) =>
+        volume.Attachments.Where(static a => a.IsIncoming).Select(ToWriter).FirstOrDefault();
 
     private static ImmutableArray<NamespaceWriter> GetWriters(CatalogVolume volume) =>
         [.. volume.Attachments.Where(static a => a.IsWriter).Select(ToWriter)];

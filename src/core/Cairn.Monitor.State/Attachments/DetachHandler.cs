@@ -35,7 +35,7 @@ internal static class DetachHandler
 
         if (isAnyVolumeMissing && !close.KeepsGuest)
         {
-            editor.EditCatalog(catalog => catalog with { Orphans = catalog.Orphans.Without(IsSelected) });
+            editor.EditCatalog(catalog => catalog.WithOrphans(catalog.Orphans.Without(IsSelected)));
         }
 
         return "";

@@ -32,10 +32,33 @@ internal static class GuestFinder
 
         IEnumerable<Attachment> orphans = catalog.Orphans.All.Where(a => a.Entity == view.Entity && Matches(a, query));
         found.AddRange(orphans.Select(static a => new GuestAttachment { Volume = new VolumeTarget(), Attachment = a }));
+        if (query.ExportName.Length > 0)
+        {
+            found = PreferOwnRecords(view, query.Guest, found);
+        }
+
         return new VolumeReply { Guests = { found.Take(MaxResults) } };
     }
 
-    /// <summary>Attachments that were rebuilt from the map have no export name, so the map is searched too.</summary>
+    /// <summary>The records from other addresses and servers apply only to a guest that has none of its own.</summary>
+    private static List<GuestAttachment> PreferOwnRecords(CatalogView view, GuestId? guest, List<GuestAttachment> found)
+    {
+        List<GuestAttachment> own = found.FindAll(record => BelongsTo(record.Attachment, guest));
+        if (own.Count > 0)
+        {
+            return own;
+        }
+
+        // After a monitor recovery, the guest's record can be in any pool that has had volumes.
+        foreach (long pool in view.Catalog.Pools.Keys)
+        {
+            view.RequireLoaded(pool);
+        }
+
+        return [.. found.OrderByDescending(static record => record.Attachment.IsRevoked)];
+    }
+
+    /// <summary>An attachment that was rebuilt may have no export name, so the map is searched too.</summary>
     private static IEnumerable<VolumeKey> ListVolumesWithGuests(CatalogView view)
     {
         view.RequireAllPoolsLoaded();
@@ -48,6 +71,9 @@ internal static class GuestFinder
         return exported.Union(inMap.Select(static volume => volume.Key));
     }
 
+    private static bool BelongsTo(Attachment attachment, GuestId? guest) =>
+        attachment.HasSameGuest(new Attachment { Guest = guest });
+
     private static bool Matches(Attachment attachment, VolumeFindGuests query)
     {
         GuestId? guest = attachment.Guest;
@@ -58,7 +84,8 @@ internal static class GuestFinder
 
         if (query.ExportName.Length > 0)
         {
-            return attachment.ExportName == query.ExportName && guest.Equals(query.Guest);
+            bool mayBeGuest = BelongsTo(attachment, query.Guest) || attachment.MayHaveBecome(query.Guest);
+            return mayBeGuest && attachment.ExportName == query.ExportName;
         }
 
         return guest.Kind == query.Guest.Kind && guest.Endpoint == query.Guest.Endpoint;

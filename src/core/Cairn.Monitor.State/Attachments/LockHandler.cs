@@ -171,7 +171,7 @@ internal static class LockHandler
     {
         bool HasName(Attachment attachment) => attachment.HidesRestarts && attachment.ExportName == path;
 
-        editor.EditCatalog(catalog => catalog with { Orphans = catalog.Orphans.Without(HasName) });
+        editor.EditCatalog(catalog => catalog.WithOrphans(catalog.Orphans.Without(HasName)));
         foreach (VolumeKey key in editor.Catalog.Exports.GetValueOrDefault(path, []).Remove(volume.Key))
         {
             editor.ChangeAttachments(editor.Catalog.Find(key)!, HasName, static a => new Attachment(a)

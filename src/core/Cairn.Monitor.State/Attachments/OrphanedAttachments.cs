@@ -18,16 +18,17 @@ public sealed record OrphanedAttachments(ImmutableArray<Attachment> All)
     /// <summary>Adds those of a disappearing volume's attachments whose guests may reconnect.</summary>
     public OrphanedAttachments With(IEnumerable<Attachment> attachments)
     {
-        Attachment[] added = attachments
-            .Where(static a => a.IsNbdClient && a.ExportName.Length > 0)
-            .Select(static a => a.AsRevoked("the volume has been removed"))
-            .ToArray();
+        IEnumerable<Attachment> revoked = attachments
+            .Where(static a => a.ExportName.Length > 0)
+            .Select(static a => a.AsRevoked("the volume has been removed"));
+        Attachment[] added = [.. SavedGuests.From(revoked)];
         if (added.Length == 0)
         {
             return this;
         }
 
-        IEnumerable<Attachment> newest = All.Concat(added)
+        // After a monitor recovery, the volume directory of each pool brings the same records.
+        IEnumerable<Attachment> newest = All.Union(added)
             .GroupBy(static a => a.Entity)
             .SelectMany(static ofEntity => ofEntity.TakeLast(MaxPerEntity));
         return new OrphanedAttachments([.. newest]);

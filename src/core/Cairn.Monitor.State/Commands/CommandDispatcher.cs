@@ -16,8 +16,13 @@ internal static class CommandDispatcher
     public static ChangeResult Apply(Draft draft, Command command, string entity) =>
         command.ActionCase switch
         {
-            Command.ActionOneofCase.OperationStart => OperationHandler.Start(draft, command.OperationStart, entity),
-            Command.ActionOneofCase.OperationCancel => OperationHandler.Cancel(draft, command.OperationCancel, entity),
+            Command.ActionOneofCase.Operation => OperationCommandHandler.Apply(draft, command.Operation, entity),
+            Command.ActionOneofCase.OperationStart => OsdOperationHandler.Start(draft, command.OperationStart, entity),
+            Command.ActionOneofCase.OperationCancel => OsdOperationHandler.Cancel(
+                draft,
+                command.OperationCancel,
+                entity
+            ),
 
             Command.ActionOneofCase.OsdCreate => OsdLifecycleHandler.Create(draft, command.OsdCreate),
             Command.ActionOneofCase.OsdDestroy => OsdLifecycleHandler.Destroy(draft, command.OsdDestroy),

@@ -47,6 +47,7 @@ internal static class PoolHandler
         return ChangeResult.Ok($"removed pool '{pool.Name}'") with
         {
             Pool = pool.Id,
+            Volume = catalogResult.Volume,
         };
     }
 

@@ -16,6 +16,7 @@ public static class HealthEvaluator
         UpgradeHealth.Check(input, checks);
         OsdHealth.Check(input, checks);
         MaintenanceHealth.Check(input, checks);
+        OperationHealth.Check(input, checks);
         DiskHealth.Check(input, checks);
         NetworkHealth.Check(input, checks);
         FailedDaemonHealth.Check(input, checks);

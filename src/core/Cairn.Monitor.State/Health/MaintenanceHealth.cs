@@ -14,7 +14,6 @@ internal static class MaintenanceHealth
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         CheckNoOutFlags(input, checks);
-        CheckStalledOperations(input, checks);
         CheckHostsInMaintenance(input, checks);
     }
 
@@ -37,20 +36,6 @@ internal static class MaintenanceHealth
 
         checks.AddIfAny("OSD_FLAGS", HealthSeverity.HealthWarn, findings, count =>
             $"{count} OSD(s) have the noout flag set"
-        );
-    }
-
-    private static void CheckStalledOperations(HealthInput input, HealthCheckCollector checks)
-    {
-        List<Finding> findings = [];
-        foreach ((ulong id, string blocker) in input.StalledOperations)
-        {
-            string detail = $"operation {id}: {blocker}; to undo it, run 'cairn operation cancel {id}'";
-            findings.Add(new Finding(HealthSubjectKind.Operation, $"{id}", detail));
-        }
-
-        checks.AddIfAny("OPERATION_STALLED", HealthSeverity.HealthWarn, findings, count =>
-            $"{count} operation(s) are making no progress"
         );
     }
 

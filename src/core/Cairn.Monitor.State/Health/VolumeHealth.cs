@@ -6,7 +6,7 @@ using Cairn.Monitor.State.Volumes;
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Reports volumes that are damaged, blocked or left with an interrupted operation, and pools whose volume catalog is
+/// Reports volumes that are damaged or blocked, and pools whose volume catalog is
 /// unavailable or whose metadata is near its limits.
 /// </summary>
 internal static class VolumeHealth
@@ -22,7 +22,6 @@ internal static class VolumeHealth
             unsettled.AddRange(pool.Unsettled.Select(id => pool.Volumes[id]));
         }
 
-        CheckInterrupted(view, unsettled, checks);
         CheckDamaged(view, unsettled, checks);
         CheckBlocked(input, view, checks);
         checks.AddIfAny("VOLUME_CATALOG_UNAVAILABLE", HealthSeverity.HealthWarn, input.CatalogProblems, static count =>
@@ -30,18 +29,6 @@ internal static class VolumeHealth
         );
         CheckMetadataLimits(view, checks);
     }
-
-    private static void CheckInterrupted(CatalogView view, List<CatalogVolume> unsettled, HealthCheckCollector checks)
-    {
-        string[] detail = [.. unsettled.Where(volume => IsInterrupted(view, volume)).Select(view.DescribeJob)];
-        checks.AddIfAny("VOLUME_OPERATION_INTERRUPTED", HealthSeverity.HealthWarn, detail, static count =>
-            $"{count} volume(s) have an interrupted operation"
-        );
-    }
-
-    /// <summary>Whether a volume has an unfinished job that no client is running.</summary>
-    private static bool IsInterrupted(CatalogView view, CatalogVolume volume) =>
-        volume.Record.Job is not null && view.GetJobRunners(volume).Length == 0;
 
     private static void CheckDamaged(CatalogView view, List<CatalogVolume> unsettled, HealthCheckCollector checks)
     {

@@ -2,6 +2,7 @@ using Cairn.Common;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Secrets;
+using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Invariants;
 
@@ -40,6 +41,7 @@ public static class StateInvariants
         }
 
         CheckOperations(before.Operations, after.Operations);
+        CheckJobsOfOperations(after);
         CheckSecrets(after);
     }
 
@@ -50,7 +52,7 @@ public static class StateInvariants
         {
             OperationRecord? earlier = before.Records.GetValueOrDefault(operation.Id);
             Invariant.Require(
-                earlier is null || earlier.Phase < OperationPhase.Completed,
+                earlier is null || !earlier.HasEnded,
                 $"operation {operation.Id} must not continue after it has ended"
             );
         }
@@ -60,6 +62,18 @@ public static class StateInvariants
             Invariant.Require(
                 after.Records.ContainsKey(operation.Id),
                 $"operation {operation.Id} must not be dropped before it has ended"
+            );
+        }
+    }
+
+    private static void CheckJobsOfOperations(MonitorState state)
+    {
+        foreach (OperationRecord operation in state.Operations.Active.Where(static o => o.HasJob))
+        {
+            CatalogVolume? volume = state.Volumes.Find(OperationTable.GetKey(operation.Request.Volume));
+            Invariant.Require(
+                volume?.Record is { Job: not null, Trash: null },
+                $"operation {operation.Id} must end with the job of its volume"
             );
         }
     }

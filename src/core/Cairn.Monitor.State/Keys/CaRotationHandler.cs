@@ -17,6 +17,7 @@ namespace Cairn.Monitor.State.Keys;
 internal static class CaRotationHandler
 {
     private const int MaxCertificateBytes = 4096;
+    private const int MaxNamedClients = 20;
 
     /// <summary>
     /// Replaces the list of trusted CAs, if the new list is the next step of a CA rotation or, for an abort, undoes the
@@ -59,7 +60,42 @@ internal static class CaRotationHandler
 
         RevocationList revocations = draft.Map.Revocations with { TrustedCas = requested.Clone() };
         draft.Map = draft.Map with { Revocations = revocations };
-        return ChangeResult.Ok(message);
+        return ChangeResult.Ok(message + DescribeClientsToRenew(draft, command));
+    }
+
+    /// <summary>Names the clients that a step affects, including idle ones. It is empty if there are none.</summary>
+    private static string DescribeClientsToRenew(Draft draft, AuthSetTrustedCas command)
+    {
+        if (draft.IsFromRelease01 || command.CurrentKeyId == 0)
+        {
+            return "";
+        }
+
+        // After the first step, every client must learn of the new CA, whichever CA has issued its certificate.
+        TrustedCaList trusted = command.TrustedCas;
+        bool isFirstStep = !command.Abort && !trusted.Next.IsEmpty;
+        string[] clients = draft
+            .Certificates.All.Where(c => isFirstStep ? IsValid(draft, c) : NeedsRenewal(draft, c, command.CurrentKeyId))
+            .Select(static c => c.Entity)
+            .Where(static entity => entity.StartsWith("client.", StringComparison.Ordinal))
+            .Distinct()
+            .Order(StringComparer.Ordinal)
+            .ToArray();
+        if (clients.Length == 0)
+        {
+            return "";
+        }
+
+        string names = string.Join(", ", clients.Take(MaxNamedClients));
+        if (clients.Length > MaxNamedClients)
+        {
+            names += $" and {clients.Length - MaxNamedClients} more (see 'cairn auth ls')";
+        }
+
+        bool isLastStep = trusted.Next.IsEmpty && trusted.Previous.IsEmpty;
+        return isLastStep
+            ? $"; these clients have certificates that were not renewed, and are now rejected: {names}"
+            : $"; before the next step, renew those of these clients that are not running: {names}";
     }
 
     /// <summary>
@@ -156,8 +192,9 @@ internal static class CaRotationHandler
     private static bool NeedsRenewal(Draft draft, CertificateRecord certificate, ulong trustedKeyId)
     {
         bool isFromOtherCa = certificate.IssuerKeyId != 0 && certificate.IssuerKeyId != trustedKeyId;
-        return isFromOtherCa
-            && certificate.ExpiresUnixMs > draft.ClockMs
-            && !CertificateRegistry.IsRevoked(certificate, draft.Map.Revocations);
+        return isFromOtherCa && IsValid(draft, certificate);
     }
+
+    private static bool IsValid(Draft draft, CertificateRecord certificate) =>
+        certificate.ExpiresUnixMs > draft.ClockMs && !CertificateRegistry.IsRevoked(certificate, draft.Map.Revocations);
 }

@@ -101,6 +101,7 @@ public static class CommandPolicy
             Action.NamespaceAcquire or Action.NamespaceRelease => (Write, Role.PoolOwner | Role.VolumeHost),
             Action.PoolSet
             or Action.Volume
+            or Action.Operation
             or Action.SnapshotCreate
             or Action.SnapshotRemove
             or Action.SnapshotScheduleSet
@@ -370,8 +371,8 @@ public static class CommandPolicy
 
     private static bool IsAllowedByVolumeProfile(OsdMap? map, MonCaps caps, Command command)
     {
-        // The state machine checks the access to each volume, once it has resolved the name.
-        if (command.Volume is not null)
+        // The state machine checks the access to each volume or operation, once it has found it.
+        if (command.Volume is not null || command.Operation is not null)
         {
             return caps.CanReadMaps;
         }

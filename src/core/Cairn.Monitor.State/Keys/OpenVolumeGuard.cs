@@ -4,6 +4,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Volumes;
+using GuestKind = Cairn.Maps.Wire.GuestKind;
 
 namespace Cairn.Monitor.State.Keys;
 
@@ -126,9 +127,13 @@ internal static class OpenVolumeGuard
     }
 
     /// <summary>
-    /// Lists the writers that have a lock but no handle, because they acquired the lock while recovered monitors had no
-    /// catalog for the pool.
+    /// A writer has no handle if it acquired the lock while recovered monitors had no catalog for the pool. An NBD
+    /// client has none while its server is stopped, although it may still be running.
     /// </summary>
+    private static bool MayLackHandle(NamespaceWriter writer) =>
+        !writer.HasHandle || writer.Guest is { Kind: not GuestKind.Device };
+
+    /// <summary>Lists the writers that have a lock, but may have no handle.</summary>
     private static List<string> ListWritersWithoutHandle(
         Draft draft,
         CatalogView view,
@@ -138,7 +143,7 @@ internal static class OpenVolumeGuard
         List<string> open = [];
         foreach (NamespaceState state in draft.Map.Namespaces.Values)
         {
-            foreach (NamespaceWriter writer in state.Writers.Where(static w => !w.HasHandle))
+            foreach (NamespaceWriter writer in state.Writers.Where(MayLackHandle))
             {
                 VolumeKey? key = VolumeKey.FromNamespace(state.Id);
                 VolumeSession process = new(writer.Entity, writer.Incarnation);

@@ -24,9 +24,10 @@ internal static class ClusterLogRecorder
             return;
         }
 
-        // CommandFormatter returns an empty command line for a volume command that is too frequent to be logged.
+        // CommandFormatter returns an empty command line for a command that is too frequent to be logged.
         Command command = change.Command;
-        if (command.Volume is not null && sender.CommandLine.Length == 0)
+        bool mayBeFrequent = command.Volume is not null || command.Operation is not null;
+        if (mayBeFrequent && sender.CommandLine.Length == 0)
         {
             return;
         }

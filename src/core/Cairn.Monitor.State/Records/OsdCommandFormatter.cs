@@ -22,6 +22,7 @@ internal static class OsdCommandFormatter
             Action.OsdPrimaryAffinity => FormatPrimaryAffinity(command.OsdPrimaryAffinity),
             Action.OsdMaintenance => FormatMaintenance(command.OsdMaintenance),
 
+            Action.Operation => FormatOperationCommand(command.Operation),
             Action.OperationStart => FormatOperationStart(command.OperationStart),
             Action.OperationCancel => FormatOperationCancel(command.OperationCancel),
 
@@ -79,6 +80,15 @@ internal static class OsdCommandFormatter
 
     private static string FormatOperationCancel(OperationCancel cancel) =>
         $"operation cancel {cancel.Id}{FormatForceFlag(cancel.Force)}";
+
+    /// <summary>The commands of runners are too frequent to be logged.</summary>
+    private static string FormatOperationCommand(OperationCommand command) =>
+        command.ActionCase switch
+        {
+            OperationCommand.ActionOneofCase.Cancel => $"operation cancel {command.Cancel}",
+            OperationCommand.ActionOneofCase.Resume => $"operation resume {command.Resume}",
+            _ => "",
+        };
 
     private static string FormatUpmapItems(UpmapItemsSet set)
     {

@@ -395,32 +395,31 @@ public sealed class MonitorRecoveryPlan
     private static CommandSessionTable BuildSessions(OsdMap nextMap) =>
         CommandSessionTable.CreateGeneration(nextMap.Digest);
 
-    /// <summary>Lets the saved operations continue only if the recovery continues from the saved map.</summary>
+    /// <summary>
+    /// Cancels the saved operations that may have ended since. They could otherwise destroy an OSD that is in service,
+    /// or restore a volume a second time. Jobs that are really unfinished get new operations when they are loaded.
+    /// </summary>
     private OperationTable BuildOperations()
     {
-        bool isSavedCurrent = _saved.Map?.Version == Map.Version;
-        return isSavedCurrent ? _saved.Operations : CancelOperations(Map);
-    }
+        bool isSavedMapCurrent = _saved.Map?.Version == Map.Version;
 
-    /// <summary>
-    /// Cancels the saved operations, except for a CA rotation. An operation in a backup may have been canceled since,
-    /// and would then destroy an OSD that is in service.
-    /// </summary>
-    private OperationTable CancelOperations(OsdMap map)
-    {
-        OperationTable table = _saved.Operations;
+        // A client may still be waiting for an operation whose record is lost, so its ID must not be used again. Each
+        // recovery has a higher epoch than the last, and a cluster starts far fewer operations than this in an epoch.
+        const ulong IdsPerEpoch = 1_000_000;
+        OperationTable table = new(_saved.Operations.Records) { LastSkippedId = Map.Epoch.Value * IdsPerEpoch };
         foreach (OperationRecord operation in _saved.Operations.Active)
         {
-            if (operation.Kind == OperationKind.RotateCa)
+            if (operation.Kind == OperationKind.RotateCa || (operation.IsRunByLeader && isSavedMapCurrent))
             {
                 continue;
             }
 
-            var canceled = new OperationRecord(operation)
+            OperationRecord canceled = new(operation)
             {
                 Phase = OperationPhase.Canceled,
-                EndedUnixMs = Math.Max(1, map.ModifiedUnixMs), // An end time of 0 means "not ended".
+                EndedUnixMs = Math.Max(1, Map.ModifiedUnixMs), // An end time of 0 means "not ended".
                 Outcome = "the monitors were recovered",
+                Runner = null,
             };
             table = table.With(canceled);
         }

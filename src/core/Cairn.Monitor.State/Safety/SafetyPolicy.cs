@@ -134,7 +134,7 @@ public static class SafetyPolicy
             Action.OsdDestroy => CheckNotNeeded(state.RequireMap(), new OsdId(command.OsdDestroy.Osd), seen),
             Action.OsdRemove => CheckNotNeeded(state.RequireMap(), new OsdId(command.OsdRemove.Osd), seen),
             Action.OsdMaintenance => MaintenanceChecker.Check(state, command.OsdMaintenance, seen),
-            Action.OperationStart => OperationPolicy.CheckStart(state, command, seen),
+            Action.OperationStart => OsdOperationPolicy.CheckStart(state, command, seen),
             Action.MonRemove => CheckMonitorRemoval(state, command.MonRemove.Name, seen),
             Action.PoolRemove => CheckPoolRemoval(state, command.PoolRemove, seen),
             _ => CheckEffect(state, command, seen),

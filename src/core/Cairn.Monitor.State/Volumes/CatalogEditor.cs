@@ -1,21 +1,27 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Operations;
 
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// A transaction on the catalog and the map. Changes are applied to the draft only if <see cref="Run"/> succeeds, so a
-/// refused command has no effect, even if its handler has already made changes.
+/// A transaction on the catalog, the map and the operations. Changes reach the draft only if <see cref="Run"/>
+/// succeeds, so a refused command has no effect, even if its handler has already made changes.
 /// </summary>
 internal sealed class CatalogEditor : CatalogView
 {
     private CatalogEditor(Draft draft, string entity)
-        : base(draft.Map, draft.Volumes, entity) => Draft = draft;
+        : base(draft.Map, draft.Volumes, entity)
+    {
+        Draft = draft;
+        Operations = draft.Operations;
+    }
 
     /// <summary>
     /// The draft, for its clock, epoch and OSDs. Its map and catalog are those from before the transaction.
@@ -24,6 +30,14 @@ internal sealed class CatalogEditor : CatalogView
 
     /// <summary>The reply of a volume command.</summary>
     public VolumeReply Reply { get; } = new();
+
+    public OperationTable Operations { get; private set; }
+
+    /// <summary>The volume whose job this transaction has begun, or null.</summary>
+    public VolumeKey? BegunJob { get; set; }
+
+    /// <summary>The unfinished import that this transaction has removed in order to reuse its name, or null.</summary>
+    public VolumeKey? ReplacedImport { get; set; }
 
     /// <param name="change">Makes the changes, and returns the result message.</param>
     public static ChangeResult Run(Draft draft, string entity, Func<CatalogEditor, string> change)
@@ -34,6 +48,7 @@ internal sealed class CatalogEditor : CatalogView
             string message = change(editor);
             draft.Map = editor.Map;
             draft.Volumes = editor.Catalog;
+            draft.Operations = editor.Operations;
 
             VolumeReply? reply = editor.Reply.CalculateSize() > 0 ? editor.Reply : null;
             return ChangeResult.Ok(message) with { Volume = reply };
@@ -65,6 +80,13 @@ internal sealed class CatalogEditor : CatalogView
         return volume;
     }
 
+    /// <summary>Stores an operation, and returns it.</summary>
+    public OperationRecord Put(OperationRecord operation)
+    {
+        Operations = Operations.With(operation);
+        return operation;
+    }
+
     /// <summary>Stores a volume with a new version of its record, and returns the stored volume.</summary>
     /// <param name="change">Modifies a copy of the record, which already has its new version.</param>
     public CatalogVolume Update(CatalogVolume volume, Action<VolumeRecord> change)
@@ -77,6 +99,21 @@ internal sealed class CatalogEditor : CatalogView
 
     /// <summary>Gives the volume's record a new version, and changes nothing else.</summary>
     public CatalogVolume IncreaseVersion(CatalogVolume volume) => Update(volume, static _ => { });
+
+    /// <summary>If the cluster can continue a job that has no runner, the advice is to use its operation.</summary>
+    public override string DescribeJob(CatalogVolume volume)
+    {
+        OperationRecord? operation = Operations.FindByJob(volume.Key);
+        if (operation?.Request.Successor != OperationSuccessor.Worker || GetJobRunners(volume).Length > 0)
+        {
+            return base.DescribeJob(volume);
+        }
+
+        string advice = operation.IsHalted
+            ? OperationAdvice.GetRemedy(operation)
+            : $"run 'cairn operation wait {operation.Id}'";
+        return $"the {operation.KindName} of volume '{GetPath(volume)}' is unfinished; {advice}";
+    }
 
     /// <summary>
     /// Sets the size of a volume. Its snapshots keep their sizes, and a clone's parent overlap never grows.
@@ -139,7 +176,10 @@ internal sealed class CatalogEditor : CatalogView
     {
         // Just after a monitor recovery, the catalog may not list all handles yet. Only then does this call refuse.
         RequireKnownUsers(volume.Pool);
-        Attachment[] users = [.. GetUsers(volume).Where(predicate)];
+        Attachment[] users =
+        [
+            .. GetUsers(volume).Concat(JobOperations.GetAbsentReaders(Operations, volume)).Where(predicate),
+        ];
         if (users.Length == 0)
         {
             return;
@@ -149,9 +189,12 @@ internal sealed class CatalogEditor : CatalogView
         {
             // If only jobs have the volume open, the client retries briefly, because a killed job's handle expires
             // within seconds.
+            ulong operation = users[0].Operation;
+            string advice =
+                operation == 0 ? "close it, or use --force to disconnect it" : OperationAdvice.WaitOrCancel(operation);
             throw new VolumeRefusedException(
                 users.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse,
-                $"cannot {action}: it is open on {FormatUsers(users)}; close it, or use --force to disconnect it"
+                $"cannot {action}: it is open on {FormatUsers(users)}; {advice}"
             );
         }
 
@@ -270,7 +313,8 @@ internal sealed class CatalogEditor : CatalogView
 
         return !Catalog.GetChildren(volume.Key, snapshot).IsEmpty
             || volume.Attended.Any(h => h.Snapshot == snapshot)
-            || volume.IsUsedByJob(snapshot);
+            || volume.IsUsedByJob(snapshot)
+            || Operations.IsPinned(volume.Key, snapshot);
     }
 
     /// <summary>
@@ -329,7 +373,16 @@ internal sealed class CatalogEditor : CatalogView
         }
 
         ulong[] ownedSnapshots = [.. dropped.Where(static h => h.OwnsSnapshot).Select(static h => h.Snapshot)];
-        return RemoveSnapshots(volume, ownedSnapshots);
+
+        // The next attempt of an operation continues from the same point in time, so its snapshots are only hidden.
+        VolumeKey key = volume.Key;
+        ulong[] pinned = [.. ownedSnapshots.Where(snapshot => Operations.IsPinned(key, snapshot))];
+        if (pinned.Length > 0)
+        {
+            volume = Put(VolumeSnapshotHandler.MarkRemoved(volume, pinned));
+        }
+
+        return RemoveSnapshots(volume, [.. ownedSnapshots.Where(snapshot => !pinned.Contains(snapshot))]);
     }
 
     private string DescribeClone(CatalogVolume clone)

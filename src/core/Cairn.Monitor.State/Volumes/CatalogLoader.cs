@@ -87,24 +87,32 @@ public static class CatalogLoader
     /// Returns the changes that load the volumes of a pool's directory in parts. If the monitors' own copy is newer, a
     /// single change keeps that copy instead.
     /// </summary>
-    /// <param name="versionEntry">The value of <see cref="VolumeDirectory.VersionKey"/>, or null.</param>
+    /// <param name="entries">The directory from which the volumes were decoded.</param>
     /// <param name="own">The monitors' own copy of the pool's catalog, or null if they have none.</param>
     public static IEnumerable<Change> CreateChanges(
         long pool,
         PoolCatalog? own,
         IReadOnlyList<VolumeState> volumes,
-        byte[]? versionEntry
+        IReadOnlyDictionary<string, byte[]> entries
     )
     {
-        // A client may have forged the version of an untrusted directory, so that version is ignored.
-        ulong directoryVersion = own is { IsUntrusted: true } ? 0 : ParseVersion(versionEntry);
-        bool keepsOwnCopy = own is not null && own.Version > directoryVersion;
-        if (keepsOwnCopy || volumes.Count == 0)
-        {
-            return [CreateEmptyLastPart(pool, directoryVersion, keepsOwnCopy)];
-        }
+        // A client may have forged the version and the guests of an untrusted directory, so those are ignored.
+        bool isUntrusted = own is { IsUntrusted: true };
+        ulong directoryVersion = isUntrusted ? 0 : ParseVersion(entries.GetValueOrDefault(VolumeDirectory.VersionKey));
+        bool wasReserved = own is not null && !isUntrusted;
+        ILookup<string, Attachment> guests = SavedGuests.Decode(wasReserved ? entries.AsEnumerable() : []);
+        VolumeState[] withGuests =
+        [
+            .. volumes.Select(v => new VolumeState(v) { Attachments = { guests[v.Record.Id] } }),
+        ];
 
-        return SplitIntoParts(pool, volumes, directoryVersion);
+        bool keepsOwnCopy = own is not null && own.Version > directoryVersion;
+        List<Change> changes =
+            keepsOwnCopy || volumes.Count == 0
+                ? [CreateEmptyLastPart(pool, directoryVersion, keepsOwnCopy)]
+                : SplitIntoParts(pool, withGuests, directoryVersion);
+        changes[^1].CatalogLoad.Orphans.AddRange(guests[SavedGuests.OrphansId]);
+        return changes;
     }
 
     /// <summary>Creates the part that marks a pool as loaded although there is nothing to load.</summary>
@@ -175,7 +183,7 @@ public static class CatalogLoader
         );
     }
 
-    private static List<Change> SplitIntoParts(long pool, IReadOnlyList<VolumeState> volumes, ulong directoryVersion)
+    private static List<Change> SplitIntoParts(long pool, VolumeState[] volumes, ulong directoryVersion)
     {
         List<Change> changes = [];
         int offset = 0;
@@ -186,7 +194,7 @@ public static class CatalogLoader
                 Pool = pool,
                 Offset = (uint)offset,
                 Volumes = { part },
-                Last = offset + part.Length == volumes.Count,
+                Last = offset + part.Length == volumes.Length,
                 Version = directoryVersion,
             };
             changes.Add(new Change { CatalogLoad = load });
@@ -256,6 +264,7 @@ public static class CatalogLoader
             Add(editor, CatalogVolume.FromWire(volume));
         }
 
+        editor.EditCatalog(catalog => catalog.WithOrphans(catalog.Orphans.With(load.Orphans)));
         RecordProgress(editor, load, previousVersion: before.Version);
 
         if (load.Last)

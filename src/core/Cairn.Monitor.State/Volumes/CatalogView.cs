@@ -25,6 +25,8 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
     public string Entity => entity;
 
+    public MonCaps Caps => _caps;
+
     public bool IsVolumeHost => _caps.Has(Role.VolumeHost);
 
     /// <summary>Lists the first few of <paramref name="count"/> items, and says how many are left out.</summary>
@@ -373,7 +375,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     }
 
     /// <summary>Describes a volume's unfinished job, including the command that completes the job.</summary>
-    public string DescribeJob(CatalogVolume volume)
+    public virtual string DescribeJob(CatalogVolume volume)
     {
         string path = GetPath(volume);
         JobText job = GetJobText(volume);
@@ -477,7 +479,8 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     private static string FormatUser(Attachment handle)
     {
         string since = Timestamp.FormatUtc(handle.SinceUnixMs);
-        return $"{handle.Client.Host} ({handle.Entity}, {handle.Client.Process}, since {since})";
+        string purpose = handle.Operation == 0 ? "" : $" for operation {handle.Operation}";
+        return $"{handle.Client.Host} ({handle.Entity}, {handle.Client.Process}, since {since}){purpose}";
     }
 
     /// <summary>The error says where a moved volume is now, if the caller may read it there.</summary>

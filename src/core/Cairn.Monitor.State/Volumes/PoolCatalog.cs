@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Common;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Attachments;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -25,8 +26,8 @@ public sealed record PoolCatalog
     public bool IsUntrusted { get; init; }
 
     /// <summary>
-    /// The cluster time at which the grace period after a monitor recovery ends. The volume directory has no handles,
-    /// so until clients have registered theirs again, a volume may be open although the catalog does not show it.
+    /// The cluster time at which the grace period after a monitor recovery ends. Until clients have registered their
+    /// handles again, a volume may be open although the catalog does not show it.
     /// </summary>
     public long GraceEndsMs { get; init; }
 
@@ -52,6 +53,9 @@ public sealed record PoolCatalog
     public ImmutableSortedSet<string> Unsettled { get; private init; } =
         ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
 
+    /// <summary>The orphans of the whole cluster. Every pool saves them, because their own may be gone.</summary>
+    private OrphanedAttachments Orphans { get; init; } = OrphanedAttachments.Empty;
+
     /// <summary>The latest changes, oldest first. The journal is not included in Raft snapshots.</summary>
     private ImmutableList<JournalEntry> Journal { get; init; } = [];
 
@@ -76,8 +80,11 @@ public sealed record PoolCatalog
     /// <summary>
     /// Returns the entries to write to a volume directory with the given content. A null value is a removal.
     /// </summary>
-    public IReadOnlyDictionary<string, byte[]?> GetDirectoryChanges(IEnumerable<KeyValuePair<string, byte[]>> stored) =>
-        FindChangedEntries(stored.Where(static e => e.Key != VolumeDirectory.VersionKey), Encode(Volumes.Keys));
+    public IReadOnlyDictionary<string, byte[]?> GetDirectoryChanges(IEnumerable<KeyValuePair<string, byte[]>> stored)
+    {
+        IEnumerable<string> ids = Volumes.Keys.Append(SavedGuests.OrphansId);
+        return FindChangedEntries(stored.Where(static e => e.Key != VolumeDirectory.VersionKey), Encode(ids));
+    }
 
     /// <summary>
     /// Returns the catalog with a volume added, replaced or removed, and with its version, journal and indexes updated.
@@ -88,23 +95,19 @@ public sealed record PoolCatalog
         CatalogVolume? old = Volumes.GetValueOrDefault(id);
         PoolCatalog next = this with { Volumes = volume is null ? Volumes.Remove(id) : Volumes.SetItem(id, volume) };
 
-        // Only records and snapshots are saved in the pool's volume directory. A change that affects only handles,
-        // which track who has the volume open, therefore needs no new version.
+        // The volume directory has only records, snapshots and NBD clients, so other changes need no new version. The
+        // guests of a catalog that is not loaded must not make it look newer than the directory.
         bool hasSameRecords =
             ReferenceEquals(old?.Record, volume?.Record) && ReferenceEquals(old?.Snapshots, volume?.Snapshots);
         if (hasSameRecords)
         {
-            return next;
+            bool mustSaveGuests = IsLoaded && !HaveSameSavedGuests(old?.Attachments ?? [], volume?.Attachments ?? []);
+            return mustSaveGuests ? next.WithJournalEntry(id) : next;
         }
 
-        // A journal entry has the version from before its change, and a full journal drops its oldest entry. Unsettled
-        // lists the volumes outside the trash that have a job or are damaged.
-        ImmutableList<JournalEntry> journal = Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0);
-        return next with
+        return next.WithJournalEntry(id) with
         {
-            Version = Version + 1,
             Bytes = Bytes + (volume?.Bytes ?? 0) - (old?.Bytes ?? 0),
-            Journal = journal.Add(new JournalEntry(Version, id)),
             Names = UpdateNames(id, old?.Record, volume?.Record),
             Trash = UpdateTrash(id, old?.Record, volume?.Record),
             Unsettled = IsUnsettled(volume?.Record) ? Unsettled.Add(id) : Unsettled.Remove(id),
@@ -113,6 +116,31 @@ public sealed record PoolCatalog
 
     /// <summary>Sets the version after volumes have been loaded, which the journal does not describe.</summary>
     internal PoolCatalog WithVersion(ulong version) => this with { Version = version, Journal = [] };
+
+    internal PoolCatalog WithOrphans(OrphanedAttachments orphans)
+    {
+        if (ReferenceEquals(Orphans, orphans))
+        {
+            return this;
+        }
+
+        PoolCatalog next = this with { Orphans = orphans };
+        bool mustSave = IsLoaded && !HaveSameSavedGuests(Orphans.All, orphans.All);
+        return mustSave ? next.WithJournalEntry(SavedGuests.OrphansId) : next;
+    }
+
+    /// <summary>Increases the version. A full journal drops its oldest entry.</summary>
+    private PoolCatalog WithJournalEntry(string id)
+    {
+        ImmutableList<JournalEntry> journal = Journal.Count < MaxJournalEntries ? Journal : Journal.RemoveAt(0);
+        return this with { Version = Version + 1, Journal = journal.Add(new JournalEntry(Version, id)) };
+    }
+
+    private static bool HaveSameSavedGuests(ImmutableArray<Attachment> before, ImmutableArray<Attachment> after)
+    {
+        int unchanged = before.AsSpan().CommonPrefixLength(after.AsSpan(), ReferenceEqualityComparer.Instance);
+        return SavedGuests.From(before.Skip(unchanged)).SequenceEqual(SavedGuests.From(after.Skip(unchanged)));
+    }
 
     private static bool IsUnsettled(VolumeRecord? record)
     {
@@ -187,10 +215,24 @@ public sealed record PoolCatalog
     }
 
     /// <summary>Returns the entries of the volume directory for those of these volumes that exist.</summary>
-    private IEnumerable<KeyValuePair<string, byte[]>> Encode(IEnumerable<string> ids) =>
-        ids.Select(id => Volumes.GetValueOrDefault(id))
-            .OfType<CatalogVolume>()
-            .SelectMany(static v => VolumeDirectory.Encode(v.Record, v.Snapshots.Values));
+    private IEnumerable<KeyValuePair<string, byte[]>> Encode(IEnumerable<string> ids) => ids.SelectMany(EncodeVolume);
+
+    private IEnumerable<KeyValuePair<string, byte[]>> EncodeVolume(string id)
+    {
+        if (id == SavedGuests.OrphansId)
+        {
+            return SavedGuests.Encode(id, Orphans.All);
+        }
+
+        CatalogVolume? volume = Volumes.GetValueOrDefault(id);
+        if (volume is null)
+        {
+            return [];
+        }
+
+        var records = VolumeDirectory.Encode(volume.Record, volume.Snapshots.Values);
+        return records.Concat(SavedGuests.Encode(id, volume.Attachments));
+    }
 
     private readonly record struct JournalEntry(ulong VersionBefore, string VolumeId);
 }

@@ -57,7 +57,7 @@ public sealed record VolumeCatalog
     public ImmutableSortedDictionary<string, int> UnattendedCounts { get; private init; } =
         ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
 
-    public OrphanedAttachments Orphans { get; init; } = OrphanedAttachments.Empty;
+    public OrphanedAttachments Orphans { get; private init; } = OrphanedAttachments.Empty;
 
     public CatalogVolume? Find(VolumeKey key) => Pools.GetValueOrDefault(key.Pool)?.Volumes.GetValueOrDefault(key.Id);
 
@@ -97,7 +97,9 @@ public sealed record VolumeCatalog
         // Adding a volume increases the version of its pool, so the saved versions are restored afterward.
         foreach (PoolCatalogState saved in snapshot.Catalogs)
         {
-            PoolCatalog pool = catalog.Pools.GetValueOrDefault(saved.Pool, PoolCatalog.Empty);
+            PoolCatalog pool = catalog
+                .Pools.GetValueOrDefault(saved.Pool, PoolCatalog.Empty)
+                .WithOrphans(catalog.Orphans);
             PoolCatalog restored = pool.WithVersion(saved.Version) with
             {
                 IsLoaded = saved.Loaded,
@@ -135,16 +137,24 @@ public sealed record VolumeCatalog
 
     /// <summary>Keeps the attachments of the guests of volumes that are about to leave the catalog.</summary>
     internal VolumeCatalog WithOrphansOf(IEnumerable<CatalogVolume> volumes) =>
-        this with
+        WithOrphans(Orphans.With(volumes.SelectMany(static volume => volume.Attachments)));
+
+    internal VolumeCatalog WithOrphans(OrphanedAttachments orphans)
+    {
+        VolumeCatalog next = this with { Orphans = orphans };
+        foreach (long pool in Pools.Keys)
         {
-            Orphans = Orphans.With(volumes.SelectMany(static volume => volume.Attachments)),
-        };
+            next = next.WithPool(pool, catalog => catalog.WithOrphans(orphans));
+        }
+
+        return next;
+    }
 
     /// <param name="change">Takes the pool's catalog, or an empty one if the pool has none.</param>
     internal VolumeCatalog WithPool(long pool, Func<PoolCatalog, PoolCatalog> change)
     {
         PoolCatalog changed = change(Pools.GetValueOrDefault(pool, PoolCatalog.Empty));
-        return this with { Pools = Pools.SetItem(pool, changed) };
+        return this with { Pools = Pools.SetItem(pool, changed.WithOrphans(Orphans)) };
     }
 
     internal VolumeCatalog WithoutPool(long pool)

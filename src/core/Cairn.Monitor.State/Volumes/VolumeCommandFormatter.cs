@@ -105,7 +105,7 @@ public static class VolumeCommandFormatter
             Action.Close => ReleasesLock(view, command) ? $"unlock {path}" : "",
             Action.BreakLock => FormatBreakLock(path, command.BreakLock),
             Action.BeginJob => FormatBeginJob(path, command),
-            Action.RequestFlatten => $"flatten {path} (left to its writer)",
+            Action.RequestFlatten when !command.RequestFlatten.Run => $"flatten {path} (left to its writer)",
             Action.FinishJob => $"{FormatJob(command.FinishJob.Kind)} {path} (completed)",
             Action.SnapshotCommit => FormatSnapshotCommit(paths, command.SnapshotCommit),
             Action.SnapshotRemove => FormatSnapshotRemove(path, command.SnapshotRemove),

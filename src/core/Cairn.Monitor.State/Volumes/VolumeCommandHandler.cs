@@ -4,6 +4,7 @@ using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Conversion;
+using Cairn.Monitor.State.Operations;
 using Action = Cairn.Maps.Volumes.VolumeCommand.ActionOneofCase;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -39,11 +40,13 @@ internal static class VolumeCommandHandler
         return CatalogEditor.Run(draft, entity, editor =>
         {
             VolumeRefusedException.ThrowIf(Validate(command));
+            JobOperations.RequireCurrentAttempt(editor, command);
             string newVolumeId = CreateVolumeId(envelope.Id.Span, salt);
             ulong stamp = envelope.Session?.Stamp?.Count ?? 0;
             string? replayed = draft.IsFromRelease01 ? AttachmentConverter.Replay(editor, command) : null;
             string message = replayed ?? Dispatch(editor, command, newVolumeId, stamp);
             RequireCatalogCapacity(editor, command);
+            JobOperations.BeginIfJobWasBegun(editor, command);
             return message;
         });
     }
@@ -125,6 +128,7 @@ internal static class VolumeCommandHandler
             command.Open?.Endpoint,
             command.Open?.Guest?.Endpoint,
             command.Open?.Guest?.Name,
+            command.Open?.Guest?.Origin,
             command.BreakLock?.Host,
             command.Snapshot,
             command.Publish?.Entity,
@@ -139,6 +143,8 @@ internal static class VolumeCommandHandler
     private static string Dispatch(CatalogEditor editor, VolumeCommand command, string newVolumeId, ulong stamp) =>
         command.ActionCase switch
         {
+            Action.Acquire or Action.ContinueJob or Action.RequestFlatten when editor.Draft.IsFromRelease01 =>
+                throw CreateUnsupportedError(),
             Action.Create => VolumeCreateHandler.Create(editor, command, command.Create, newVolumeId),
             Action.Provision => VolumeCreateHandler.Provision(editor, command, newVolumeId),
             Action.Update => VolumeUpdateHandler.Update(editor, command.Volumes[0], command.Update),
@@ -150,9 +156,11 @@ internal static class VolumeCommandHandler
             Action.Purge => VolumeTrashHandler.Purge(editor, command),
             Action.Open => AttachHandler.Open(editor, command, stamp),
             Action.Close => DetachHandler.Close(editor, command),
-            Action.Acquire when !editor.Draft.IsFromRelease01 => LockHandler.Acquire(editor, command),
+            Action.Acquire => LockHandler.Acquire(editor, command),
             Action.BreakLock => LockHandler.BreakLock(editor, command),
             Action.BeginJob => VolumeJobHandler.Begin(editor, command),
+            Action.ContinueJob => VolumeJobHandler.Continue(editor, command),
+            Action.RequestFlatten when command.RequestFlatten.Run => VolumeJobHandler.RunFlatten(editor, command),
             Action.RequestFlatten => VolumeJobHandler.RequestFlatten(editor, command),
             Action.FinishJob => VolumeJobHandler.Finish(editor, command),
             Action.SnapshotCreate => VolumeSnapshotHandler.Create(editor, command),
@@ -165,11 +173,11 @@ internal static class VolumeCommandHandler
             Action.MoveStep => VolumeMoveHandler.Step(editor, command),
             Action.MoveCommit => VolumeMoveHandler.Commit(editor, command),
             Action.SetMirror => VolumeMirrorHandler.SetMirror(editor, command, newVolumeId),
-            _ => throw new VolumeRefusedException(
-                ErrorCode.UpgradeRequired,
-                "this monitor's release does not support this command"
-            ),
+            _ => throw CreateUnsupportedError(),
         };
+
+    private static VolumeRefusedException CreateUnsupportedError() =>
+        new(ErrorCode.UpgradeRequired, "this monitor's release does not support this command");
 
     /// <summary>
     /// Refuses a command that has grown a pool's catalog beyond its limit. Commands that free space, fence or complete

@@ -145,6 +145,7 @@ internal static class VolumeCreateHandler
 
         editor.RequireClosed(existing, static _ => true, command.Force, $"import volume '{editor.GetPath(existing)}'");
         VolumeTrashHandler.MoveToTrash(editor, existing, retentionMs: 0);
+        editor.ReplacedImport = existing.Key;
     }
 
     /// <summary>Builds and validates the record of a new volume, which is either empty or a clone.</summary>

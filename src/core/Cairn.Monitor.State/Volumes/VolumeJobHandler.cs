@@ -5,13 +5,15 @@ using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Conversion;
+using Cairn.Monitor.State.Operations;
 
 namespace Cairn.Monitor.State.Volumes;
 
 /// <summary>
-/// Begins and completes the operations that a client performs on a volume's objects. When a job begins, a single step
+/// Begins and completes the jobs that a client performs on a volume's objects. When a job begins, a single step
 /// checks every limit, records the job and invalidates all other handles. Completion can fail only if the job has been
 /// superseded. A client can therefore be killed at any point, and the job can be run again from the start.
+/// <see cref="JobOperations"/> records who runs it.
 /// </summary>
 internal static class VolumeJobHandler
 {
@@ -55,13 +57,88 @@ internal static class VolumeJobHandler
         // The writer of a flat volume has nothing to copy, and would never complete the job.
         if (!volume.Record.ReadsFromParent)
         {
+            string message = $"volume '{editor.GetPath(volume)}' is already flat";
             editor.Update(volume, static record => record.Job = null);
-            return $"volume '{editor.GetPath(volume)}' is already flat";
+            JobOperations.Complete(editor, volume.Key, message);
+            return message;
         }
 
-        VolumeJob job = new() { Kind = VolumeJobKind.Flatten, StartedUnixMs = editor.Draft.StampUnixMs };
-        editor.Update(volume, record => record.Job = job);
+        volume = RecordFlatten(editor, volume);
+        editor.Reply.Attempt = JobOperations.QueueFlatten(editor, volume).CurrentAttempt;
         return $"volume '{editor.GetPath(volume)}' will be flattened by its writer";
+    }
+
+    /// <summary>Lets the owner of a clone's lock run the flatten that a user or the clone's depth calls for.</summary>
+    /// <returns>An empty result message.</returns>
+    public static string RunFlatten(CatalogEditor editor, VolumeCommand command)
+    {
+        VolumeTarget target = command.Volumes[0];
+        CatalogVolume volume = editor.Find(target, VolumeAccess.Use, "change this volume", orIfPublished: true);
+        RequireSettled(editor, volume);
+
+        bool ownsLock = volume.Attended.Any(a =>
+            a.IsWriter && !a.IsSuspended && AttachHandler.IsSame(editor, command, a)
+        );
+        if (!ownsLock || !FlattenPolicy.IsDueInBackground(volume.Record, editor.GetAncestors(volume).Needed))
+        {
+            throw new VolumeRefusedException(ErrorCode.ConcurrentChange, "no flatten is due for this handle");
+        }
+
+        volume = RecordFlatten(editor, volume);
+        editor.Reply.Attempt = JobOperations.AssignFlatten(editor, command, volume).CurrentAttempt;
+        return "";
+    }
+
+    /// <summary>Opens a volume for the next attempt at its job. Unlike a new job, it never evicts a user.</summary>
+    /// <returns>An empty result message.</returns>
+    public static string Continue(CatalogEditor editor, VolumeCommand command)
+    {
+        CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Use, "change this volume");
+        if (command.Attempt is null || editor.Operations.FindByJob(volume.Key)?.Id != command.Attempt.Id)
+        {
+            throw new VolumeRefusedException(ErrorCode.InvalidArgument, "the volume has no such job");
+        }
+
+        editor.RequireObjectAccess(volume, Access.Read | Access.Write);
+        editor.RequireKnownUsers(volume.Pool);
+        if (volume.Record.Job.Kind == VolumeJobKind.Flatten)
+        {
+            editor.RequireReadable(volume, CurrentContent);
+        }
+
+        AttachHandler.Register(editor, command, volume, new Attachment { Writable = true, RunsJob = true });
+        return "";
+    }
+
+    /// <summary>Undoes a volume's job as far as the monitors can by themselves.</summary>
+    /// <returns>False if the job has become the restore of the previous content, which a runner must perform.</returns>
+    public static bool Undo(CatalogEditor editor, CatalogVolume volume)
+    {
+        VolumeJob job = volume.Record.Job;
+        if (job.Kind == VolumeJobKind.Import)
+        {
+            VolumeTrashHandler.MoveToTrash(editor, volume, retentionMs: 0);
+            return true;
+        }
+
+        if (!volume.Record.IsInconsistent)
+        {
+            editor.Update(volume, static record => record.Job = null);
+            return true;
+        }
+
+        ulong previous = editor.FindSnapshot(volume, $"{job.UndoSnapshot}");
+        VolumeJob undo = new()
+        {
+            Kind = VolumeJobKind.Restore,
+            StartedUnixMs = editor.Draft.StampUnixMs,
+            Snapshot = previous,
+            UndoSnapshot = previous,
+        };
+        volume = editor.RevokeAll(volume);
+        volume = SetSizes(editor, volume, SizeHistory.GetAtSnapshot(volume.Record, previous));
+        editor.Update(volume, record => record.Job = undo);
+        return false;
     }
 
     /// <summary>Begins the import into a volume that the same command has just created.</summary>
@@ -95,14 +172,17 @@ internal static class VolumeJobHandler
         NamespaceWriter caller = RequireUninterruptedWriter(editor, command, volume);
 
         VolumeJobKind kind = command.FinishJob.Kind;
-        volume = HasJobToFinish(volume.Record, kind)
-            ? FinishRecordedJob(editor, volume)
-            : FinishUnrecordedFlatten(editor, volume, kind);
+        VolumeJob? job = HasJobToFinish(volume.Record, kind) ? volume.Record.Job : null;
+        volume = job is not null ? FinishRecordedJob(editor, volume) : FinishUnrecordedFlatten(editor, volume, kind);
 
         // Readers must fetch the new record: after a flatten, a missing object no longer means that the data is in the
         // parent.
         editor.FenceReaders(volume);
         CloseJobHandle(editor, command, volume, caller);
+        if (job is not null)
+        {
+            JobOperations.Complete(editor, volume.Key, DescribeResult(editor, volume, job));
+        }
 
         editor.Reply.Id = volume.Record.Id;
         return $"completed the operation on volume '{editor.GetPath(volume)}'";
@@ -126,6 +206,32 @@ internal static class VolumeJobHandler
         editor.RequireUnpublished(volume, command.Force, action);
         editor.RequireClosed(volume, static h => h.Snapshot == CurrentContent, command.Force, action);
         return editor.RevokeAll(volume);
+    }
+
+    private static CatalogVolume RecordFlatten(CatalogEditor editor, CatalogVolume volume)
+    {
+        if (volume.Record.Job?.Kind == VolumeJobKind.Flatten)
+        {
+            return volume;
+        }
+
+        VolumeJob job = new() { Kind = VolumeJobKind.Flatten, StartedUnixMs = editor.Draft.StampUnixMs };
+        return editor.Update(volume, record => record.Job = job);
+    }
+
+    private static string DescribeResult(CatalogView view, CatalogVolume volume, VolumeJob job)
+    {
+        string path = view.GetPath(volume);
+        return job.Kind switch
+        {
+            VolumeJobKind.Import => $"created volume {path}",
+            VolumeJobKind.ImportDiff => $"applied the changes to volume {path}",
+            VolumeJobKind.Shrink => $"shrank volume {path}",
+            VolumeJobKind.Flatten => $"flattened volume {path}",
+            _ when job.Snapshot == job.UndoSnapshot => $"restored the previous contents of volume {path}",
+            _ => $"restored {view.GetPath(volume, job.Snapshot)}; "
+                + $"the previous contents are in snapshot {volume.GetSnapshot(job.UndoSnapshot).Label}",
+        };
     }
 
     /// <summary>Finds the volume whose job is to be completed.</summary>
@@ -165,8 +271,8 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>
-    /// Stores a clone that its writer has flattened because of its depth, and returns it. No job is recorded for that,
-    /// so any job in the record stays unfinished. No other kind of job can be completed without being recorded.
+    /// Stores a clone that its writer has flattened, and returns it. The job has just been canceled, or release 0.1
+    /// has recorded none. No other kind of job can be completed without being recorded.
     /// </summary>
     private static CatalogVolume FinishUnrecordedFlatten(CatalogEditor editor, CatalogVolume volume, VolumeJobKind kind)
     {
@@ -299,6 +405,7 @@ internal static class VolumeJobHandler
     {
         volume = editor.Update(volume, record => record.Job = job);
         AttachHandler.Register(editor, command, volume, new Attachment { Writable = true, RunsJob = true });
+        editor.BegunJob = volume.Key;
     }
 
     /// <summary>

@@ -1,11 +1,13 @@
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Conversion;
+using Cairn.Monitor.State.Operations;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -109,6 +111,7 @@ internal static class VolumeMoveHandler
             RequireAllClientsKeepAccess(editor, source, pool);
         }
 
+        RequireNoMoveToOtherPool(editor, source, pool);
         CatalogVolume copy = CreateCopy(editor, command, source, pool, id);
 
         // This target has two purposes: Pool and Id identify the source, and Name is the copy's name after the commit.
@@ -122,6 +125,22 @@ internal static class VolumeMoveHandler
         return $"started to move volume '{editor.GetPath(source)}'";
     }
 
+    /// <summary>A move to the same pool is not refused here, because a new move replaces it if it is abandoned.</summary>
+    private static void RequireNoMoveToOtherPool(CatalogEditor editor, CatalogVolume source, long pool)
+    {
+        foreach (OperationRecord other in editor.Operations.Active.Where(static o => o.Kind == OperationKind.Move))
+        {
+            if (OperationTable.GetKey(other.Request.Source) == source.Key && other.Request.Volume.Pool != pool)
+            {
+                throw new VolumeRefusedException(
+                    ErrorCode.VolumeInUse,
+                    $"volume '{editor.GetPath(source)}' is already being moved to '{other.Request.Volume.Path}'; "
+                        + OperationAdvice.WaitOrCancel(other.Id)
+                );
+            }
+        }
+    }
+
     /// <summary>Grows the copy, and records if it now has the content of a snapshot of the source.</summary>
     public static string Step(CatalogEditor editor, VolumeCommand command)
     {
@@ -131,7 +150,11 @@ internal static class VolumeMoveHandler
         copy = editor.Update(copy, record => record.Size = VolumeNames.AlignSize(size));
 
         SnapshotSet originals = editor.GetSnapshots(source);
-        if (originals.Contains(command.MoveStep.Snapshot))
+
+        // An attempt that continues from a checkpoint repeats the last step of the previous one.
+        bool isRepeated =
+            command.Attempt is not null && copy.Snapshots.Values.Any(s => s.CopyOf == command.MoveStep.Snapshot);
+        if (originals.Contains(command.MoveStep.Snapshot) && !isRepeated)
         {
             Snapshot original = originals.All.First(s => s.Id == command.MoveStep.Snapshot);
             CopySnapshot(editor, copy, original);
@@ -171,7 +194,10 @@ internal static class VolumeMoveHandler
         CatalogVolume moved = ReplaceCopyRecord(editor, source, copy, snapshots, oldPath);
         AttachmentProjection.Update(editor, moved);
         editor.Reply.Id = moved.Key.Id;
-        return $"moved volume '{oldPath}' to '{editor.GetPath(moved)}'";
+
+        string message = $"moved volume '{oldPath}' to '{editor.GetPath(moved)}'";
+        JobOperations.Complete(editor, moved.Key, message);
+        return message;
     }
 
     /// <summary>Claims the name that the volume will have in its new pool. The copy's job has recorded it.</summary>
@@ -371,7 +397,12 @@ internal static class VolumeMoveHandler
     /// </summary>
     private static CatalogVolume CreateMoved(CatalogVolume source, VolumeKey key, SnapshotCopy[] snapshots)
     {
-        VolumeRecord record = new(source.Record) { Id = key.Id, Parent = null };
+        VolumeRecord record = new(source.Record)
+        {
+            Id = key.Id,
+            Parent = null,
+            Job = null,
+        };
 
         // The record has a bounded list of the volume's earlier locations, to which the caller adds one.
         MakeRoomForFormerLocation(record);
@@ -492,7 +523,10 @@ internal static class VolumeMoveHandler
     {
         string action = $"move volume '{editor.GetPath(source)}'";
         editor.RequireKnownUsers(source.Pool);
-        if (source.Record.Job is not null)
+
+        // A flatten that only the clone's depth has started is superfluous, because the copy is flat.
+        bool isJobExpendable = editor.Operations.FindByJob(source.Key)?.Request.Expendable == true;
+        if (source.Record.Job is not null && !isJobExpendable)
         {
             throw new VolumeRefusedException(ErrorCode.VolumeIncomplete, editor.DescribeJob(source));
         }
@@ -508,7 +542,12 @@ internal static class VolumeMoveHandler
             );
         }
 
-        Attachment[] snapshotReaders = [.. source.Attended.Where(h => h.Snapshot != 0 && isBlockingHandle(h))];
+        // A volume has only one move, which must not wait for its own checkpoint.
+        IEnumerable<Attachment> absent = JobOperations
+            .GetAbsentReaders(editor.Operations, source)
+            .Where(reader => editor.Operations.Records[reader.Operation].Kind != OperationKind.Move);
+        IEnumerable<Attachment> readers = source.Attended.Concat(absent);
+        Attachment[] snapshotReaders = [.. readers.Where(h => h.Snapshot != 0 && isBlockingHandle(h))];
         if (snapshotReaders.Length > 0)
         {
             throw new VolumeRefusedException(

@@ -28,6 +28,7 @@ internal static class VolumePublishHandler
         RequireVolumeHost(editor, host);
 
         NamespaceState state = editor.GetLock(volume);
+        bool excludesWriters = publish.ExcludesWriters && !editor.Draft.IsFromRelease01;
         Publication? existing = state.FindPublication(host);
         if (existing is not null)
         {
@@ -40,13 +41,18 @@ internal static class VolumePublishHandler
                 );
             }
 
+            if (existing.ExcludesWriters != excludesWriters)
+            {
+                Replace(editor, volume, new Publication(existing) { ExcludesWriters = excludesWriters });
+            }
+
             return $"volume '{path}' is already published to {host}";
         }
 
         RequireCanAddPublication(editor, volume, publish);
 
         Publication added = CreatePublication(editor, volume, publish);
-        added.ExcludesWriters = publish.ExcludesWriters && !editor.Draft.IsFromRelease01;
+        added.ExcludesWriters = excludesWriters;
         NamespaceState next = state with { Publications = state.Publications.Add(added) };
         if (!MapBudget.AllowsLockChange(editor.Map, state, next))
         {
@@ -134,6 +140,16 @@ internal static class VolumePublishHandler
 
         editor.RequireKnownOwners(volume);
         return $", and fenced its unresponsive writer(s) on {CatalogView.FormatList(fencedHosts, fencedHosts.Length)}";
+    }
+
+    /// <summary>
+    /// Changes a host's publication, unless it then conflicts with others. Refusing every change would strand the
+    /// publications of release 0.1, which could not exclude writers.
+    /// </summary>
+    private static void Replace(CatalogEditor editor, CatalogVolume volume, Publication publication)
+    {
+        AttachmentPolicy policy = new(volume.Attachments, volume.Record.StrictLock, editor.GetPath(volume));
+        editor.SetAttachments(volume, policy.Republish(publication));
     }
 
     /// <summary>Returns the hosts to which a volume is published.</summary>

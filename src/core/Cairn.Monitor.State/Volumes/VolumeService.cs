@@ -47,10 +47,6 @@ public sealed class VolumeService
         || command.Heartbeat is not null
         || command.FindGuests is not null;
 
-    /// <summary>Whether the answer to a query must reflect every command that has been completed.</summary>
-    public static bool NeedsReadBarrier(VolumeCommand command) =>
-        command.Heartbeat is null || command.Heartbeat.Confirm;
-
     /// <returns>The refusal, or null if the client's map is part of these monitors' history.</returns>
     public static CommandResult? CheckHistory(MonitorState state, VolumeCommand command)
     {

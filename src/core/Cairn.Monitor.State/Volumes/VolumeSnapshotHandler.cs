@@ -156,7 +156,8 @@ internal static class VolumeSnapshotHandler
     /// <summary>Removes hidden snapshots whose last clone has been flattened or purged.</summary>
     public static void RemoveReleased(Draft draft)
     {
-        foreach (VolumeSnapshotKey released in draft.Volumes.Released.Take(MaxReleasesPerEntry))
+        var unpinned = draft.Volumes.Released.Where(key => !draft.Operations.IsPinned(key.Volume, key.Snapshot));
+        foreach (VolumeSnapshotKey released in unpinned.Take(MaxReleasesPerEntry))
         {
             CatalogEditor.RunAsMonitor(draft, editor =>
             {

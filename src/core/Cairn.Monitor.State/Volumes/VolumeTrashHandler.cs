@@ -8,6 +8,7 @@ using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Keys;
+using Cairn.Monitor.State.Operations;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -131,6 +132,12 @@ internal static class VolumeTrashHandler
         }
 
         CatalogVolume restored = TakeOutOfTrash(editor, volume, name);
+        bool lacksOperation = restored.Record.Job is not null && editor.Operations.FindByJob(restored.Key) is null;
+        if (lacksOperation && !editor.Draft.IsFromRelease01)
+        {
+            JobOperations.Adopt(editor, restored);
+        }
+
         editor.Reply.Id = restored.Record.Id;
         return $"restored volume '{editor.GetPath(restored)}' from the trash";
     }
@@ -180,8 +187,26 @@ internal static class VolumeTrashHandler
         {
             RequireRemovablePool(editor, pool, command);
             PoolCatalog removed = editor.Catalog.Pools.GetValueOrDefault(pool.Id, PoolCatalog.Empty);
+            editor.Reply.Evicted = CountLeases(editor, pool, removed);
             editor.EditCatalog(catalog => catalog.WithOrphansOf(removed.Volumes.Values).WithoutPool(pool.Id));
         });
+    }
+
+    /// <summary>Counts the clients that may still answer reads of a pool's volumes from their caches.</summary>
+    private static uint CountLeases(CatalogEditor editor, Pool pool, PoolCatalog catalog)
+    {
+        if (editor.Draft.IsFromRelease01)
+        {
+            return 0;
+        }
+
+        // The clients of a catalog that is still being loaded are unknown.
+        if (!catalog.IsLoaded && pool.Flags.HasFlag(PoolFlags.VolumeCatalog))
+        {
+            return 1;
+        }
+
+        return (uint)catalog.Volumes.Values.Sum(volume => editor.CountLeases(volume, static _ => true));
     }
 
     private static bool HasNamedSnapshot(CatalogVolume volume) =>

@@ -41,7 +41,26 @@ public static class ClientAuthorizer
             return CreateRejection(op, OpStatus.PermissionDenied, message);
         }
 
+        if (ReadsVolumeDirectory(map, op) && !client.GetCaps(map).AllowsAllObjects(Access.Read))
+        {
+            string message = "reading the monitors' backup of the volume catalog requires read access to all pools";
+            return CreateRejection(op, OpStatus.PermissionDenied, message);
+        }
+
         return needed.HasFlag(Access.Write) ? CheckWrite(map, client, op) : CheckRead(map, op);
+    }
+
+    /// <summary>The omap of a volume directory also names the guests of removed volumes of other pools.</summary>
+    private static bool ReadsVolumeDirectory(OsdMap map, OsdOp op)
+    {
+        if (op.Object is null || !VolumeDirectory.IsDirectory(op.Object.Namespace, op.Object.Name))
+        {
+            return false;
+        }
+
+        bool hasCatalog =
+            map.Pools.TryGetValue(op.Pg.Pool, out Pool? pool) && pool.Flags.HasFlag(PoolFlags.VolumeCatalog);
+        return hasCatalog && op.Steps.Any(static step => step is OmapGetKeysOp or OmapGetRangeOp or OmapCompareOp);
     }
 
     /// <summary>

@@ -5,6 +5,7 @@ using Cairn.Daemons;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Rescue;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.Workers;
 
 namespace Cairn.Monitor.Hosting;
 
@@ -19,7 +20,8 @@ internal static class MonitorCommandLine
         FindPermanentCause = static e => e.GetBaseException() as UnsupportedFeatureLevelException,
     };
 
-    public static RootCommand Build()
+    /// <param name="launcher">Starts the workers. By default they are child processes.</param>
+    public static RootCommand Build(WorkerLauncher? launcher = null)
     {
         Option<string> id = new("--id", "-i")
         {
@@ -54,7 +56,12 @@ internal static class MonitorCommandLine
         root.HelpName = Daemon.Program;
         return root;
 
-        Task RunAsync(DaemonHost host) => MonitorHost.RunAsync(host, host.LoadConfig(GetEntity(host.Arguments)));
+        Task RunAsync(DaemonHost host)
+        {
+            WorkerLauncher launch = launcher ?? WorkerProcess.CreateLauncher(host.Time);
+            WorkerSettings workers = new(launch, Daemon.Options.FormatConfigArguments(host.Arguments));
+            return MonitorHost.RunAsync(host, host.LoadConfig(GetEntity(host.Arguments)), workers);
+        }
 
         CairnConfig LoadConfig(ParseResult parsed) => Daemon.Options.LoadConfig(parsed, GetEntity(parsed));
 

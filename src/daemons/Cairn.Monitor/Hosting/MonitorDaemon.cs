@@ -18,6 +18,7 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.Volumes;
+using Cairn.Monitor.Workers;
 using Cairn.Security;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -35,6 +36,7 @@ internal sealed class MonitorDaemon(
     EventFeed events,
     LeaderState leaderState,
     GrpcClientLimiter clientLimiter,
+    WorkerSettings workerSettings,
     DaemonHost host,
     CrashReporter crashes,
     TimeProvider time,
@@ -48,6 +50,7 @@ internal sealed class MonitorDaemon(
     private LeaderGateway? _gateway;
     private LeaderTracker? _leaders;
     private ClusterClock? _clock;
+    private WorkerSupervisor? _workers;
     private MonitorMetricsHandler? _metricsHandler;
 
     /// <summary>Whether Raft has been started. Until then, applied entries are being replayed from the log.</summary>
@@ -86,6 +89,7 @@ internal sealed class MonitorDaemon(
         ObserverComponents observers = CreateObserverComponents(core);
         ReportingComponents reporting = CreateReportingComponents(core, leaderWork, observers);
 
+        _workers = new WorkerSupervisor(node, core.Proposer, feed, workerSettings, identity, time, _logger);
         Rpc = CreateRpcService(core, leaderWork, observers, reporting);
         _backgroundTasks = CreateBackgroundTasks(core, leaderWork, observers, reporting);
     }
@@ -117,7 +121,7 @@ internal sealed class MonitorDaemon(
             time
         );
         VolumeRpcHandler volumes = new(core.Node, core.Proposer, feed, directories, time);
-        OperationRunner operations = new(leaderState, identity, time);
+        OperationRpcHandler operations = new(core.Node, core.Proposer, feed, time);
         LeaderTaskRunner leaderTasks = new(
             core.Node,
             core.Proposer,
@@ -127,6 +131,7 @@ internal sealed class MonitorDaemon(
             core.Bootstrap,
             volumes,
             operations,
+            new OsdOperationRunner(leaderState, operations, identity, time),
             settingsProvider,
             core.Clock,
             _logger
@@ -220,7 +225,6 @@ internal sealed class MonitorDaemon(
             observers.StatPoller,
             feed,
             leaderState,
-            leaderWork.Operations,
             settingsProvider
         );
         CrashRpcHandler crashRpcHandler = new(core.Node, core.Proposer, core.Gateway, feed, time);
@@ -288,6 +292,7 @@ internal sealed class MonitorDaemon(
             reporting.Safety,
             membershipRpcHandler,
             leaderWork.Volumes,
+            leaderWork.Operations,
             identity,
             _logger
         );
@@ -354,6 +359,7 @@ internal sealed class MonitorDaemon(
             observers.QuorumLoss.RecordAsync,
             core.Proposer.RunAsync,
             leaderWork.LeaderTasks.RunAsync,
+            _workers!.RunAsync,
             leaderWork.Balancer.RunAsync,
             leaderWork.Autoscaler.RunAsync,
             observers.StatPoller.RunAsync,
@@ -559,6 +565,7 @@ internal sealed class MonitorDaemon(
         }
 
         feed.Publish(applied.State);
+        _workers?.Wake();
 
         // The cluster clock takes the entry's time immediately, because it would lag if it did so later.
         _clock?.OnEntryApplied();
@@ -644,7 +651,7 @@ internal sealed class MonitorDaemon(
     private sealed record LeaderComponents(
         VolumeDirectoryTask Directories,
         VolumeRpcHandler Volumes,
-        OperationRunner Operations,
+        OperationRpcHandler Operations,
         LeaderTaskRunner LeaderTasks,
         BalancerTask Balancer,
         AutoscalerTask Autoscaler

@@ -10,6 +10,7 @@ using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Membership;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.Service;
+using Cairn.Monitor.Workers;
 using Cairn.Security;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -26,7 +27,7 @@ internal static class MonitorHost
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(8);
 
     /// <summary>Runs the monitor until it stops.</summary>
-    public static async Task RunAsync(DaemonHost host, CairnConfig config)
+    public static async Task RunAsync(DaemonHost host, CairnConfig config, WorkerSettings workers)
     {
         MonitorSettings settings = MonitorSettings.From(config);
         if (MonitorDirectory.CanBootstrap(settings.DataDirectory))
@@ -39,7 +40,7 @@ internal static class MonitorHost
         EntityIdentity identity = host.StartClusterMember(config, settings.DataDirectory, () =>
             others.Select(static member => member.Address)
         );
-        await RunDaemonAsync(host, config, settings, identity);
+        await RunDaemonAsync(host, config, settings, identity, workers);
     }
 
     /// <summary>
@@ -49,10 +50,11 @@ internal static class MonitorHost
         DaemonHost host,
         CairnConfig config,
         MonitorSettings settings,
-        EntityIdentity identity
+        EntityIdentity identity,
+        WorkerSettings workers
     )
     {
-        ProcessIsolation.SetNonDumpable();
+        ProcessIsolation.SetNonDumpableUnderSystemd();
         MonitorDirectory.ValidateIdentity(settings.DataDirectory, settings.Fsid, settings.Name);
         using DataDirectoryLock directoryLock = DataDirectoryLock.Acquire(settings.DataDirectory);
         settings = settings with { Relocation = MonitorRelocation.Load(settings.DataDirectory) };
@@ -73,6 +75,7 @@ internal static class MonitorHost
         builder.Logging.AddFilter("DotNext", level => IsRaftMessageLogged(level, daemon));
         AddServices(builder.Services, config, settings, identity, crashes);
         builder.Services.AddSingleton(host);
+        builder.Services.AddSingleton(workers);
 
         await using WebApplication app = builder.Build();
         daemon = app.Services.GetRequiredService<MonitorDaemon>();

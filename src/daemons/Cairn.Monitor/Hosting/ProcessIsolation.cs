@@ -15,11 +15,13 @@ internal static class ProcessIsolation
     /// Makes the process non-dumpable. Does nothing outside systemd, where nothing is hidden anyway and developers need
     /// to attach debuggers.
     /// </summary>
-    public static void SetNonDumpable()
+    public static void SetNonDumpableUnderSystemd()
     {
         if (SystemdHelpers.IsSystemdService())
         {
-            _ = Libc.prctl(SetDumpable, 0, 0, 0, 0);
+            SetNonDumpable();
         }
     }
+
+    public static void SetNonDumpable() => _ = Libc.prctl(SetDumpable, 0, 0, 0, 0);
 }

@@ -7,6 +7,7 @@ using Cairn.Messaging;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Raft;
+using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.History;
@@ -36,7 +37,8 @@ internal sealed class LeaderTaskRunner(
     FeatureLevelNegotiator featureLevels,
     ClusterBootstrapGuard bootstrap,
     VolumeRpcHandler volumes,
-    OperationRunner operations,
+    OperationRpcHandler operations,
+    OsdOperationRunner osdOperations,
     MonitorSettingsProvider settings,
     ClusterClock clock,
     ILogger logger
@@ -196,7 +198,8 @@ internal sealed class LeaderTaskRunner(
         AddPoolChanges(changes, map);
         changes.AddRange(leaderState.FindSilentServices(state.Services, map));
         changes.AddRange(volumes.Evaluate(state));
-        changes.AddRange(operations.Evaluate(state, () => GetPgViews(map)));
+        changes.AddRange(operations.Evaluate());
+        changes.AddRange(osdOperations.Evaluate(state, () => GetPgViews(map)));
         AddDueSnapshots(changes, state, map, nowMs);
         AddMapTrim(changes, state, map);
         return changes;

@@ -41,6 +41,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     private readonly DurableRaftLog _log;
     private readonly TimeProvider _time;
     private readonly RaftMembershipStorage _members;
+    private readonly ReadBarrier _readBarrier;
     private volatile ImmutableDictionary<EndPoint, MonitorPeer> _peers;
     private CancellationTokenSource _leaderChange = new();
     private long _leaderTerm;
@@ -59,6 +60,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         _log = log;
         _time = time;
         _members = members;
+        _readBarrier = new ReadBarrier(RunReadBarrierAsync, time);
         _peers = peers;
         _membersVersion = GetMembershipVersion(machine.State);
         Cluster = cluster;
@@ -386,23 +388,30 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     /// Confirms that this monitor is the leader and has applied everything that was acknowledged before the call.
     /// </summary>
     /// <exception cref="NotRaftLeaderException">This monitor is not the leader, or has no quorum.</exception>
-    public async Task ConfirmLeadershipAsync(CancellationToken cancellationToken)
+    public Task ConfirmLeadershipAsync(CancellationToken cancellationToken) =>
+        _readBarrier.PassNowAsync().WaitAsync(cancellationToken);
+
+    /// <summary>
+    /// Does the same as <see cref="ConfirmLeadershipAsync"/> for a periodic heartbeat, which can wait briefly for
+    /// others to share the cost.
+    /// </summary>
+    public Task ConfirmLeadershipSoonAsync(CancellationToken cancellationToken) =>
+        _readBarrier.PassSoonAsync().WaitAsync(cancellationToken);
+
+    /// <summary>A round serves several callers, so only the loss of the leadership cancels it.</summary>
+    private async Task RunReadBarrierAsync()
     {
         if (!IsLeader)
         {
             throw new NotRaftLeaderException("this monitor is not the leader");
         }
 
-        using CancellationTokenSource leadership = CancellationTokenSource.CreateLinkedTokenSource(
-            cancellationToken,
-            Cluster.LeadershipToken
-        );
         try
         {
             // The read barrier contacts a quorum, and waits until all committed entries have been applied.
-            await Cluster.ApplyReadBarrierAsync(token: leadership.Token);
+            await Cluster.ApplyReadBarrierAsync(token: Cluster.LeadershipToken);
         }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        catch (OperationCanceledException)
         {
             throw new NotRaftLeaderException("this monitor is no longer the leader");
         }

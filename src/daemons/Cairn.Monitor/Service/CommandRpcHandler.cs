@@ -37,6 +37,7 @@ internal sealed class CommandRpcHandler(
     SafetyRpcHandler safety,
     MembershipRpcHandler members,
     VolumeRpcHandler volumes,
+    OperationRpcHandler operations,
     EntityIdentity identity,
     ILogger logger
 )
@@ -84,6 +85,10 @@ internal sealed class CommandRpcHandler(
             // The random salt keeps the client from influencing the ID of a new volume.
             sender.Salt = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
             result = await volumes.SubmitAsync(command, sender, cancellationToken);
+        }
+        else if (command.Operation is not null)
+        {
+            result = await operations.SubmitAsync(command, sender, cancellationToken);
         }
         else
         {

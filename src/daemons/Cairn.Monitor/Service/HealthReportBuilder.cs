@@ -27,7 +27,7 @@ internal sealed class HealthReportBuilder(
     ExitReportRegistry exitReports,
     HealthHistory history,
     VolumeRpcHandler volumes,
-    OperationRunner operations,
+    OperationRpcHandler operations,
     TimeProvider time
 )
 {

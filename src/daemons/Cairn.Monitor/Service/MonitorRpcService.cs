@@ -186,7 +186,7 @@ internal sealed class MonitorRpcService(
 
     public override Task<ExitReportReply> LeaveLastWords(ExitReportRequest request, ServerCallContext context)
     {
-        exitReports.Add(context.GetPeerEntity(), request.Reason);
+        exitReports.Add(context.GetClaimedUser() ?? context.GetPeerEntity(), request.Reason);
         return Task.FromResult(new ExitReportReply());
     }
 
@@ -345,17 +345,6 @@ internal sealed class MonitorRpcService(
             context,
             token => safety.PreviewAsync(request, token),
             (client, options) => client.PreviewAsync(request, options)
-        );
-    }
-
-    public override async Task<ListOperationsReply> ListOperations(
-        ListOperationsRequest request,
-        ServerCallContext context
-    )
-    {
-        await RequireAccessAsync(context, Access.Read);
-        return await leader.RouteToLeaderAsync(context, safety.ListOperationsAsync, (client, options) =>
-            client.ListOperationsAsync(request, options)
         );
     }
 

@@ -41,7 +41,7 @@ internal static class RpcAuthorizer
     /// </summary>
     public static void RequireMonitor(ServerCallContext context)
     {
-        EntityName caller = context.GetPeerEntity();
+        EntityName caller = context.GetClaimedUser() ?? context.GetPeerEntity();
         if (caller.Type != EntityType.Monitor)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not a monitor"));

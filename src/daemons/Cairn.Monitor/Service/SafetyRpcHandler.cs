@@ -24,7 +24,6 @@ internal sealed class SafetyRpcHandler(
     MonitorStatPoller statPoller,
     StateFeed feed,
     LeaderState leaderState,
-    OperationRunner operations,
     MonitorSettingsProvider settings
 )
 {
@@ -175,12 +174,6 @@ internal sealed class SafetyRpcHandler(
             .Steps.Where(static step => step.IsChoose)
             .Select(step => map.Crush.Types.GetValueOrDefault(step.Arg2));
         return chosenTypes.LastOrDefault() ?? "osd";
-    }
-
-    public async Task<ListOperationsReply> ListOperationsAsync(CancellationToken cancellationToken)
-    {
-        await status.ConfirmLeadershipAsync(cancellationToken);
-        return operations.List(feed.State);
     }
 
     /// <summary>

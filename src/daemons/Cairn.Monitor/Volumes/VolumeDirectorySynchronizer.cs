@@ -127,8 +127,7 @@ internal sealed class VolumeDirectorySynchronizer(
         CatalogLoader.DropUntrustedParents(map, pool, knownCatalog, volumes);
 
         // If the monitors' own catalog is newer than the directory's version, the changes keep that catalog instead.
-        byte[]? storedVersion = entries.GetValueOrDefault(VolumeDirectory.VersionKey);
-        foreach (Change change in CatalogLoader.CreateChanges(pool, knownCatalog, volumes, storedVersion))
+        foreach (Change change in CatalogLoader.CreateChanges(pool, knownCatalog, volumes, entries))
         {
             await ProposeAsync(change, stop);
         }

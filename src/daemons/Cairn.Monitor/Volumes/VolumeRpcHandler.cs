@@ -37,12 +37,14 @@ internal sealed class VolumeRpcHandler(
     {
         VolumeCommand command = envelope.Volume;
         bool isQuery = VolumeService.IsQuery(command);
-        bool needsReadBarrier = isQuery && VolumeService.NeedsReadBarrier(command);
 
-        // Confirming the leadership brings this monitor's state up to date, which some queries need (a read barrier).
-        // It is also done if CheckHistory would refuse the command because the client's map is unknown here. This
-        // monitor may only be behind, so the check is then repeated.
-        if (needsReadBarrier || VolumeService.CheckHistory(feed.State, command) is not null)
+        // Every query needs a current state. A deposed leader would otherwise extend the lease of an evicted client.
+        // So does a command whose client's map is unknown here, because this monitor may only be behind.
+        if (command.Heartbeat is { Confirm: false })
+        {
+            await node.ConfirmLeadershipSoonAsync(cancellationToken);
+        }
+        else if (isQuery || VolumeService.CheckHistory(feed.State, command) is not null)
         {
             await node.ConfirmLeadershipAsync(cancellationToken);
         }

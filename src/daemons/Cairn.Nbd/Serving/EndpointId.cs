@@ -1,6 +1,5 @@
 using System.Net;
 using System.Security.Cryptography;
-using System.Text;
 using Cairn.Linux;
 using Cairn.Maps.Wire;
 using Microsoft.Win32.SafeHandles;
@@ -18,24 +17,20 @@ internal static class EndpointId
     /// <summary>The kernel gives its initial PID namespace this inode number (PROC_PID_INIT_INO).</summary>
     private const string InitialPidNamespace = "pid:[4026531836]";
 
-    private static string BootId => File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim();
-
-    private static string MachineId => File.Exists("/etc/machine-id") ? File.ReadAllText("/etc/machine-id").Trim() : "";
-
     /// <summary>Returns the ID of the address at which a socket listens.</summary>
     public static string OfListener(EndPoint address)
     {
         if (address is IPEndPoint)
         {
             // Remote guests survive a reboot of this host. Each network namespace has its own addresses.
-            return Hash(Environment.MachineName, MachineId, GetNamespace("net"), $"{address}");
+            return HostIds.Hash(Environment.MachineName, HostIds.MachineId, GetNamespace("net"), $"{address}");
         }
 
         // A host can be renamed while its guests run, but only their names distinguish its containers.
         string container = GetNamespace("pid") == InitialPidNamespace ? "" : Environment.MachineName;
         string path = Path.GetFullPath($"{address}");
         string directory = KernelPath.GetRealPath(Path.GetDirectoryName(path)!);
-        return Hash(BootId, container, directory, Path.GetFileName(path));
+        return HostIds.Hash(HostIds.BootId, container, directory, Path.GetFileName(path));
     }
 
     /// <summary>
@@ -64,8 +59,8 @@ internal static class EndpointId
         return new GuestId
         {
             Kind = GuestKind.Device,
-            Endpoint = Hash(MachineId, Convert.ToHexString(hostId)),
-            Name = BootId,
+            Endpoint = HostIds.Hash(HostIds.MachineId, Convert.ToHexString(hostId)),
+            Name = HostIds.BootId,
         };
     }
 
@@ -91,11 +86,4 @@ internal static class EndpointId
     }
 
     private static string GetNamespace(string kind) => new FileInfo($"/proc/self/ns/{kind}").LinkTarget ?? "";
-
-    /// <summary>The ID of each writer is in the cluster map, so it is kept short.</summary>
-    private static string Hash(params string[] fields)
-    {
-        byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\0', fields)));
-        return Convert.ToHexStringLower(hash.AsSpan(0, IdBytes));
-    }
 }

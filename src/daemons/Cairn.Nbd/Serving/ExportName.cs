@@ -48,7 +48,7 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
     private static bool IsOption(string text) =>
         text == SharedOption || text.StartsWith(GuestOption, StringComparison.Ordinal);
 
-    /// <returns>Null if the option is invalid.</returns>
+    /// <returns>Null if the option is invalid, or is a second guest name.</returns>
     private ExportName? WithOption(string option)
     {
         if (option == SharedOption)
@@ -58,7 +58,8 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
 
         string guest = option[GuestOption.Length..];
         bool isValid =
-            guest.Length is > 0 and <= MaxGuestLength
+            Guest is null
+            && guest.Length is > 0 and <= MaxGuestLength
             && guest.All(static c => char.IsAsciiLetterOrDigit(c) || "-_.".Contains(c));
         return isValid ? this with { Guest = guest } : null;
     }

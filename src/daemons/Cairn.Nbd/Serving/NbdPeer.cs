@@ -19,15 +19,27 @@ internal sealed record NbdPeer(string Endpoint, string Address)
     /// <summary>Whether the connection crosses a network, and so can break while both ends are running.</summary>
     public bool IsRemote { get; init; }
 
+    /// <summary>Identifies the host of a peer that is not remote.</summary>
+    public string LocalHost { get; init; } = "";
+
     public static NbdPeer Of(Socket connection, string endpoint)
     {
         if (connection.RemoteEndPoint is IPEndPoint remote)
         {
-            return new NbdPeer(endpoint, $"{remote.Address}") { IsRemote = !IPAddress.IsLoopback(remote.Address) };
+            // A loopback connection may come through a tunnel, whose guest survives a reboot of this host.
+            return new NbdPeer(endpoint, $"{remote.Address}")
+            {
+                IsRemote = !IPAddress.IsLoopback(remote.Address),
+                LocalHost = HostIds.HostId,
+            };
         }
 
         (int process, uint user) = ClientProcess.GetCredentials(connection);
-        return new NbdPeer(endpoint, $"uid {user}") { Process = ClientProcess.FindName(process) };
+        return new NbdPeer(endpoint, $"uid {user}")
+        {
+            Process = ClientProcess.FindName(process),
+            LocalHost = HostIds.BootId,
+        };
     }
 
     /// <summary>
@@ -37,21 +49,42 @@ internal sealed record NbdPeer(string Endpoint, string Address)
     /// <param name="chosenName">See <see cref="ExportName.Guest"/>.</param>
     public GuestId Identify(string? chosenName)
     {
-        string origin = Caller is null ? Address : $"{Caller.Entity} at {Address}";
+        string source = Caller is null ? Address : $"{Caller.Entity} at {Address}";
         if (chosenName is not null)
         {
-            return Create(GuestKind.Named, $"{chosenName} ({origin})");
+            return Create(GuestKind.Named, $"{chosenName} ({source})", chosenName);
         }
 
-        return Process is null ? Create(GuestKind.Unnamed, origin) : Create(GuestKind.Process, Process);
+        if (Process is not null)
+        {
+            return Create(GuestKind.Process, Process, program: Process);
+        }
+
+        return Create(GuestKind.Unnamed, source, program: "");
     }
 
-    private GuestId Create(GuestKind kind, string name) =>
+    /// <summary>
+    /// Identifies the guest's host as independently of the network as possible. A name alone would not do, because a
+    /// virtual machine that is restarted on another host has the name of its fenced predecessor.
+    /// </summary>
+    private string IdentifyHost()
+    {
+        if (Caller is not null)
+        {
+            return Caller.Entity;
+        }
+
+        return IsRemote ? Address : $"{Address} on {LocalHost}";
+    }
+
+    /// <param name="program">What distinguishes the guest from others on its host.</param>
+    private GuestId Create(GuestKind kind, string name, string program) =>
         new()
         {
             Kind = kind,
             Endpoint = Endpoint,
             Name = name,
             Remote = IsRemote,
+            Origin = HostIds.Hash(IdentifyHost(), program),
         };
 }

@@ -55,6 +55,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ScrubPgReply> ScrubPg(ScrubPgRequest request, ServerCallContext context)
     {
+        // A worker has a monitor's certificate. That has no capabilities here, except those of the user it acts for.
+        RequireValidPeer(context);
         AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.Operator);
 
         long requestedAt = daemon.Clock.Now.UnixMs;
@@ -369,15 +371,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     /// <returns>The name of the caller, for the log.</returns>
     private string AuthorizeStop(ServerCallContext context)
     {
-        // Unlike Maps.Newest, NewestMap falls back to the stored map while the OSD still waits for the monitors.
-        Credential peer = context.GetPeerCredential();
-        string? refusal = daemon.AccessPolicy.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap);
-        if (refusal is not null)
-        {
-            throw CreateError(StatusCode.PermissionDenied, ErrorCode.CertificateRejected, refusal);
-        }
-
-        EntityName caller = peer.Name;
+        Credential peer = RequireValidPeer(context);
+        EntityName caller = context.GetClaimedUser() ?? peer.Name;
         if (caller.Type == EntityType.Monitor)
         {
             return caller.ToString();
@@ -394,6 +389,20 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         return requester;
     }
 
+    /// <summary>Checks the certificate for a call that monitors may make too, and that the interceptor skips.</summary>
+    private Credential RequireValidPeer(ServerCallContext context)
+    {
+        // Unlike Maps.Newest, NewestMap falls back to the stored map while the OSD still waits for the monitors.
+        Credential peer = context.GetPeerCredential();
+        string? refusal = daemon.AccessPolicy.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap);
+        if (refusal is not null)
+        {
+            throw CreateError(StatusCode.PermissionDenied, ErrorCode.CertificateRejected, refusal);
+        }
+
+        return peer;
+    }
+
     /// <summary>
     /// Returns the newest map if the caller is allowed to see it. Monitors are always allowed, because they may have
     /// lost their own.
@@ -408,7 +417,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
         // A monitor only needs a certificate that has not been revoked. Any other caller also needs read access.
         Credential caller = context.GetPeerCredential();
-        bool isMonitor = caller.Name.Type == EntityType.Monitor;
+        bool isMonitor = caller.Name.Type == EntityType.Monitor && context.GetClaimedUser() is null;
         string? refusal = isMonitor ? caller.GetRevocationReason(map) : daemon.AccessPolicy.GetRpcRefusalReason(caller);
         if (refusal is not null)
         {

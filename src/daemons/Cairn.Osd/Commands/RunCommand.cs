@@ -260,6 +260,7 @@ internal static class RunCommand
         return new PeerAuthInterceptor(
             daemon.AccessPolicy.GetRpcRefusalReason,
             nameof(OsdAdminService.StopOsd),
+            nameof(OsdAdminService.ScrubPg),
             nameof(OsdAdminService.GetNewestMap),
             nameof(OsdAdminService.GetKnownMaps)
         );

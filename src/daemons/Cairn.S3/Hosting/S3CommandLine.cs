@@ -175,14 +175,15 @@ internal static class S3CommandLine
         host.NotifyReady();
         service.Register(Describe(server, problems, metrics));
 
-        S3MaintenanceLoop maintenance = new(store, keyring, options, (long)day.TotalMilliseconds, time, logger);
+        MonitorOperationChannel operations = MonitorOperationChannel.For(client);
+        S3MaintenanceLoop maintenance = new(store, operations, options, (long)day.TotalMilliseconds, logger);
         await host.WaitUntilStoppedAsync(
             server.WaitForShutdownAsync(stopping),
             problems.RunAsync(
                 check: monitors => RefreshAndFindProblemsAsync(monitors, clock, masterKeys, stopping),
                 stopping
             ),
-            maintenance.RunAsync(stopping)
+            maintenance.RunAsync(keyring, stopping)
         );
     }
 

@@ -4,7 +4,7 @@ using Cairn.Web.Api;
 namespace Cairn.Web.Actions;
 
 /// <param name="Admin">The connection, which acts for the user.</param>
-/// <param name="Token">Limits the time for planning. The action itself has the token of its job.</param>
+/// <param name="Token">Limits the time for planning. The action itself has the token of its run.</param>
 internal sealed record PlanContext(CairnAdmin Admin, ActionArguments Arguments, CancellationToken Token)
 {
     public string this[string key] => Arguments[key];
@@ -25,7 +25,7 @@ internal sealed record ActionPreview(
 /// <summary>What an action would do, and the code that does it to the same objects that were examined.</summary>
 /// <param name="Run">Returns the message for the user.</param>
 /// <param name="Effects">Sentences for the user. A destructive action says what will be lost.</param>
-internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IReadOnlyList<string> Effects)
+internal sealed record ActionPlan(Func<ActionRun, Task<string>> Run, params IReadOnlyList<string> Effects)
 {
     public Verdict? Verdict { get; init; }
 
@@ -57,9 +57,9 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
     {
         return new ActionPlan(RunChangeAsync, effects);
 
-        async Task<string> RunChangeAsync(JobContext job)
+        async Task<string> RunChangeAsync(ActionRun run)
         {
-            CommandOutcome outcome = await change(job.Token);
+            CommandOutcome outcome = await change(run.Token);
             return string.IsNullOrEmpty(outcome.Message) ? "done" : outcome.Message;
         }
     }
@@ -73,9 +73,9 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
     {
         return new ActionPlan(RunChangeAsync, effects);
 
-        async Task<string> RunChangeAsync(JobContext job)
+        async Task<string> RunChangeAsync(ActionRun run)
         {
-            await change(job.Token);
+            await change(run.Token);
             return message;
         }
     }
@@ -108,21 +108,21 @@ internal sealed record ActionPlan(Func<JobContext, Task<string>> Run, params IRe
     /// <param name="needsAudit">
     /// Whether to log the command. That comes first, so that no change is missing from the log.
     /// </param>
-    public async Task<string> RunAsync(CairnAdmin admin, string command, bool needsAudit, JobContext job)
+    public async Task<string> RunAsync(CairnAdmin admin, string command, bool needsAudit, ActionRun run)
     {
         if (needsAudit)
         {
-            await admin.Cluster.AuditAsync(command, job.Token);
+            await admin.Cluster.AuditAsync(command, run.Token);
         }
 
         try
         {
-            return await Run(job);
+            return await Run(run);
         }
-        catch (Exception e) when (needsAudit && !job.Token.IsCancellationRequested)
+        catch (Exception e) when (needsAudit && !run.Token.IsCancellationRequested)
         {
             string failure = $"{command} # failed: {ApiHandler.Explain(e).Code}";
-            await admin.Cluster.AuditAsync(failure, job.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await admin.Cluster.AuditAsync(failure, run.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
     }

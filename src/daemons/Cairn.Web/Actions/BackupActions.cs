@@ -1,3 +1,4 @@
+using Cairn.Admin.Operations;
 using Cairn.Admin.Volumes;
 using Cairn.Backups;
 using Cairn.Common;
@@ -40,25 +41,20 @@ internal static class BackupActions
             ?? throw new AdminException(ErrorCode.NotFound, $"target '{targetName}' does not exist");
 
         string effect = $"The changes since its last backup are copied to {target.Url}.";
-        return new ActionPlan(job => BackUpAsync(context, volume, job), effect)
+        return new ActionPlan(run => BackUpAsync(context, volume, run), effect)
         {
             Identity = $"{volume.Id} {target.Url}",
         };
     }
 
-    private static async Task<string> BackUpAsync(PlanContext context, VolumeInfo volume, JobContext job)
+    private static async Task<string> BackUpAsync(PlanContext context, VolumeInfo volume, ActionRun run)
     {
-        BackupCatalog catalog = await OpenCatalogAsync(context, job.Token);
-        IReadOnlyList<BackupResult> results = await catalog.CreateAsync(
+        StartedOperation<IReadOnlyList<BackupResult>> backup = await context.Admin.Backups.BeginBackupAsync(
             context["target"],
             volume,
-            isFull: false,
-            job.Progress.CountData(),
-            job.Token
+            cancellationToken: run.Token
         );
-
-        long readBytes = results.Sum(static result => result.ReadBytes);
-        return $"backed up {volume}; read {FormatBytes(readBytes)}";
+        return await run.LeaveOrRunAsync(backup);
     }
 
     private static async Task<ActionPlan> PlanRestoreAsync(PlanContext context)
@@ -69,20 +65,22 @@ internal static class BackupActions
         BackupInfo backup = await target.GetAsync(context["backup"], context.Token);
 
         return new ActionPlan(
-            job => RestoreAsync(context, path, job),
+            run => RestoreAsync(context, path, run),
             $"The new volume gets the state of {backup.Volume} at {backup.Created:u}."
         );
     }
 
-    private static async Task<string> RestoreAsync(PlanContext context, VolumePath path, JobContext job)
+    private static async Task<string> RestoreAsync(PlanContext context, VolumePath path, ActionRun run)
     {
-        BackupCatalog catalog = await OpenCatalogAsync(context, job.Token);
-        using BackupRepository target = await catalog.OpenTargetAsync(context["target"], job.Token);
-        VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, job.Token);
-        BackupInfo backup = await target.GetAsync(context["backup"], job.Token);
-
-        await target.RestoreAsync(backup, pool, path.Name, job.Progress.CountData(), job.Token);
-        return $"restored the backup to {path}";
+        VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, run.Token);
+        StartedOperation<VolumeInfo> restore = await context.Admin.Backups.BeginRestoreAsync(
+            context["target"],
+            context["backup"],
+            pool,
+            path.Name,
+            cancellationToken: run.Token
+        );
+        return await run.LeaveOrRunAsync(restore);
     }
 
     private static Task<ActionPlan> PlanNewPolicyAsync(PlanContext context)

@@ -19,10 +19,7 @@ internal sealed record ConsoleAction(
 {
     public string Id => Command.Replace(' ', '-');
 
-    /// <summary>Whether it starts an operation that the monitors continue after the action has succeeded.</summary>
-    public bool StartsOperation { get; init; }
-
-    /// <summary>Whether it can take longer than a person would wait.</summary>
+    /// <summary>Whether it can keep running in the console after its request has been answered.</summary>
     [JsonIgnore]
     public bool IsLong { get; init; }
 
@@ -83,5 +80,12 @@ internal sealed record ActionField(
 internal static class ActionCatalog
 {
     public static IReadOnlyList<ConsoleAction> All { get; } =
-    [.. OsdActions.All, .. ClusterActions.All, .. VolumeActions.All, .. BackupActions.All, .. S3Actions.All];
+    [
+        .. OsdActions.All,
+        .. ClusterActions.All,
+        .. VolumeActions.All,
+        .. BackupActions.All,
+        .. S3Actions.All,
+        .. OperationActions.All,
+    ];
 }

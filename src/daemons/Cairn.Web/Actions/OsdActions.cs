@@ -12,10 +12,6 @@ namespace Cairn.Web.Actions;
 /// </summary>
 internal static class OsdActions
 {
-    private const int MaxListedPgs = 20;
-
-    private static readonly TimeSpan ScrubTimeout = TimeSpan.FromHours(1);
-
     private static readonly ActionField Osds = List("osds", "OSDs or hosts", "osd.3 host2");
     private static readonly ActionField Host = Text("host", "Host");
     private static readonly ActionField Flags = List("flags", "Flags", OsdManager.FlagNames);
@@ -38,17 +34,9 @@ internal static class OsdActions
 
     public static ConsoleAction[] All { get; } =
     [
-        new("osd replace", "Replace disk", Replacement, PlanReplacementAsync)
-        {
-            FixedOptions = ["--no-wait"],
-            StartsOperation = true,
-        },
-        new("osd drain", "Drain", [Osds], PlanDrainAsync) { StartsOperation = true },
-        new("osd retire", "Retire", [Osds], PlanRetirementAsync)
-        {
-            FixedOptions = ["--no-wait"],
-            StartsOperation = true,
-        },
+        new("osd replace", "Replace disk", Replacement, PlanReplacementAsync) { FixedOptions = ["--no-wait"] },
+        new("osd drain", "Drain", [Osds], PlanDrainAsync),
+        new("osd retire", "Retire", [Osds], PlanRetirementAsync) { FixedOptions = ["--no-wait"] },
         new("osd out", "Mark out", [Osds], PlanMarkOutAsync),
         new("osd in", "Mark in", [Osds], PlanMarkInAsync),
         new("osd unset-group noout", "Unset noout", [Osds], PlanUnsetNoOutAsync),
@@ -58,8 +46,7 @@ internal static class OsdActions
         new("host maintenance enter", "Start maintenance", [Host], PlanEnterMaintenanceAsync),
         new("host maintenance exit", "End maintenance", [Host], PlanExitMaintenanceAsync),
         new("host add", "Add host", NewHost, PlanNewHostAsync),
-        new("operation cancel", "Cancel operation", [Text("id", "Operation")], PlanCancellationAsync),
-        new("scrub", "Scrub", Scrub, PlanScrubAsync) { IsLong = true },
+        new("scrub", "Scrub", Scrub, PlanScrubAsync) { FixedOptions = ["--no-wait"] },
     ];
 
     /// <summary>Adds the monitors' verdict to a plan and, unless they refuse it, how much data would move.</summary>
@@ -98,7 +85,7 @@ internal static class OsdActions
         bool skipDrain = context.Arguments.IsSet("now");
         string[] effects = DescribeReplacement(osd, hostName, skipDrain);
         ActionPlan plan = new(
-            job => ReportStartAsync(context.Admin.Operations.ReplaceAsync(selected, skipDrain, job.Token)),
+            run => ReportStartAsync(run, context.Admin.Operations.ReplaceAsync(selected, skipDrain, run.Token)),
             effects
         )
         {
@@ -157,7 +144,7 @@ internal static class OsdActions
     {
         SelectedOsds osds = await SelectOsdsAsync(context);
         ActionPlan plan = new(
-            job => ReportStartAsync(context.Admin.Operations.DrainAsync(osds, force: false, job.Token)),
+            run => ReportStartAsync(run, context.Admin.Operations.DrainAsync(osds, force: false, run.Token)),
             "The OSDs keep running, but store nothing afterward. Canceling the operation undoes this."
         )
         {
@@ -179,7 +166,7 @@ internal static class OsdActions
         // This resolves the user's arguments (GetOsds) to OSDs. Their identity reveals if a name is reused later.
         SelectedOsds osds = await SelectOsdsAsync(context);
         ActionPlan plan = new(
-            job => ReportStartAsync(context.Admin.Operations.RetireAsync(osds, job.Token)),
+            run => ReportStartAsync(run, context.Admin.Operations.RetireAsync(osds, run.Token)),
             "The OSDs are drained, stopped and removed from the cluster for good. "
                 + "Their disks cannot rejoin without being wiped."
         )
@@ -221,12 +208,14 @@ internal static class OsdActions
         return WithPreview(plan, preview);
     }
 
-    private static Task<ActionPlan> PlanUnsetNoOutAsync(PlanContext context)
+    private static async Task<ActionPlan> PlanUnsetNoOutAsync(PlanContext context)
     {
-        return ActionPlan.For(
-            token => context.Admin.Osds.SetNoOutAsync(GetOsds(context), isSet: false, token),
+        SelectedOsds osds = await SelectOsdsAsync(context);
+        ActionPlan plan = ActionPlan.For(
+            token => context.Admin.Osds.SetNoOutAsync(osds, isSet: false, token),
             "OSDs that stay down are marked out again."
         );
+        return plan with { Identity = osds.Identity };
     }
 
     private static Task<ActionPlan> PlanSetFlagsAsync(PlanContext context)
@@ -260,12 +249,12 @@ internal static class OsdActions
                 : "The PGs are already distributed evenly.";
         return new ActionPlan(BalanceAsync, effect);
 
-        async Task<string> BalanceAsync(JobContext job)
+        async Task<string> BalanceAsync(ActionRun run)
         {
             BalanceResult result = await context.Admin.Balancer.BalanceAsync(
                 pools: [],
                 apply: true,
-                cancellationToken: job.Token
+                cancellationToken: run.Token
             );
             return $"moving {result.Moves} PG replica(s)";
         }
@@ -274,12 +263,14 @@ internal static class OsdActions
     private static async Task<ActionPlan> PlanEnterMaintenanceAsync(PlanContext context)
     {
         string host = context["host"];
+        SelectedOsds osds = await context.Admin.Osds.SelectAsync([host], context.Token);
         ActionPlan plan = ActionPlan.WithResult(
-            token => context.Admin.Hosts.EnterMaintenanceAsync(host, force: false, token),
+            token => context.Admin.Hosts.EnterMaintenanceAsync(osds, force: false, token),
             $"{host} is in maintenance mode, and can be shut down",
             "The host can then be shut down. "
                 + "Its OSDs are not marked out, so its PGs have less redundancy until it is back."
         );
+        plan = plan with { Identity = osds.Identity };
 
         ChangePreview preview = await context.Admin.Previews.SetMaintenanceAsync(host, isEntering: true, context.Token);
         return WithPreview(plan, preview);
@@ -288,10 +279,12 @@ internal static class OsdActions
     private static async Task<ActionPlan> PlanExitMaintenanceAsync(PlanContext context)
     {
         string host = context["host"];
+        SelectedOsds osds = await context.Admin.Osds.SelectAsync([host], context.Token);
         ActionPlan plan = ActionPlan.WithResult(
-            token => context.Admin.Hosts.ExitMaintenanceAsync(host, force: false, token),
+            token => context.Admin.Hosts.ExitMaintenanceAsync(osds, force: false, token),
             $"{host} has left maintenance mode"
         );
+        plan = plan with { Identity = osds.Identity };
 
         ChangePreview preview = await context.Admin.Previews.SetMaintenanceAsync(
             host,
@@ -304,7 +297,7 @@ internal static class OsdActions
     private static Task<ActionPlan> PlanNewHostAsync(PlanContext context)
     {
         return new ActionPlan(
-            job => AddHostAsync(context, job.Token),
+            run => AddHostAsync(context, run.Token),
             "You get a command to run on the host. A host that runs OSDs is trusted with all data."
         );
     }
@@ -317,37 +310,24 @@ internal static class OsdActions
         return $"On {name}, run this as root within an hour:\ncairn-bootstrap --join <<<{joinTokens[0].Token}";
     }
 
-    private static Task<ActionPlan> PlanCancellationAsync(PlanContext context)
-    {
-        return ActionPlan.For(CancelAsync, "The weights of its OSDs are restored, and data that has moved moves back.");
-
-        Task<CommandOutcome> CancelAsync(CancellationToken token)
-        {
-            ulong id = (ulong)context.Arguments.GetNumber("id")!;
-            return context.Admin.Operations.CancelAsync(id, force: false, token);
-        }
-    }
-
     private static Task<ActionPlan> PlanScrubAsync(PlanContext context)
     {
         return new ActionPlan(
-            job => ScrubAsync(context, job.Token),
-            "The replicas are compared while clients continue to work."
+            run => ScrubAsync(context, run),
+            "The replicas are compared while clients continue to work. The operation shows the result."
         );
     }
 
-    private static async Task<string> ScrubAsync(PlanContext context, CancellationToken token)
+    private static async Task<string> ScrubAsync(PlanContext context, ActionRun run)
     {
         ScrubDepth depth = GetScrubDepth(context.Arguments);
         string[] targets = context.Arguments.GetList("targets");
-        ScrubResult result = await context.Admin.Pgs.ScrubAsync(targets, depth, ScrubTimeout, token);
-        if (result.Errors != 0)
-        {
-            string pgs = string.Join(", ", result.Inconsistent.Take(MaxListedPgs));
-            throw new AdminException(ErrorCode.Refused, $"{result.Errors} error(s) remain in {pgs}");
-        }
-
-        return $"scrubbed {Pluralize(result.Pgs, "PG")}; all are consistent";
+        StartedOperation<ScrubResult> scrub = await context.Admin.Pgs.BeginScrubAsync(
+            targets,
+            depth,
+            cancellationToken: run.Token
+        );
+        return await run.LeaveOrRunAsync(scrub);
     }
 
     private static ScrubDepth GetScrubDepth(ActionArguments arguments)
@@ -366,9 +346,9 @@ internal static class OsdActions
         context.Admin.Osds.SelectAsync(GetOsds(context), context.Token);
 
     /// <summary>Waits until the monitors have started an operation, and returns the message for the user.</summary>
-    private static async Task<string> ReportStartAsync(Task<OperationInfo> start)
+    private static async Task<string> ReportStartAsync(ActionRun run, Task<OperationInfo> start)
     {
         OperationInfo operation = await start;
-        return $"operation {operation.Id} has started";
+        return run.ReportStart(operation.Id);
     }
 }

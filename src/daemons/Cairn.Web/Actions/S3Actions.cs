@@ -39,14 +39,14 @@ internal static class S3Actions
     {
         return new ActionPlan(CreateAsync, $"The user gets an access key. {ShownOnce}");
 
-        async Task<string> CreateAsync(JobContext job)
+        async Task<string> CreateAsync(ActionRun run)
         {
             S3UserSettings settings = new(context.Arguments.Find("display-name"), context.Arguments.Find("email"));
             S3Credentials key = await context.Admin.S3.CreateUserAsync(
                 context["user"],
                 settings,
                 reuseName: false,
-                job.Token
+                run.Token
             );
             return Format(key);
         }
@@ -89,9 +89,9 @@ internal static class S3Actions
         ResourceReference user = await ResolveUserAsync(context);
         return new ActionPlan(AddAsync, ShownOnce).BoundTo(user);
 
-        async Task<string> AddAsync(JobContext job)
+        async Task<string> AddAsync(ActionRun run)
         {
-            S3Credentials key = await context.Admin.S3.AddKeyAsync(user, existing: null, job.Token);
+            S3Credentials key = await context.Admin.S3.AddKeyAsync(user, existing: null, run.Token);
             return Format(key);
         }
     }
@@ -137,7 +137,7 @@ internal static class S3Actions
     private static S3Quota GetQuota(ActionArguments arguments) =>
         new(arguments.GetBytes("max-size"), arguments.GetNumber("max-objects"));
 
-    /// <summary>The secret is not in the first line, which is all that the list of jobs shows.</summary>
+    /// <summary>The first line is the message, and the others are shown as text to copy.</summary>
     private static string Format(S3Credentials key) =>
         $"Created a key for {key.User}.\nStore it now:\n"
         + $"export AWS_ACCESS_KEY_ID={key.AccessKey}\nexport AWS_SECRET_ACCESS_KEY={key.SecretKey}";

@@ -1,3 +1,4 @@
+using Cairn.Admin.Operations;
 using Cairn.Admin.Volumes;
 using Cairn.Client;
 using Cairn.Volumes;
@@ -31,7 +32,7 @@ internal static class VolumeActions
         new("volume snapshot schedule", "Schedule snapshots", [Volume, Rules], PlanScheduleAsync),
         new("volume snapshot rm", "Remove snapshot", [Snapshot], PlanSnapshotRemovalAsync),
         new("volume clone", "Clone", [Snapshot, Text("new", "New volume", "POOL/NAME")], PlanCloneAsync),
-        new("volume restore", "Restore", [Snapshot], PlanRestoreAsync) { IsLong = true },
+        new("volume restore", "Restore", [Snapshot], PlanRestoreAsync) { FixedOptions = ["--no-wait"] },
     ];
 
     /// <summary>Resolves the argument "volume".</summary>
@@ -104,9 +105,9 @@ internal static class VolumeActions
         VolumePool pool = await context.Admin.Volumes.OpenPoolAsync(path.Pool, context.Token);
         return new ActionPlan(RestoreAsync);
 
-        async Task<string> RestoreAsync(JobContext job)
+        async Task<string> RestoreAsync(ActionRun run)
         {
-            VolumeInfo volume = await pool.Trash.RestoreAsync(path.Name, newName: null, job.Token);
+            VolumeInfo volume = await pool.Trash.RestoreAsync(path.Name, newName: null, run.Token);
             return $"restored volume {volume}";
         }
     }
@@ -117,10 +118,10 @@ internal static class VolumeActions
         const string Effect = "If the volume is in use, the snapshot is like its state after a power loss.";
         return new ActionPlan(CreateAsync, Effect) { Identity = volume.Id };
 
-        async Task<string> CreateAsync(JobContext job)
+        async Task<string> CreateAsync(ActionRun run)
         {
             string? name = context.Arguments.Find("name");
-            VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(volume, name, job.Token);
+            VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(volume, name, run.Token);
             return $"created snapshot {snapshot}";
         }
     }
@@ -148,9 +149,9 @@ internal static class VolumeActions
         ActionPlan plan = new(SetRulesAsync, DescribeSchedule(rules, scheduledCount)) { Identity = volume.Id };
         return canLoseSnapshots ? plan.WithConfirmation($"{volume}") : plan;
 
-        async Task<string> SetRulesAsync(JobContext job)
+        async Task<string> SetRulesAsync(ActionRun run)
         {
-            int expired = await pool.Snapshots.SetRulesAsync(volume, rules, job.Token);
+            int expired = await pool.Snapshots.SetRulesAsync(volume, rules, run.Token);
             return expired > 0
                 ? $"changed the schedule; its next run removes {Pluralize(expired, "existing snapshot")}"
                 : "changed the schedule";
@@ -205,34 +206,27 @@ internal static class VolumeActions
 
     private static async Task<ActionPlan> PlanRestoreAsync(PlanContext context)
     {
-        (VolumePool pool, VolumeSnapshot snapshot) = await FindSnapshotAsync(context);
+        (_, VolumeSnapshot snapshot) = await FindSnapshotAsync(context);
         string[] effects =
         [
             $"The volume loses everything that was written after {snapshot.Created:u}. It must not be in use.",
             $"Its size becomes that of the snapshot, {FormatBytes(snapshot.Volume.Size)}.",
             "Its present contents are saved as a new snapshot first.",
         ];
-        ActionPlan plan = new(job => RestoreSnapshotAsync(pool, snapshot, job), effects)
+        ActionPlan plan = new(run => RestoreSnapshotAsync(context, snapshot, run), effects)
         {
             Identity = GetIdentity(snapshot),
         };
         return plan.WithConfirmation($"{snapshot.Volume.Pool}/{snapshot.Volume.Name}");
     }
 
-    private static async Task<string> RestoreSnapshotAsync(VolumePool pool, VolumeSnapshot snapshot, JobContext job)
+    private static async Task<string> RestoreSnapshotAsync(PlanContext context, VolumeSnapshot snapshot, ActionRun run)
     {
-        VolumeSnapshot? previous = await pool.Snapshots.RestoreAsync(
-            snapshot.Volume,
-            $"{snapshot.Id}",
+        StartedOperation<VolumeSnapshot?> restore = await context.Admin.Volumes.BeginRestoreAsync(
+            snapshot,
             force: false,
-            job.Progress.CountData(),
-            job.Token
+            run.Token
         );
-        if (previous is null || previous.Id == snapshot.Id)
-        {
-            return $"restored {snapshot}";
-        }
-
-        return $"restored {snapshot}; the previous contents are in snapshot {previous.Label}";
+        return await run.LeaveOrRunAsync(restore);
     }
 }

@@ -7,7 +7,7 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Cairn.Web.Api;
 
 /// <summary>
-/// The routes of the JSON API: the session and the jobs, one for each query, and two for each action. Their metadata is
+/// The routes of the JSON API: the session, one for each query, and two for each action. Their metadata is
 /// the source of <see cref="ApiDescription"/>.
 /// </summary>
 /// <remarks>
@@ -36,10 +36,6 @@ internal static class ApiEndpoints
             .MapApi(HttpMethods.Delete, "/api/session", static (api, context) => api.LogOutAsync(context))
             .WithSummary("Log out")
             .WithResponse(typeof(SessionInfo));
-        routes
-            .MapApi(HttpMethods.Get, "/api/jobs", static (api, context) => api.ListJobsAsync(context))
-            .WithSummary("List your long actions")
-            .WithResponse(typeof(IReadOnlyList<JobInfo>));
 
         foreach (ConsoleQuery query in QueryCatalog.All)
         {
@@ -80,10 +76,10 @@ internal static class ApiEndpoints
         routes
             .MapApi(HttpMethods.Post, path, (api, context) => api.RunActionAsync(context, action))
             .WithSummary(action.Title)
-            .WithDescription("The status 202 means that the action continues; see /api/jobs.")
+            .WithDescription("The status 202 means that the action continues, and its outcome is unknown.")
             .WithBody(action)
-            .WithResponse(typeof(JobInfo))
-            .WithResponse(typeof(JobInfo), StatusCodes.Status202Accepted);
+            .WithResponse(typeof(ActionResult))
+            .WithResponse(typeof(ActionResult), StatusCodes.Status202Accepted);
         routes
             .MapApi(HttpMethods.Post, $"{path}/preview", (api, context) => api.PreviewActionAsync(context, action))
             .WithSummary($"Preview: {action.Title}")

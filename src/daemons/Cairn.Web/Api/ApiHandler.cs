@@ -34,11 +34,8 @@ internal sealed class ApiHandler(
 
     private static readonly TimeSpan PlanTimeout = TimeSpan.FromSeconds(15);
 
-    /// <summary>How long a request waits for its action, before it answers that the job continues.</summary>
+    /// <summary>How long a request waits for its action, before it answers that the outcome is unknown.</summary>
     private static readonly TimeSpan ActionWait = TimeSpan.FromSeconds(20);
-
-    /// <summary>How long a request waits for an action that is expected to take long.</summary>
-    private static readonly TimeSpan LongActionWait = TimeSpan.FromSeconds(2);
 
     /// <summary>
     /// The middleware between the router and the endpoints. It makes the checks that apply to every request, and turns
@@ -176,13 +173,6 @@ internal sealed class ApiHandler(
         return ResponseBody.From(info).WriteAsync(context);
     }
 
-    public Task ListJobsAsync(HttpContext context)
-    {
-        Session session = sessions.Require(context);
-        IReadOnlyList<JobInfo> jobs = session.Account.ListJobs();
-        return ResponseBody.From(jobs).WriteAsync(context);
-    }
-
     public async Task QueryAsync(HttpContext context, ConsoleQuery query)
     {
         Session session = sessions.Require(context);
@@ -281,8 +271,34 @@ internal sealed class ApiHandler(
         plan.RequireConsent(request);
 
         logger.ActionStarted(session.User.Name, context.Connection.RemoteIpAddress?.ToString(), command);
-        Job job = StartJob(session, action, plan, command);
-        await WriteJobAsync(context, session, job, action.IsLong ? LongActionWait : ActionWait);
+        ActionRun run = new(session.IsAdmitted);
+        Task<string> running = session.Account.RunAsync(action, run, RunPlanAsync);
+
+        // The action continues if the tab is closed, or if this wait ends first.
+        await Task.WhenAny(running, run.EarlyResult, Task.Delay(ActionWait, time));
+        Task<ActionResult> result = GetPresentResultAsync(run, running);
+
+        // If the user's rights have been revoked, this throws an authentication error, which replaces the result.
+        if (run.Token.IsCancellationRequested)
+        {
+            sessions.Require(context);
+        }
+
+        ActionResult answer = await result;
+        int status = answer.IsOutcomeUnknown ? StatusCodes.Status202Accepted : StatusCodes.Status200OK;
+        await ResponseBody.From(answer).WriteAsync(context, status);
+
+        async Task<string> RunPlanAsync(CairnAdmin admin)
+        {
+            try
+            {
+                return await plan.RunAsync(admin, command, action.NeedsAudit, run);
+            }
+            finally
+            {
+                cache.Invalidate();
+            }
+        }
     }
 
     /// <summary>Planning only reads the cluster. It is done for a preview, and again before the action runs.</summary>
@@ -317,51 +333,25 @@ internal sealed class ApiHandler(
         return command;
     }
 
-    private Job StartJob(Session session, ConsoleAction action, ActionPlan plan, string command)
+    /// <summary>Returns what is known of an action without waiting for it, or fails with the action's error.</summary>
+    private async Task<ActionResult> GetPresentResultAsync(ActionRun run, Task<string> running)
     {
-        return session.Account.StartJob(session, command, action.IsLong, RunAsync);
-
-        async Task<string> RunAsync(CairnAdmin admin, JobContext job)
+        if (running.IsCompleted)
         {
-            try
-            {
-                return await plan.RunAsync(admin, command, action.NeedsAudit, job);
-            }
-            finally
-            {
-                cache.Invalidate();
-            }
-        }
-    }
-
-    /// <summary>
-    /// Waits a limited time for a job, and answers with its result or with the fact that it is still running. The job
-    /// continues if the tab is closed.
-    /// </summary>
-    private async Task WriteJobAsync(HttpContext context, Session session, Job job, TimeSpan wait)
-    {
-        await Task.WhenAny(job.Result, Task.Delay(wait, time));
-
-        // The state is read only once. Otherwise a job that ends just after the check below could have its result sent
-        // unchecked. For a finished job, info includes the result.
-        JobInfo info = job.Describe();
-        if (!info.IsRunning)
-        {
-            // A result that has been delivered is not kept, because it may contain a secret.
-            session.Account.Forget(job);
-
-            // If the user's rights were revoked during the job, the session is checked again. That throws an
-            // authentication error, which replaces the result.
-            if (job.IsRevoked)
-            {
-                sessions.Require(context);
-            }
-
-            // If the job has failed, this throws its exception, which becomes the response.
-            await job.Result;
+            string message = await running;
+            return new ActionResult(message, run.Operation);
         }
 
-        int status = info.IsRunning ? StatusCodes.Status202Accepted : StatusCodes.Status200OK;
-        await ResponseBody.From(info).WriteAsync(context, status);
+        if (run.EarlyResult.IsCompleted)
+        {
+            // The next listing must contain the new operation.
+            cache.Invalidate();
+            return await run.EarlyResult;
+        }
+
+        return new ActionResult(
+            "it is still running, so its outcome is unknown; check the log before you repeat it",
+            IsOutcomeUnknown: true
+        );
     }
 }

@@ -82,7 +82,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         );
 
     /// <summary>
-    /// Ends the sessions and jobs of users whose rights have changed, and closes the connections that nobody needs.
+    /// Ends the sessions and actions of users whose rights have changed, and closes the connections that nobody needs.
     /// </summary>
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -133,12 +133,12 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
 
             foreach (UserAccount account in _accounts.Values.ToList())
             {
-                account.CancelRevokedJobs();
+                account.CancelRevokedActions();
             }
         }
     }
 
-    /// <summary>Removes the accounts that have no session, call or running job. The caller disposes of them.</summary>
+    /// <summary>Removes the accounts that have no session, call or action. The caller disposes of them.</summary>
     private List<UserAccount> RemoveUnusedAccounts()
     {
         List<UserAccount> unused = [];
@@ -152,7 +152,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
                     continue;
                 }
 
-                // Closing fails while a call or a job is in progress.
+                // Closing fails while a call or an action is in progress.
                 if (account.TryClose())
                 {
                     _accounts.Remove(name);
@@ -203,7 +203,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     {
         if (!_accounts.TryGetValue(user, out UserAccount? account))
         {
-            account = new UserAccount(gateway.ActAs(user), time);
+            account = new UserAccount(gateway.ActAs(user));
             _accounts[user] = account;
         }
 

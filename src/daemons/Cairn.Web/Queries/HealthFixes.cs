@@ -36,6 +36,8 @@ internal static class HealthFixes
                 return ForSubjects(check, HealthSubjectKind.Osd, UnsetNoOut);
             case "HOST_IN_MAINTENANCE":
                 return ForSubjects(check, HealthSubjectKind.Host, EndMaintenance);
+            case "OPERATION_FAILED":
+                return ForFailedOperations(check);
             case "OPERATION_STALLED":
                 return ForSubjects(check, HealthSubjectKind.Operation, CancelOperation);
             case "RECENT_CRASH":
@@ -80,6 +82,13 @@ internal static class HealthFixes
         return [.. byteQuotas, .. objectQuotas];
     }
 
+    private static Fix[] ForFailedOperations(FailedHealthCheck check)
+    {
+        Fix[] resumptions = ForSubjects(check, HealthSubjectKind.Operation, ResumeOperation);
+        Fix[] cancellations = ForSubjects(check, HealthSubjectKind.Operation, CancelOperation);
+        return [.. resumptions, .. cancellations];
+    }
+
     /// <summary>Creates a fix for each of the check's first subjects of one kind.</summary>
     private static Fix[] ForSubjects(FailedHealthCheck check, HealthSubjectKind kind, Func<string, Fix> createFix)
     {
@@ -103,6 +112,8 @@ internal static class HealthFixes
         Create("host-maintenance-exit", $"End the maintenance of {host}", ("host", host));
 
     private static Fix CancelOperation(string id) => Create("operation-cancel", $"Cancel operation {id}", ("id", id));
+
+    private static Fix ResumeOperation(string id) => Create("operation-resume", $"Resume operation {id}", ("id", id));
 
     private static Fix RaiseByteQuota(string pool) =>
         Create("pool-set", $"Raise the quota of {pool}", ("setting", "quota_max_bytes"), ("pool", pool));

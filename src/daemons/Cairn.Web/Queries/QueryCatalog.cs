@@ -49,7 +49,7 @@ internal static class QueryCatalog
         Define("disks host", "List the disks of a host", ListDisksAsync, isShared: false),
         Define("pools", "List the pools", ListPoolsAsync),
         Define("pgs", "List the PGs that are not active and clean", ListTroubledPgsAsync),
-        Define("operations", "List the monitors' long operations", static q => q.Admin.Operations.ListAsync(q.Token)),
+        Define("operations", "List current and recent operations", static q => q.Admin.Operations.ListAsync(q.Token)),
         Define("clients", "List the clients", static q => q.Admin.Auth.ListClientsAsync(q.Token)),
         Define("options", "List the options", ListOptionsAsync),
         Define("log text type", "Search the cluster log; the type is command, health or osd", SearchLogAsync),

@@ -85,7 +85,8 @@ internal sealed class IdentityMaintainer
 
     public void ApplyMap(OsdMap map)
     {
-        if (!IsMonitor)
+        // A worker has a monitor's certificate, but learns only from its session which daemons have been revoked.
+        if (!IsMonitor || _identity.IsBorrowed)
         {
             _identity.ApplyMap(map);
         }

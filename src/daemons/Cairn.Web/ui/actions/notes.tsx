@@ -2,6 +2,7 @@ import { Command } from "../components/Command";
 import { Markdown } from "../components/Markdown";
 import { capitalize } from "../format";
 import { linkTo } from "../routes";
+import type { Tone } from "../tone";
 import type { Outcome } from "./runAction";
 import type { Preview } from "./usePreview";
 
@@ -35,6 +36,13 @@ function VerdictNote({ plans, refusal, isOutage }: Preview) {
   return null;
 }
 
+const OUTCOME_TONES: Record<Outcome["kind"], Tone> = {
+  completed: "ok",
+  "operation-started": "ok",
+  unknown: "warn",
+  failed: "bad",
+};
+
 interface OutcomeNoteProps {
   outcome: Outcome;
   /** Called when the user follows the link to another page. */
@@ -43,15 +51,12 @@ interface OutcomeNoteProps {
 
 /** Shows the result of an action for one target. */
 export function OutcomeNote({ outcome, onNavigate }: OutcomeNoteProps) {
-  const [firstLine, ...shellLines] = outcome.text.split("\n");
-  const tone = outcome.kind === "failed" ? "bad" : "ok";
-  const message = outcome.kind === "job-running" ? "It is running, and continues if you close this page" : firstLine;
-  const isInProgress = outcome.kind === "job-running" || outcome.kind === "operation-started";
+  const [message, ...shellLines] = outcome.text.split("\n");
   return (
     <>
-      <p class={`note result ${tone}`}>
+      <p class={`note result ${OUTCOME_TONES[outcome.kind]}`}>
         {capitalize(message)}
-        {isInProgress && (
+        {outcome.kind === "operation-started" && (
           <>
             .{" "}
             <a href={linkTo("operations")} onClick={onNavigate}>

@@ -1,11 +1,10 @@
-import { send } from "../api/request";
+import { RequestError, send } from "../api/request";
 import type { Api } from "../api/types";
 import type { ActionArguments } from "./actionRequest";
 
 /** The result of an action for one target. */
 export interface Outcome {
-  /** A job continues in the console, and an operation in the monitors. */
-  kind: "completed" | "failed" | "job-running" | "operation-started";
+  kind: "completed" | "failed" | "unknown" | "operation-started";
   /** The first line is a message. Any further lines are for a shell. */
   text: string;
 }
@@ -18,19 +17,20 @@ export async function runAction(
 ): Promise<Outcome> {
   const body = { arguments: actionArguments, confirm: plan.confirm, identity: plan.identity };
   try {
-    const job = await send<Api["JobInfo"]>("POST", `/api/actions/${action.id}`, body);
-    return { kind: getOutcomeKind(action, job), text: job.message };
+    const result = await send<Api["ActionResult"]>("POST", `/api/actions/${action.id}`, body);
+    return { kind: getOutcomeKind(result), text: result.message };
   } catch (error) {
-    return { kind: "failed", text: (error as Error).message };
+    const wasAnswered = error instanceof RequestError && error.status !== 0;
+    if (wasAnswered) {
+      return { kind: "failed", text: error.message };
+    }
+    return { kind: "unknown", text: "the console did not answer, so the outcome is unknown; check the log" };
   }
 }
 
-function getOutcomeKind(action: Api["ConsoleAction"], job: Api["JobInfo"]): Outcome["kind"] {
-  if (job.has_failed) {
-    return "failed";
+function getOutcomeKind(result: Api["ActionResult"]): Outcome["kind"] {
+  if (result.is_outcome_unknown) {
+    return "unknown";
   }
-  if (job.is_running) {
-    return "job-running";
-  }
-  return action.starts_operation ? "operation-started" : "completed";
+  return result.operation ? "operation-started" : "completed";
 }

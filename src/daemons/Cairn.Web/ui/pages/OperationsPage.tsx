@@ -5,27 +5,30 @@ import { Card } from "../components/Card";
 import { Loaded } from "../components/Loaded";
 import { PercentMeter } from "../components/Meter";
 import { Page } from "../components/Page";
-import { formatBytes, formatOsds, formatTime } from "../format";
-import { codeColumn, optionalColumn, statusColumn, type Column } from "../table/columns";
+import { formatTime } from "../format";
+import { statusColumn, type Column } from "../table/columns";
 import { Table } from "../table/Table";
 import type { Status, Tone } from "../tone";
 
 type Operation = Api["OperationInfo"];
-type Job = Api["JobInfo"];
 
 const OPERATION_TONES: Record<Operation["state"], Tone> = {
   running: "info",
   stopping: "info",
   completed: "ok",
   canceled: "off",
+  queued: "info",
+  canceling: "info",
+  interrupted: "warn",
+  failed: "bad",
+  aborted: "bad",
 };
 
-/** Lists the work that takes a long time: the operations of the monitors, and the user's jobs in the console. */
+/** Lists the work that takes a long time. The server omits routine operations that have ended. */
 export function OperationsPage() {
   return (
     <Page title="Operations">
       <OperationsCard />
-      <JobsCard />
     </Page>
   );
 }
@@ -34,20 +37,27 @@ function OperationsCard() {
   const query = useQuery("/api/operations");
   const columns: Column<Operation>[] = [
     { title: "ID", value: (operation) => String(operation.id) },
-    { title: "Operation", value: (operation) => `${operation.type} ${operation.host || formatOsds(operation.osds)}` },
-    statusColumn("State", (operation) => ({ text: operation.state, tone: OPERATION_TONES[operation.state] })),
+    { title: "Type", value: (operation) => operation.type },
+    { title: "Target", value: (operation) => operation.target },
+    statusColumn("State", getState),
     { title: "Status", value: describeOperation },
-    { title: "By", value: (operation) => operation.owner },
+    { title: "Owner", value: (operation) => operation.owner },
     { title: "Started", value: (operation) => formatTime(operation.started_unix_ms) },
     { title: "Progress", value: (operation) => operation.progress, render: renderProgress },
   ];
 
   function renderActions(selected: Operation[]) {
-    return <ActionButton id="operation-cancel" values={selected.map((operation) => ({ id: String(operation.id) }))} />;
+    const values = selected.map((operation) => ({ id: String(operation.id) }));
+    return (
+      <>
+        <ActionButton id="operation-resume" values={values} />
+        <ActionButton id="operation-cancel" values={values} />
+      </>
+    );
   }
 
   return (
-    <Card title="Run by the monitors">
+    <Card title="Current and recent">
       <Loaded query={query}>
         {(operations) => (
           <Table
@@ -55,7 +65,7 @@ function OperationsCard() {
             rows={operations.toReversed()}
             columns={columns}
             actions={renderActions}
-            emptyText="No OSD has been drained, replaced or retired."
+            emptyText="Drains, restores, backups and other long work appear here."
           />
         )}
       </Loaded>
@@ -73,41 +83,12 @@ function describeOperation(operation: Operation): string {
 }
 
 function renderProgress(operation: Operation) {
-  return <PercentMeter fraction={operation.progress} label="Progress" tone={OPERATION_TONES[operation.state]} />;
+  return <PercentMeter fraction={operation.progress} label="Progress" tone={getState(operation).tone} />;
 }
 
-function JobsCard() {
-  const query = useQuery("/api/jobs");
-  const columns: Column<Job>[] = [
-    codeColumn("Command", (job) => job.command),
-    statusColumn("State", getJobStatus),
-    { title: "Result", value: (job) => job.message },
-    { title: "Started", value: (job) => formatTime(job.started) },
-    optionalColumn("Processed", (job) => job.bytes, formatBytes),
-  ];
-  return (
-    <Card title="Run by the console for you">
-      <Loaded query={query}>
-        {(jobs) => (
-          <Table
-            name="jobs"
-            rows={jobs.toReversed()}
-            columns={columns}
-            getId={(job) => job.started}
-            emptyText="Your restores, backups and scrubs appear here while they run."
-          />
-        )}
-      </Loaded>
-    </Card>
-  );
-}
-
-function getJobStatus(job: Job): Status {
-  if (job.is_running) {
-    return { tone: "info", text: "running" };
+function getState(operation: Operation): Status {
+  if (operation.is_stalled) {
+    return { text: "stalled", tone: "warn" };
   }
-  if (job.has_failed) {
-    return { tone: "bad", text: "failed" };
-  }
-  return { tone: "ok", text: "completed" };
+  return { text: operation.state, tone: OPERATION_TONES[operation.state] };
 }

@@ -12,11 +12,11 @@ using CrushBucket = Cairn.Crush.CrushBucket;
 namespace Cairn.Monitor.State.Operations;
 
 /// <summary>
-/// Starts, advances and cancels long operations. An operation is recorded in the same entry as its first change, and
-/// each later step is one entry, so a new leader simply continues. <see cref="OperationPolicy"/> decides when a step is
+/// Starts, advances and cancels operations on OSDs. An operation is recorded in the same entry as its first change, and
+/// each later step is one entry, so a new leader simply continues. <see cref="OsdOperationPolicy"/> decides when a step is
 /// safe.
 /// </summary>
-internal static class OperationHandler
+internal static class OsdOperationHandler
 {
     /// <summary>
     /// Starts a long operation, unless it conflicts with one that is in progress. Repeating a request returns the
@@ -56,7 +56,7 @@ internal static class OperationHandler
         return ChangeResult.Refused(
             ErrorCode.InUse,
             $"operation {conflict.Id} of {conflict.Owner} is already working on {conflictOsds}; "
-                + $"run 'cairn operation wait {conflict.Id}' or 'cairn operation cancel {conflict.Id}'"
+                + OperationAdvice.WaitOrCancel(conflict.Id)
         );
     }
 
@@ -117,6 +117,11 @@ internal static class OperationHandler
                 ErrorCode.NotFound,
                 $"operation {cancel.Id} does not exist; see 'cairn operation ls'"
             );
+        }
+
+        if (!operation.IsRunByLeader)
+        {
+            return OperationCommandHandler.Apply(draft, new OperationCommand { Cancel = cancel.Id }, entity);
         }
 
         OsdId[] osds = OperationTable.GetOsds(draft.Map, operation);

@@ -7,7 +7,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
-using Cairn.Messaging.Wire;
+using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Safety;
@@ -20,9 +20,14 @@ using Grpc.Net.Client;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// Carries out what <see cref="OperationPolicy"/> decides, on the leader. All of its state can be lost at any time.
+/// Carries out what <see cref="OsdOperationPolicy"/> decides, on the leader. All of its state can be lost at any time.
 /// </summary>
-internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity identity, TimeProvider time)
+internal sealed class OsdOperationRunner(
+    LeaderState leaderState,
+    OperationRpcHandler operations,
+    EntityIdentity identity,
+    TimeProvider time
+)
 {
     /// <summary>The value in <see cref="_stopRequests"/> of a request that has not failed.</summary>
     private const string? NoFailure = null;
@@ -31,58 +36,29 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(5);
 
-    /// <summary>An operation that has made no progress for this long probably needs an administrator.</summary>
-    private static readonly TimeSpan StallTime = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan StallTime = TimeSpan.FromMilliseconds(OperationTracker.StallMs);
 
     /// <summary>
     /// The OSDs that are being asked to stop, each with the reason for the failure, or null if there is none.
     /// </summary>
     private readonly ConcurrentDictionary<OsdId, string?> _stopRequests = [];
 
-    /// <summary>
-    /// The last evaluation of each active operation, by ID. The dictionary is replaced, never modified.
-    /// </summary>
-    private volatile Dictionary<ulong, Evaluation> _latest = [];
-
     /// <summary>Returns the steps that are due, and asks OSDs to stop.</summary>
     public IEnumerable<Change> Evaluate(MonitorState state, Func<PgView[]> getPgs)
     {
-        Dictionary<ulong, Evaluation> latest = [];
+        List<Change> steps = [];
         ClusterObservation? cluster = null;
-        foreach (OperationRecord operation in state.Operations.Active)
+        foreach (OperationRecord operation in state.Operations.Active.Where(static o => o.IsRunByLeader))
         {
             cluster ??= ObserveCluster(getPgs());
-            latest[operation.Id] = EvaluateOperation(state, operation, cluster);
-        }
-
-        _latest = latest;
-        return latest.Values.Select(static evaluation => evaluation.Plan.Step).OfType<Change>();
-    }
-
-    public ListOperationsReply List(MonitorState state)
-    {
-        ListOperationsReply reply = new();
-        foreach (OperationRecord operation in state.Operations.Records.Values)
-        {
-            reply.Operations.Add(GetStatus(operation));
-        }
-
-        return reply;
-    }
-
-    /// <summary>Returns the operations that have made no progress for a long time, each with what blocks it.</summary>
-    public IReadOnlyList<(ulong Id, string Blocker)> GetStalled()
-    {
-        List<(ulong Id, string Blocker)> stalled = [];
-        foreach ((ulong id, Evaluation evaluation) in _latest)
-        {
-            if (evaluation.IsStalled)
+            Change? step = EvaluateOperation(state, operation, cluster);
+            if (step is not null)
             {
-                stalled.Add((id, evaluation.Plan.Blocker));
+                steps.Add(step);
             }
         }
 
-        return stalled;
+        return steps;
     }
 
     private ClusterObservation ObserveCluster(PgView[] pgs)
@@ -91,39 +67,23 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
         return new ClusterObservation(pgs, osds, Monitors: []);
     }
 
-    /// <summary>
-    /// Plans the next step of a long-running administrative operation, starts stopping the OSDs that it needs stopped,
-    /// and determines whether it has stalled.
-    /// </summary>
-    private Evaluation EvaluateOperation(MonitorState state, OperationRecord operation, ClusterObservation cluster)
+    /// <summary>Starts stopping the OSDs that an operation needs stopped, and reports its progress.</summary>
+    /// <returns>Its next step, or null if it must wait.</returns>
+    private Change? EvaluateOperation(MonitorState state, OperationRecord operation, ClusterObservation cluster)
     {
-        OperationPlan plan = OperationPolicy.Plan(state, operation, cluster, IsShuttingDown);
+        OperationPlan plan = OsdOperationPolicy.Plan(state, operation, cluster, IsShuttingDown);
         StartStopping(plan.OsdsToStop, state);
 
-        // If an OSD cannot be stopped, that is what the operation is waiting for.
-        string? stopFailure = FindStopFailure(plan.OsdsToStop);
-        if (stopFailure is not null)
-        {
-            plan = plan with { Blocker = stopFailure };
-        }
-
-        ProgressMark mark = MeasureProgress(operation, plan, cluster);
-        long lastProgressAt = GetLastProgressTimestamp(operation.Id, mark);
-
-        // A CA rotation waits for the administrator between its steps, so it never counts as stalled.
-        bool isStalled = operation.Kind != OperationKind.RotateCa && time.GetElapsedTime(lastProgressAt) > StallTime;
-        return new Evaluation(plan, mark, lastProgressAt, isStalled);
-    }
-
-    /// <summary>Collects the values whose change between two evaluations counts as progress.</summary>
-    private static ProgressMark MeasureProgress(
-        OperationRecord operation,
-        OperationPlan plan,
-        ClusterObservation cluster
-    )
-    {
+        // A large PG takes long to move, so any recovery counts as progress, and so does a new phase.
         long recoveredBytes = cluster.Pgs.Sum(static pg => (long)(pg.Stat?.RecoveredBytes ?? 0));
-        return new ProgressMark(plan.Progress, operation.Phase, recoveredBytes);
+        OperationReport report = new()
+        {
+            Progress = plan.Progress,
+            Steps = (ulong)recoveredBytes + (ulong)operation.Phase,
+            WaitReason = FindStopFailure(plan.OsdsToStop) ?? plan.Blocker,
+        };
+        operations.Record(operation, report);
+        return plan.Step;
     }
 
     /// <summary>Returns why one of these OSDs cannot be stopped, or null if no request has failed.</summary>
@@ -146,39 +106,6 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
 
     /// <summary>Whether the OSD is being asked to stop, and that request has not failed.</summary>
     private bool IsShuttingDown(OsdId osd) => _stopRequests.TryGetValue(osd, out string? failure) && failure is null;
-
-    /// <summary>Returns the timestamp since which the operation has had this mark.</summary>
-    private long GetLastProgressTimestamp(ulong operationId, ProgressMark mark)
-    {
-        Evaluation? previous = _latest.GetValueOrDefault(operationId);
-        if (previous is not null && previous.Mark == mark)
-        {
-            return previous.LastProgressAt;
-        }
-
-        return time.GetTimestamp();
-    }
-
-    private OperationStatus GetStatus(OperationRecord operation)
-    {
-        bool isActive = operation.Phase < OperationPhase.Completed;
-        if (isActive && _latest.TryGetValue(operation.Id, out Evaluation? evaluation))
-        {
-            return new OperationStatus
-            {
-                Record = operation,
-                Progress = evaluation.Plan.Progress,
-                Message = evaluation.Plan.Blocker,
-            };
-        }
-
-        return new OperationStatus
-        {
-            Record = operation,
-            Progress = operation.Phase == OperationPhase.Completed ? 1 : 0,
-            Message = operation.Outcome,
-        };
-    }
 
     /// <summary>
     /// Makes one attempt to stop an OSD. The caller has added its entry to <see cref="_stopRequests"/>, which prevents
@@ -229,10 +156,4 @@ internal sealed class OperationRunner(LeaderState leaderState, EntityIdentity id
             // This is the expected end: the OSD accepted the request and no longer responds, so it has stopped.
         }
     }
-
-    /// <summary>The values that change while an operation makes progress.</summary>
-    private readonly record struct ProgressMark(double Progress, OperationPhase Phase, long RecoveredBytes);
-
-    /// <summary>An operation's plan, and the timestamp at which its mark last changed.</summary>
-    private sealed record Evaluation(OperationPlan Plan, ProgressMark Mark, long LastProgressAt, bool IsStalled);
 }

@@ -9,7 +9,7 @@ namespace Cairn.Monitor.State.Operations;
 /// <summary>
 /// The leader's decisions about long operations: whether one may start, and when it can take its next step.
 /// </summary>
-public static class OperationPolicy
+public static class OsdOperationPolicy
 {
     /// <summary>The highest progress that is shown for an operation that has not completed.</summary>
     private const double MaxProgress = 0.99;
@@ -59,7 +59,7 @@ public static class OperationPolicy
         OperationRecord operation,
         OsdId[] osds,
         ClusterObservation seen
-    ) => OperationHandler.FindHostChange(map, operation) ?? CheckNoMonitorOnHost(map, operation.Host, osds, seen);
+    ) => OsdOperationHandler.FindHostChange(map, operation) ?? CheckNoMonitorOnHost(map, operation.Host, osds, seen);
 
     /// <summary>Waits until the operation's OSDs are drained, and then moves it to its next phase.</summary>
     private static OperationPlan PlanDrainPhase(
@@ -133,7 +133,7 @@ public static class OperationPolicy
     {
         OsdMap map = state.RequireMap();
         OperationStart start = command.OperationStart;
-        OsdId[] osds = OperationHandler.SelectOsds(map, start);
+        OsdId[] osds = OsdOperationHandler.SelectOsds(map, start);
         start.Pgs = (uint)CountPgs(osds, seen);
         start.ZeroWeight = false;
 
@@ -223,7 +223,7 @@ public static class OperationPolicy
         }
 
         // The drain is skipped on request, and also whenever the OSD is down.
-        if (OperationHandler.SkipsDrain(state.RequireMap(), start, [osd]))
+        if (OsdOperationHandler.SkipsDrain(state.RequireMap(), start, [osd]))
         {
             return CheckReplaceWithoutDrain(state, osd, seen);
         }

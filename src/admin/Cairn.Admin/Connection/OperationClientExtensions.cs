@@ -1,0 +1,25 @@
+using Cairn.Client;
+using Cairn.Messaging.Operations;
+using Cairn.Volumes.Catalog;
+
+namespace Cairn.Admin.Connection;
+
+/// <summary>Makes the operations that a command or a worker runs say why they are waiting.</summary>
+internal static class OperationClientExtensions
+{
+    /// <summary>Returns the shared client for the data path, whose operations then send notices.</summary>
+    public static async Task<CairnClient> GetOperationClientAsync(
+        this MonitorConnection monitors,
+        CancellationToken token
+    )
+    {
+        CairnClient client = await monitors.GetClientAsync(token);
+        OperationChannel channel = CatalogClient.For(client).Operations;
+        channel.NotifyWait = monitors.Notify;
+
+        // A volume knows only of the requests that the OSDs refuse, and not of those that they leave unanswered.
+        const string Unanswered = "the OSDs have not answered some requests for 30 seconds; see 'cairn health detail'";
+        channel.GetWaitReason = () => client.StalledCount > 0 ? Unanswered : null;
+        return client;
+    }
+}

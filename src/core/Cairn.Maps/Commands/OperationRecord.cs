@@ -1,0 +1,67 @@
+namespace Cairn.Maps.Commands;
+
+public sealed partial class OperationRecord
+{
+    /// <summary>The longest outcome or wait reason that the monitors keep.</summary>
+    public const int MaxMessageLength = 500;
+
+    public bool HasEnded => Phase is OperationPhase.Completed or OperationPhase.Canceled or OperationPhase.Aborted;
+
+    /// <summary>Whether nothing will happen until a person resumes or cancels the operation.</summary>
+    public bool IsHalted => Phase is OperationPhase.Interrupted or OperationPhase.Failed;
+
+    /// <summary>Whether a service repeats it on a schedule, and it has not succeeded since it last failed.</summary>
+    public bool HasLastingError =>
+        ErrorNumber != 0 && Request is { Expendable: true, Successor: OperationSuccessor.Service };
+
+    public bool IsRunByLeader => Request is null;
+
+    public OperationAttempt CurrentAttempt => new() { Id = Id, Number = Attempt };
+
+    /// <summary>The name of the kind in messages, such as "import-diff".</summary>
+    public string KindName =>
+        Kind switch
+        {
+            OperationKind.RemoveHost => "remove-host",
+            OperationKind.RotateCa => "rotate-ca",
+            OperationKind.ImportDiff => "import-diff",
+            OperationKind.BackupRestore => "backup-restore",
+            OperationKind.BackupVerify => "backup-verify",
+            OperationKind.S3Maintenance => "s3-maintenance",
+            _ => Kind.ToString().ToLowerInvariant(),
+        };
+
+    /// <summary>Describes what the operation works on, such as "vms/db to fast/db". It may be empty.</summary>
+    public string DescribeTarget()
+    {
+        if (IsRunByLeader)
+        {
+            return Host.Length > 0 ? Host : string.Join(',', Targets.Select(static target => $"osd.{target.Osd}"));
+        }
+
+        string volume = Request.Volume?.Path ?? "";
+        string source = Request.Source?.Path ?? "";
+        string backup = $"{Request.BackupTarget} {Request.Backup}".Trim();
+        return Kind switch
+        {
+            OperationKind.Copy or OperationKind.Move => DescribeTransfer(source, volume),
+            OperationKind.Import or OperationKind.ImportDiff => DescribeTransfer(Request.File, volume),
+            OperationKind.Export => DescribeTransfer(volume, Request.File),
+            OperationKind.Backup or OperationKind.Mirror => DescribeTransfer(volume, backup),
+            OperationKind.BackupRestore or OperationKind.BackupVerify => DescribeTransfer(backup, volume),
+            OperationKind.Scrub => Request.Summary,
+            _ => volume,
+        };
+    }
+
+    private static string DescribeTransfer(string from, string to) =>
+        from.Length > 0 && to.Length > 0 ? $"{from} to {to}" : from + to;
+}
+
+public sealed partial class OperationRequest
+{
+    /// <summary>Returns the value of an option, or null if it is not set.</summary>
+    public string? FindOption(string name) => Options.FirstOrDefault(option => option.Name == name)?.Value;
+
+    public void AddOption(string name, string value) => Options.Add(new Wire.Option { Name = name, Value = value });
+}

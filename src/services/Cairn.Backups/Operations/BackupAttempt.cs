@@ -1,0 +1,211 @@
+using Cairn.Maps.Commands;
+using Cairn.Messaging.Operations;
+using Cairn.Volumes.Operations;
+
+namespace Cairn.Backups.Operations;
+
+/// <summary>Who runs an attempt.</summary>
+internal enum BackupRunner
+{
+    /// <summary>The process of the command, whose user receives any error.</summary>
+    Caller,
+
+    Service,
+
+    /// <summary>A child process of a monitor. It could read that monitor's files, so it may use only buckets.</summary>
+    Worker,
+}
+
+/// <summary>
+/// One attempt at a backup, a verification or a restore that a user has asked for. Each public method records how the
+/// attempt has ended. <see cref="BackupScheduler"/> runs the backups of policies.
+/// </summary>
+internal sealed class BackupAttempt(
+    BackupCatalog catalog,
+    OperationRequest request,
+    OperationRun run,
+    BackupRunner runner
+)
+{
+    /// <summary>Whether the error that is being thrown leaves nothing for a person to do.</summary>
+    private bool _aborts;
+
+    /// <inheritdoc cref="BackupOrder.OnCompleted"/>
+    public Action<IReadOnlyList<BackupResult>> OnCompleted { get; init; } = static _ => { };
+
+    /// <summary>Runs an operation that this process has claimed.</summary>
+    public Task ContinueAsync(CancellationToken token) =>
+        request.Kind switch
+        {
+            OperationKind.Backup or OperationKind.Mirror => RunAsync(LockAndBackUpAsync, token),
+            OperationKind.BackupVerify => RunAsync(stopping => VerifyIntoAsync([], progress: null, stopping), token),
+            OperationKind.BackupRestore => RunAsync(stopping => ContinueRestoreAsync(stopping, token), token),
+            _ => throw new InvalidOperationException($"an operation of kind {request.Kind} does not concern backups"),
+        };
+
+    /// <summary>Backs up a volume whose lock the caller holds.</summary>
+    /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
+    public async Task<IReadOnlyList<BackupResult>> BackUpAsync(
+        VolumeInfo volume,
+        IProgress<CopyProgress>? progress,
+        CancellationToken token
+    )
+    {
+        IReadOnlyList<BackupResult> results = [];
+        await RunAsync(async stopping => results = await BackUpLockedAsync(volume, progress, stopping), token);
+        return results;
+    }
+
+    /// <summary>Verifies backups. Damage makes the operation fail, but the caller receives it as a result.</summary>
+    public async Task<IReadOnlyList<BackupVerification>> VerifyAsync(IProgress<long>? progress, CancellationToken token)
+    {
+        List<BackupVerification> results = [];
+        try
+        {
+            await RunAsync(stopping => VerifyIntoAsync(results, progress, stopping), token);
+        }
+        catch (VerdictException)
+        {
+            // The results say the same in more detail.
+        }
+
+        return results;
+    }
+
+    /// <summary>Whether a cluster has refused the request. Errors of a directory or a bucket have another type.</summary>
+    private static bool IsRefusal(Exception error) =>
+        ErrorCodes.FromName((error as CairnException)?.Code)
+            is ErrorCode.PermissionDenied
+                or ErrorCode.Refused
+                or ErrorCode.InUse
+                or ErrorCode.VolumeNotFound
+                or ErrorCode.VolumeExists
+                or ErrorCode.VolumeInUse
+                or ErrorCode.VolumeBusy
+                or ErrorCode.VolumeIncomplete
+                or ErrorCode.VolumeSplitBrain
+                or ErrorCode.DiffMismatch;
+
+    private Task RunAsync(Func<CancellationToken, Task> work, CancellationToken token)
+    {
+        run.ClassifyError = ClassifyError;
+        return run.RunAsync(work, token);
+    }
+
+    private OperationPhase ClassifyError(Exception error)
+    {
+        bool isCallerRefused = runner == BackupRunner.Caller && IsRefusal(error);
+        return _aborts || isCallerRefused ? OperationPhase.Aborted : RunningJob.ClassifyError(error);
+    }
+
+    /// <summary>Returns the target's record if this runner may use it. An attempt opens no other record.</summary>
+    private async Task<TargetRecord> ReadTargetAsync(CancellationToken token)
+    {
+        BackupConfig config = await catalog.ReadAsync(token);
+        if (!config.Targets.TryGetValue(request.BackupTarget, out TargetRecord? target))
+        {
+            _aborts = true;
+            throw new BackupException(ErrorCode.NotFound, $"target '{request.BackupTarget}' has been removed");
+        }
+
+        BackupRequests.RequireSameTarget(request, target);
+        if (runner == BackupRunner.Worker && !BackupCatalog.IsBucket(target))
+        {
+            throw new BackupException(
+                ErrorCode.PermissionDenied,
+                $"target '{request.BackupTarget}' is not a bucket, so a worker cannot use it; repeat the command"
+            );
+        }
+
+        return target;
+    }
+
+    private async Task<BackupRepository> OpenTargetAsync(CancellationToken token)
+    {
+        TargetRecord target = await ReadTargetAsync(token);
+        return await catalog.OpenTargetAsync(request.BackupTarget, target, token);
+    }
+
+    private async Task LockAndBackUpAsync(CancellationToken token)
+    {
+        (_, VolumeInfo volume) = await catalog.FindVolumeAsync(request, token);
+        await using IObjectLock held = await catalog.LockAsync(request.BackupTarget, volume, SetWaitReason, token);
+        SetWaitReason(null);
+        await BackUpLockedAsync(volume, progress: null, token);
+
+        void SetWaitReason(string? reason) => run.GetWaitReason = () => reason;
+    }
+
+    private async Task<IReadOnlyList<BackupResult>> BackUpLockedAsync(
+        VolumeInfo volume,
+        IProgress<CopyProgress>? progress,
+        CancellationToken token
+    )
+    {
+        TargetRecord target = await ReadTargetAsync(token);
+        BackupOrder order = new(request.BackupTarget, target, volume)
+        {
+            IsFull = BackupRequests.IsFull(request),
+            Progress = progress,
+            OnCompleted = OnCompleted,
+        };
+        IReadOnlyList<BackupResult> results = await catalog.RunAsync(order, run, token);
+
+        // This applies only if the target is another cluster, which keeps a copy of the volume (the standby).
+        await catalog.RecordStandbyStatusAsync(order.Target, volume, results[^1], token);
+        return results;
+    }
+
+    /// <exception cref="VerdictException">A backup cannot be restored, or there is none.</exception>
+    private async Task VerifyIntoAsync(
+        List<BackupVerification> results,
+        IProgress<long>? progress,
+        CancellationToken token
+    )
+    {
+        using BackupRepository repository = await OpenTargetAsync(token);
+        string[] ids = BackupRequests.GetVerifiedIds(request);
+        try
+        {
+            VerificationProgress tracked = new(progress, run.Report);
+            results.AddRange(await repository.VerifyAndTrackAsync(ids, tracked, token).ToListAsync(token));
+        }
+        catch (BackupException e) when (e.Code == ErrorCode.NotFound)
+        {
+            // The target has been opened, so it is one of the IDs that is wrong.
+            _aborts = runner == BackupRunner.Caller;
+            throw;
+        }
+
+        if (results.Count == 0)
+        {
+            _aborts = runner == BackupRunner.Caller;
+            throw new VerdictException(ErrorCode.NotFound, "the target has no backups");
+        }
+
+        List<BackupVerification> failures = results.FindAll(static result => result.Problem != "");
+        run.Outcome = $"{results.Count - failures.Count} of {results.Count} backup(s) can be restored";
+        if (failures.Count > 0)
+        {
+            BackupVerification first = failures[0];
+            throw new VerdictException(ErrorCode.DataCorrupt, $"{run.Outcome}; {first.Backup.Id}: {first.Problem}");
+        }
+    }
+
+    /// <param name="stopping">Is also canceled when the attempt is dismissed.</param>
+    /// <param name="token">The token of this process, which distinguishes its stop from a dismissal.</param>
+    private async Task ContinueRestoreAsync(CancellationToken stopping, CancellationToken token)
+    {
+        using BackupRepository repository = await OpenTargetAsync(stopping);
+        BackupInfo backup = await repository.GetAsync(request.Backup, stopping);
+        (VolumePool pool, _) = await catalog.FindVolumeAsync(request, stopping);
+        RunningJob job = await RunningJob.ContinueAsync(pool, request.Volume, run, stopping);
+        await RestoreJob.RunAsync(job, repository, backup, progress: null, token);
+    }
+
+    /// <summary>A verification has read everything, and its result is negative.</summary>
+    private sealed class VerdictException(ErrorCode code, string message) : IOException(message), IHasErrorCode
+    {
+        public ErrorCode Code => code;
+    }
+}
