@@ -634,6 +634,39 @@ public sealed class AttachmentTests
         Assert.True(Assert.Single(Find("vm")).Attachment.IsRevoked);
     }
 
+    [Fact]
+    public void A_lost_connection_that_registers_again_does_not_fence_its_own_guest()
+    {
+        GuestId guest = new()
+        {
+            Kind = GuestKind.Unnamed,
+            Endpoint = "server",
+            Name = "vm",
+            Remote = true,
+        };
+        VolumeOpen open = new()
+        {
+            Guest = guest,
+            Writable = true,
+            ExportName = "vms/v",
+        };
+        ulong version = Ok(_world.Run("v", new() { Open = open })).OpenedVersion;
+        Ok(_world.Acquire(_world["v"].Key, _world["v"].Attachments[^1]));
+
+        Ok(
+            _world.Run(
+                "v",
+                new()
+                {
+                    Open = new VolumeOpen(open) { OpenedVersion = version, Fenced = true },
+                }
+            )
+        );
+
+        Caller nextServer = new(9, "console");
+        Assert.False(Ok(_world.Run("v", new() { Open = open }, nextServer)).Fenced);
+    }
+
     private void Recover()
     {
         Dictionary<string, byte[]> vms = _world.Catalog.IsLoaded(Vms) ? _world.Save(Vms) : [];

@@ -317,7 +317,10 @@ internal static class AttachHandler
         bool mayLackFence = earlier is null or { OpenedVersion: 0, Mode: AttachmentMode.Read };
         if (mayLackFence && open.Fenced && editor.Allows(VolumeAccess.Use, volume.Pool, volume.Record.Id))
         {
-            attachment.Fenced = true;
+            // If a remote guest is the writer, this handle has lost the lock to that guest's own next connection.
+            bool isGuestWriter = FindOthersOfGuest(editor, volume, attachment)
+                .Any(static a => a.IsWriter && a.Guest.Remote);
+            attachment = isGuestWriter ? attachment.AsLostConnection() : attachment.AsFenced();
         }
 
         attachment.RunsJob = open.RunsJob && open.Writable && volume.Record.Job is not null;

@@ -26,6 +26,10 @@ internal static class AttachmentChanges
             Fenced = true,
         };
 
+    /// <summary>The guest has replaced its own connection. Only that connection is stale, and not the guest.</summary>
+    public static Attachment AsLostConnection(this Attachment attachment) =>
+        new(attachment.AsFenced()) { Guest = null, ExportName = "" };
+
     public static Attachment AsUnattended(this Attachment attachment) => new(attachment) { Unattended = true };
 
     /// <summary>Ends all use of the volume. An earlier reason is kept.</summary>

@@ -130,8 +130,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
 
         if (MayBeLostConnection(other, requester))
         {
-            // The guest has replaced its own connection. Only that connection is stale, and not the guest.
-            return new Attachment(other.AsFenced()) { Guest = null, ExportName = "" };
+            return other.AsLostConnection();
         }
 
         if (other.MayHaveBecome(requester.Guest))
