@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
-using System.Text;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Protocol;
@@ -19,6 +18,7 @@ public sealed class NbdConnectionTests : IAsyncLifetime
     private const byte FixedNewstyleWithoutZeroes = 3;
     private const int ExportReplyBytes = 10;
     private const int ReplyHeaderBytes = 16;
+    private const int OptionReplyHeaderBytes = 20;
 
     private readonly VolumeTestContext _world = new();
     private TestServer _server = null!;
@@ -69,7 +69,71 @@ public sealed class NbdConnectionTests : IAsyncLifetime
         Assert.Equal(NbdError.None, await WriteZeroesAsync());
     }
 
+    [Fact]
+    public async Task The_base_of_a_dirty_bitmap_cannot_be_removed_while_its_client_is_connected()
+    {
+        await _world.Pool.Snapshots.CreateAsync("v", "monday");
+        await _world.Pool.Snapshots.CreateAsync("v", "tuesday");
+        Assert.Equal(OptionReplyType.Ack, await ReconnectWithDirtyBitmapsAsync(["monday"]));
+
+        await _world.Pool.Snapshots.RemoveAsync("v", ["tuesday"]);
+        await Assert.ThrowsAnyAsync<VolumeException>(() => _world.Pool.Snapshots.RemoveAsync("v", ["monday"]));
+
+        await HangUpAsync();
+        await _world.Pool.Snapshots.RemoveAsync("v", ["monday"]);
+    }
+
+    [Fact]
+    public async Task A_client_cannot_select_more_than_eight_dirty_bitmaps()
+    {
+        string[] snapshots = [.. Enumerable.Range(0, 9).Select(static day => $"day{day}")];
+        foreach (string snapshot in snapshots)
+        {
+            await _world.Pool.Snapshots.CreateAsync("v", snapshot);
+        }
+
+        Assert.Equal(OptionReplyType.TooBig, await ReconnectWithDirtyBitmapsAsync(snapshots));
+        Assert.Empty(await _world.GetUsersAsync());
+        Assert.Equal(OptionReplyType.Ack, await ReconnectWithDirtyBitmapsAsync(snapshots[1..]));
+    }
+
+    /// <returns>The final reply to the request to open the export.</returns>
+    private async Task<OptionReplyType> ReconnectWithDirtyBitmapsAsync(string[] snapshots)
+    {
+        await HangUpAsync();
+        await BeginHandshakeAsync();
+
+        string[] contexts = [.. snapshots.Select(static snapshot => $"qemu:dirty-bitmap:{snapshot}")];
+        await SendOptionAsync(OptionCode.StructuredReply, data: null);
+        await SendOptionAsync(OptionCode.SetMetaContext, HandshakeClient.BuildContextData("data/v", contexts));
+        return await SendOptionAsync(OptionCode.Go, HandshakeClient.BuildGoData("data/v"));
+    }
+
+    /// <returns>The final reply.</returns>
+    private async Task<OptionReplyType> SendOptionAsync(OptionCode option, OptionWriter? data)
+    {
+        await _client.WriteAsync(HandshakeClient.BuildOption(option, data));
+        while (true)
+        {
+            byte[] header = await ReceiveAsync(OptionReplyHeaderBytes);
+            var type = (OptionReplyType)BinaryPrimitives.ReadUInt32BigEndian(header.AsSpan(12));
+            int length = BinaryPrimitives.ReadInt32BigEndian(header.AsSpan(16));
+            await ReceiveAsync(length);
+            if (type is not (OptionReplyType.Info or OptionReplyType.MetaContext))
+            {
+                return type;
+            }
+        }
+    }
+
     private async Task ConnectAsync()
+    {
+        await BeginHandshakeAsync();
+        await _client.WriteAsync(HandshakeClient.BuildOption(OptionCode.ExportName, new OptionWriter().Add("data/v")));
+        await ReceiveAsync(ExportReplyBytes);
+    }
+
+    private async Task BeginHandshakeAsync()
     {
         (Socket serverEnd, Socket clientEnd) = SocketPair.Create();
         ConnectionLimiter limiter = new(static () => 8, static () => 8, new FakeTimeProvider(), NullLogger.Instance);
@@ -88,13 +152,9 @@ public sealed class NbdConnectionTests : IAsyncLifetime
         _serving = connection.RunAsync(_server.Stopping);
         _client = new NetworkStream(clientEnd, ownsSocket: true);
 
-        // The option ends with the length of its data, which is the name.
-        byte[] name = Encoding.UTF8.GetBytes("data/v");
-        byte[] option = HandshakeClient.BuildOption(OptionCode.ExportName);
-        option[^1] = (byte)name.Length;
-        byte[] handshake = [0, 0, 0, FixedNewstyleWithoutZeroes, .. option, .. name];
-        await _client.WriteAsync(handshake);
-        await ReceiveAsync(NbdHandshake.Greeting.Length + ExportReplyBytes);
+        byte[] flags = [0, 0, 0, FixedNewstyleWithoutZeroes];
+        await _client.WriteAsync(flags);
+        await ReceiveAsync(NbdHandshake.Greeting.Length);
     }
 
     private async Task HangUpAsync()

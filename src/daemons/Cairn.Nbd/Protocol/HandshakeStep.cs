@@ -16,7 +16,11 @@ internal sealed record ContinueStep(ReadOnlyMemory<byte> Reply) : HandshakeStep(
 /// Whether the client needs <see cref="ExportInfo.Snapshots"/>, which takes extra work to list.
 /// </param>
 internal sealed record FindExportStep(string Name, bool IsForTransmission, bool IncludeSnapshots = false)
-    : HandshakeStep(default(ReadOnlyMemory<byte>));
+    : HandshakeStep(default(ReadOnlyMemory<byte>))
+{
+    /// <summary>The dirty bitmaps that the client has selected for this export.</summary>
+    public ImmutableArray<DirtyBitmapContext> DirtyBitmaps { get; init; } = [];
+}
 
 /// <summary>Lists the exports for <see cref="NbdHandshake.OnExportsListed"/>.</summary>
 internal sealed record ListExportsStep() : HandshakeStep(default(ReadOnlyMemory<byte>));

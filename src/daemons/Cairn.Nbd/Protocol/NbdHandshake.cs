@@ -310,7 +310,9 @@ internal sealed class NbdHandshake(bool requiresTls)
     {
         _state = State.AwaitingLookup;
         _exportName = name;
-        return new FindExportStep(name, isForTransmission);
+
+        ImmutableArray<DirtyBitmapContext> selected = GetNegotiatedOptions().DirtyBitmaps;
+        return new FindExportStep(name, isForTransmission) { DirtyBitmaps = selected.IsDefault ? [] : selected };
     }
 
     /// <summary>Writes the reply to NBD_OPT_EXPORT_NAME, which is the only one without a header.</summary>

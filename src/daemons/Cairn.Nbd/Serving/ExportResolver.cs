@@ -41,6 +41,8 @@ internal sealed class ExportResolver(
                 + $"check its capabilities with 'cairn auth get {caller?.Entity}'"
         );
 
+    public VolumePool GetPoolOf(VolumeInfo volume) => VolumePool.Open(client, volume.PoolId);
+
     /// <summary>Parses an export name. If only one volume is exported, an empty name refers to it.</summary>
     /// <exception cref="ExportException">The text is not an export name.</exception>
     public ExportName ParseName(string name)

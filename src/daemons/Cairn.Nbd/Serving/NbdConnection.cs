@@ -30,6 +30,12 @@ internal sealed class NbdConnection(
     ILogger logger
 )
 {
+    /// <summary>Each dirty bitmap needs an attachment, and a server may have only a limited number of those.</summary>
+    private const int MaxDirtyBitmaps = 8;
+
+    /// <summary>The base snapshots of the client's dirty bitmaps. They are open so that nobody removes them.</summary>
+    private readonly List<Volume> _bitmapBases = [];
+
     private readonly string _client =
         socket.AddressFamily == AddressFamily.Unix ? "a local client" : $"{socket.RemoteEndPoint}";
     private IByteChannel _channel = new LoopChannel(socket, loop);
@@ -62,7 +68,7 @@ internal sealed class NbdConnection(
         }
         finally
         {
-            await CloseAsync(stopping).ConfigureAwait(false);
+            await Task.WhenAll(CloseAsync(stopping), CloseBitmapBasesAsync()).ConfigureAwait(false);
         }
     }
 
@@ -294,22 +300,47 @@ internal sealed class NbdConnection(
     {
         if (find.IsForTransmission)
         {
-            return OpenAsync(find.Name, cancellationToken);
+            return OpenAsync(find, cancellationToken);
         }
 
         return exportManager.GetExportInfoAsync(find.Name, _peer, find.IncludeSnapshots, cancellationToken);
     }
 
-    private async Task<ExportInfo> OpenAsync(string name, CancellationToken cancellationToken)
+    private async Task<ExportInfo> OpenAsync(FindExportStep find, CancellationToken cancellationToken)
     {
+        if (find.DirtyBitmaps.Length > MaxDirtyBitmaps)
+        {
+            throw new ExportException(
+                OptionReplyType.TooBig,
+                $"{find.DirtyBitmaps.Length} dirty bitmaps are selected, but the limit is {MaxDirtyBitmaps}"
+            );
+        }
+
         if (_export is { } previous)
         {
             _export = null;
             await exportManager.CloseUnusedAsync(previous).ConfigureAwait(false);
+            await CloseBitmapBasesAsync().ConfigureAwait(false);
         }
 
-        _export = await exportManager.OpenAsync(name, _peer, cancellationToken).ConfigureAwait(false);
+        _export = await exportManager.OpenAsync(find.Name, _peer, cancellationToken).ConfigureAwait(false);
+
+        VolumeInfo volume = _export.Volume.Info;
+        foreach (DirtyBitmapContext bitmap in find.DirtyBitmaps)
+        {
+            VolumeSnapshots snapshots = exportManager.Resolver.GetPoolOf(volume).Snapshots;
+            Volume snapshot = await snapshots.OpenAsync(volume, $"{bitmap.Since}", cancellationToken).ConfigureAwait(false);
+            _bitmapBases.Add(snapshot);
+        }
+
         return ExportManager.Describe(_export);
+    }
+
+    private Task CloseBitmapBasesAsync()
+    {
+        List<Task> closing = _bitmapBases.ConvertAll(static snapshot => snapshot.DisposeAsync().AsTask());
+        _bitmapBases.Clear();
+        return Task.WhenAll(closing);
     }
 
     /// <summary>Switches the connection to TLS, and records the identity in the client's certificate.</summary>
