@@ -9,6 +9,7 @@ public struct FileStatus
     private const int WorkingDirectory = -100;
     private const int NoFollow = 0x100;
     private const uint WantType = 0x1;
+    private const uint WantUser = 0x8;
     private const uint WantInode = 0x100;
     private const int TypeMask = 0xF000;
     private const int SocketType = 0xC000;
@@ -50,6 +51,18 @@ public struct FileStatus
         }
 
         return (status.Mode & TypeMask) == SocketType;
+    }
+
+    /// <summary>Returns the user ID of a file's owner. A symbolic link is not followed.</summary>
+    /// <exception cref="IOException">The file does not exist, or cannot be examined.</exception>
+    public static uint GetOwner(string path)
+    {
+        if (Libc.statx(WorkingDirectory, path, NoFollow, WantUser, out FileStatus status) != 0)
+        {
+            throw new IOException($"cannot examine {path}: {Marshal.GetLastPInvokeErrorMessage()}");
+        }
+
+        return status.User;
     }
 
     /// <summary>Returns the number of the block device that a path leads to, or null if it leads to none.</summary>

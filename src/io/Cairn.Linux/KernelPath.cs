@@ -28,7 +28,9 @@ public static class KernelPath
 
     /// <summary>Follows symbolic links to a file, which need not exist.</summary>
     /// <returns>The absolute path, or null if a link stands for an open file descriptor, as /dev/fd/3 does.</returns>
-    /// <exception cref="IOException">A directory cannot be resolved, or the links form a loop.</exception>
+    /// <exception cref="IOException">
+    /// A directory cannot be resolved, a link is unsafe, or the links form a loop.
+    /// </exception>
     public static string? FollowLinks(string path)
     {
         for (int links = 0; links <= MaxLinks; links++)
@@ -50,6 +52,7 @@ public static class KernelPath
                 return null;
             }
 
+            RequireSafeLink(path, directory);
             path = Path.Combine(directory, target);
         }
 
@@ -62,4 +65,23 @@ public static class KernelPath
         ?? throw new DirectoryNotFoundException(
             $"cannot open the directory {directory}: {Marshal.GetLastPInvokeErrorMessage()}"
         );
+
+    /// <summary>
+    /// Applies the kernel's rule <c>fs.protected_symlinks</c>, which reading a link would otherwise bypass. In a
+    /// directory such as /tmp, another user could direct this process to any file.
+    /// </summary>
+    private static void RequireSafeLink(string link, string directory)
+    {
+        bool isShared = File.GetUnixFileMode(directory).HasFlag(UnixFileMode.StickyBit | UnixFileMode.OtherWrite);
+        if (!isShared)
+        {
+            return;
+        }
+
+        uint owner = FileStatus.GetOwner(link);
+        if (owner != Libc.geteuid() && owner != FileStatus.GetOwner(directory))
+        {
+            throw new IOException($"{link} is another user's symbolic link in a shared directory; use another path");
+        }
+    }
 }

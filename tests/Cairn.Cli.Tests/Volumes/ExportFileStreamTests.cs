@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Cairn.Linux;
 using Cairn.Transfer;
 
@@ -107,6 +108,25 @@ public sealed class ExportFileStreamTests : IDisposable
 
         Assert.Equal(0, Libc.statx(CurrentDirectory, path, 0, UserAndGroup, out FileStatus after));
         Assert.Equal((before.User, before.Group), (after.User, after.Group));
+    }
+
+    [Fact]
+    public void A_link_that_another_user_has_put_into_a_shared_directory_is_not_followed()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root can give a link away");
+        string victim = _directory.Write("victim", "precious");
+        string link = Path.Join(_directory.Path, "backup");
+        File.CreateSymbolicLink(link, victim);
+        UnixFileMode ownMode = File.GetUnixFileMode(_directory.Path);
+        File.SetUnixFileMode(_directory.Path, ownMode | UnixFileMode.StickyBit | UnixFileMode.OtherWrite);
+        ExportFileStream.Open(link, size: 0).Dispose();
+
+        using Process chown = Process.Start("chown", ["--no-dereference", "777", link]);
+        chown.WaitForExit();
+        Assert.Throws<IOException>(() => ExportFileStream.Open(link, size: 0));
+
+        File.SetUnixFileMode(_directory.Path, ownMode);
+        ExportFileStream.Open(link, size: 0).Dispose();
     }
 
     /// <summary>Without its ACL, the file's group would get the permissions of the ACL's mask.</summary>

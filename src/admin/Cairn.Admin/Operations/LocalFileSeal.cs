@@ -1,13 +1,15 @@
 using System.Security.Cryptography;
 using System.Text;
+using Cairn.Linux;
 using Cairn.Maps.Commands;
 using Cairn.Transfer;
+using Google.Protobuf;
 
 namespace Cairn.Admin.Operations;
 
 /// <summary>
-/// Proves that the file of an operation was chosen on this host. The record's host name does not, because another host
-/// with the same key can forge it, and could then have any file read or overwritten by a resume.
+/// Proves that this host has asked for exactly this transfer, with the file as it still is. A resume trusts nothing
+/// else: another host with the same key can forge a record, and a local user can replace the file with a link.
 /// </summary>
 internal static class LocalFileSeal
 {
@@ -15,6 +17,7 @@ internal static class LocalFileSeal
     private const string MachineIdPath = "/etc/machine-id";
     private const string BootIdPath = "/proc/sys/kernel/random/boot_id";
 
+    /// <summary>Seals a request, which must already have all of its options.</summary>
     public static void Add(OperationRequest request)
     {
         if (request.File.Length > 0)
@@ -27,9 +30,31 @@ internal static class LocalFileSeal
 
     private static string Compute(OperationRequest request)
     {
-        string access = request.Kind == OperationKind.Export ? "write" : "read";
-        byte[] claim = Encoding.UTF8.GetBytes($"{access} {request.File}");
-        return Convert.ToHexStringLower(HMACSHA256.HashData(ReadKey(request.File), claim));
+        OperationRequest claim = new() { File = request.File };
+        claim.Options.AddRange(request.Options.Where(static option => option.Name != OptionName));
+        claim.AddOption(OptionName, DescribeFile(request.File));
+
+        // The monitors choose the volume ID of an import. They also set the path, which is only for display.
+        if (request.Kind == OperationKind.Export)
+        {
+            claim.Volume = request.Volume?.Clone() ?? new OperationVolume();
+            claim.Volume.Path = "";
+        }
+
+        byte[] seal = HMACSHA256.HashData(ReadKey(request.File), claim.ToByteArray());
+        return Convert.ToHexStringLower(seal);
+    }
+
+    /// <summary>
+    /// Describes the file that a path leads to. An export changes a regular file only when it completes, which makes
+    /// its seal useless. It writes to a device from the start, so a device is described by its name alone.
+    /// </summary>
+    private static string DescribeFile(string path)
+    {
+        string target = KernelPath.FollowLinks(path) ?? "";
+        bool isRegularFile = FileModeInfo.FromPath(target) is { IsRegularFile: true };
+        long modified = isRegularFile ? File.GetLastWriteTimeUtc(target).Ticks : 0;
+        return $"{modified} {target}";
     }
 
     /// <summary>After a reboot, a device's name may belong to another disk, so its seal lasts only until then.</summary>

@@ -30,8 +30,9 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
         {
             throw new AdminException(
                 ErrorCode.Refused,
-                $"cannot resume operation {operation.Id}: its file was chosen on another host, or is a device from "
-                    + $"before a reboot; repeat its command, or run 'cairn operation cancel {operation.Id}'"
+                $"cannot resume operation {operation.Id}: its file has changed, was chosen on another host, or is a "
+                    + "device from before a reboot; "
+                    + $"repeat its command, or run 'cairn operation cancel {operation.Id}'"
             );
         }
 

@@ -51,6 +51,8 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
             options = options with { Size = ExportFileStream.GetDiskSize(disk) };
         }
 
+        LocalFileSeal.Add(origin);
+
         bool hasLength = input is { CanSeek: true, Length: > 0 };
         count.TotalBytes = hasLength ? input.Length : options.Size;
 
@@ -68,8 +70,11 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         CancellationToken token
     )
     {
+        OperationRequest origin = DescribeInput(input);
+        LocalFileSeal.Add(origin);
+
         VolumePool pool = await _volumes.OpenPoolAsync(path.Pool, token);
-        VolumeImporter importer = new(pool) { Origin = DescribeInput(input) };
+        VolumeImporter importer = new(pool) { Origin = origin };
         return await importer.ImportDiffAsync(path.Name, input, force, count.CountData(), token);
     }
 
@@ -149,9 +154,7 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         // A stream that was made from a descriptor has no path as its name.
         if (input is FileStream { CanSeek: true, Position: 0 } file && Path.IsPathRooted(file.Name))
         {
-            OperationRequest request = new() { File = GetLastingPath(file.Name) };
-            LocalFileSeal.Add(request);
-            return request;
+            return new OperationRequest { File = GetLastingPath(file.Name) };
         }
 
         return new OperationRequest();
@@ -174,13 +177,13 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
             Key = file == "" ? "" : $"{Environment.MachineName}:{file}",
             Expendable = file == "",
         };
-        LocalFileSeal.Add(request);
         request.AddOption(DiffOption, $"{export.IsDiff}");
         if (export.Since is not null)
         {
             request.AddOption(SinceOption, export.Since);
         }
 
+        LocalFileSeal.Add(request);
         return request;
     }
 
