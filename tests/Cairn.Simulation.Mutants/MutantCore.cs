@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Reflection;
 using System.Runtime.Loader;
 using System.Text.RegularExpressions;
+using System.Xml.Linq;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
 
@@ -13,6 +14,8 @@ namespace Cairn.Simulation.Mutants;
 /// </summary>
 public sealed partial class MutantCore
 {
+    private const string SimulatorProject = "tests/Cairn.Simulation";
+
     private const string Generated =
         """[assembly: System.Runtime.CompilerServices.InternalsVisibleTo("Cairn.Simulation")]""";
 
@@ -30,7 +33,7 @@ public sealed partial class MutantCore
     private MutantCore(string project, byte[] core)
     {
         var context = new MutantLoadContext(project, core);
-        Assembly simulation = context.LoadFromAssemblyPath(typeof(Simulation).Assembly.Location);
+        Assembly simulation = context.LoadFromAssemblyName(typeof(Simulation).Assembly.GetName());
         Type entry = simulation.GetType(typeof(MutantEntryPoint).FullName!)!;
         MethodInfo run = entry.GetMethod(nameof(MutantEntryPoint.Run), BindingFlags.Public | BindingFlags.Static)!;
         _run = run.CreateDelegate<Func<ulong, string[], string?>>();
@@ -70,6 +73,7 @@ public sealed partial class MutantCore
     private static CSharpCompilation CreateCompilation(string root, SourcePatch patch)
     {
         string project = Path.GetFileName(GetProjectPath(patch));
+        bool isSimulator = GetProjectPath(patch) == SimulatorProject;
         IEnumerable<SyntaxTree> trees = ReadSources(root, patch)
             .Prepend((File: "", Text: Generated))
             .Select(static source => Trees.GetOrAdd(source, Parse));
@@ -78,7 +82,7 @@ public sealed partial class MutantCore
             trees,
             References.Where(r => Path.GetFileNameWithoutExtension(r.FilePath) != project),
             new CSharpCompilationOptions(
-                OutputKind.DynamicallyLinkedLibrary,
+                isSimulator ? OutputKind.ConsoleApplication : OutputKind.DynamicallyLinkedLibrary,
                 optimizationLevel: OptimizationLevel.Release,
                 allowUnsafe: true,
                 nullableContextOptions: NullableContextOptions.Enable
@@ -89,8 +93,28 @@ public sealed partial class MutantCore
     private static SyntaxTree Parse((string File, string Text) source) =>
         CSharpSyntaxTree.ParseText(source.Text, new CSharpParseOptions(LanguageVersion.Latest), source.File);
 
-    /// <summary>Returns the patched project's path, such as "src/core/Cairn.Pg".</summary>
-    private static string GetProjectPath(SourcePatch patch) => string.Join('/', patch.Files.First().Split('/').Take(3));
+    /// <summary>Returns the path of the project to compile, such as "src/core/Cairn.Pg".</summary>
+    private static string GetProjectPath(SourcePatch patch)
+    {
+        // The simulator references no daemon. It compiles the files that it needs as its own.
+        string file = patch.Files.First();
+        bool belongsToDaemon = file.StartsWith("src/daemons/", StringComparison.Ordinal);
+        return belongsToDaemon ? SimulatorProject : string.Join('/', file.Split('/').Take(3));
+    }
+
+    /// <summary>Lists the C# files in a project's directory, and those that the project links from elsewhere.</summary>
+    private static List<string> ListFiles(string directory)
+    {
+        List<string> paths = [.. Directory.EnumerateFiles(directory, "*.cs", SearchOption.AllDirectories)];
+        XDocument project = XDocument.Load(Directory.GetFiles(directory, "*.csproj").Single());
+        foreach (XAttribute include in project.Descendants("Compile").Attributes("Include"))
+        {
+            string pattern = Path.GetFullPath(Path.Combine(directory, include.Value));
+            paths.AddRange(Directory.EnumerateFiles(Path.GetDirectoryName(pattern)!, Path.GetFileName(pattern)));
+        }
+
+        return paths;
+    }
 
     /// <summary>
     /// Returns the project's source files with the bug applied, and the generated files: protocols and global usings.
@@ -101,11 +125,7 @@ public sealed partial class MutantCore
         var unused = patch.Files.ToHashSet(StringComparer.Ordinal);
         var sources = new List<(string, string)>();
         string project = GetProjectPath(patch);
-        IEnumerable<string> paths = Directory.EnumerateFiles(
-            Path.Combine(root, project),
-            "*.cs",
-            SearchOption.AllDirectories
-        );
+        List<string> paths = ListFiles(Path.Combine(root, project));
         foreach (string path in paths.Order(StringComparer.Ordinal))
         {
             string file = Path.GetRelativePath(root, path);
@@ -150,7 +170,7 @@ public sealed partial class MutantCore
     private static partial Regex GeneratedPattern();
 
     /// <summary>Finds the log methods, which need another generator.</summary>
-    [GeneratedRegex(@"static partial (void \w+\(ILogger [^)]*\));")]
+    [GeneratedRegex(@"static partial (void \w+\(\s*(?:this )?ILogger [^)]*\));")]
     private static partial Regex LogMethodPattern();
 
     /// <returns>The first violation that the simulator found with this seed, or null if there is none.</returns>
