@@ -68,6 +68,7 @@ internal sealed class NbdConnection(
         }
         finally
         {
+            // Both may wait for the monitors, and neither must delay the other.
             await Task.WhenAll(CloseAsync(stopping), CloseBitmapBasesAsync()).ConfigureAwait(false);
         }
     }
@@ -316,24 +317,43 @@ internal sealed class NbdConnection(
             );
         }
 
-        if (_export is { } previous)
-        {
-            _export = null;
-            await exportManager.CloseUnusedAsync(previous).ConfigureAwait(false);
-            await CloseBitmapBasesAsync().ConfigureAwait(false);
-        }
-
+        await CloseUnusedExportAsync().ConfigureAwait(false);
         _export = await exportManager.OpenAsync(find.Name, _peer, cancellationToken).ConfigureAwait(false);
-
-        VolumeInfo volume = _export.Volume.Info;
-        foreach (DirtyBitmapContext bitmap in find.DirtyBitmaps)
+        try
         {
-            VolumeSnapshots snapshots = exportManager.Resolver.GetPoolOf(volume).Snapshots;
-            Volume snapshot = await snapshots.OpenAsync(volume, $"{bitmap.Since}", cancellationToken).ConfigureAwait(false);
-            _bitmapBases.Add(snapshot);
+            foreach (DirtyBitmapContext bitmap in find.DirtyBitmaps)
+            {
+                await OpenBitmapBaseAsync(_export.Volume.Info, bitmap, cancellationToken).ConfigureAwait(false);
+            }
+        }
+        catch (CairnException)
+        {
+            // The client may stay connected after the refusal.
+            await CloseUnusedExportAsync().ConfigureAwait(false);
+            throw;
         }
 
         return ExportManager.Describe(_export);
+    }
+
+    private async Task OpenBitmapBaseAsync(VolumeInfo volume, DirtyBitmapContext bitmap, CancellationToken token)
+    {
+        VolumePool pool = exportManager.Resolver.GetPoolOf(volume);
+        Volume snapshot = await pool.Snapshots.OpenAsync(volume, $"{bitmap.Since}", token).ConfigureAwait(false);
+        _bitmapBases.Add(snapshot);
+    }
+
+    private async Task CloseUnusedExportAsync()
+    {
+        Export? unused = _export;
+        if (unused is null)
+        {
+            return;
+        }
+
+        _export = null;
+        await exportManager.CloseUnusedAsync(unused).ConfigureAwait(false);
+        await CloseBitmapBasesAsync().ConfigureAwait(false);
     }
 
     private Task CloseBitmapBasesAsync()
