@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Cairn.Linux;
 using Microsoft.Win32.SafeHandles;
 
@@ -14,6 +16,7 @@ internal sealed class ExportFileStream : Stream
     private const int ZeroRange = 0x10; // FALLOC_FL_ZERO_RANGE
     private const int KeepSize = 0x01; // FALLOC_FL_KEEP_SIZE
     private const int MinZeroRangeBytes = 64 << 10;
+    private const int NameDigestBytes = 8;
 
     private readonly FileStream _file;
     private readonly bool _isDisk;
@@ -111,6 +114,14 @@ internal sealed class ExportFileStream : Stream
             return false;
         }
 
+        if (!File.Exists(_file.Name))
+        {
+            throw new AdminException(
+                ErrorCode.ConcurrentChange,
+                $"{_target} was not written, because a later export or another program has removed the partial file"
+            );
+        }
+
         bool existed = File.Exists(_target);
         File.Move(_file.Name, _target, overwrite: true);
         SyncDirectory(Path.GetDirectoryName(_file.Name)!);
@@ -179,10 +190,37 @@ internal sealed class ExportFileStream : Stream
             BufferSize = 0,
             UnixCreateMode = targetExists ? UnixFileMode.UserRead | UnixFileMode.UserWrite : null,
         };
-        string partialPath = Path.Combine(Path.GetDirectoryName(target)!, $"cairn-export-{Guid.NewGuid():N}.partial");
+
+        // The target's own name could be too long to be part of another name.
+        byte[] digest = SHA256.HashData(Encoding.UTF8.GetBytes(Path.GetFileName(target)));
+        string prefix = $"cairn-export-{Convert.ToHexStringLower(digest, 0, NameDigestBytes)}-";
+        string directory = Path.GetDirectoryName(target)!;
+        RemoveEarlierPartialFiles(directory, prefix);
+
+        string partialPath = Path.Combine(directory, $"{prefix}{Guid.NewGuid():N}.partial");
         FileStream partial = new(partialPath, options);
         FileOwnership.Inherit(target, partial.SafeFileHandle);
         return new ExportFileStream(partial, target, isDisk: false);
+    }
+
+    /// <summary>
+    /// Frees the space of killed exports to the same file. It also fences one that is only suspended, which would
+    /// otherwise replace this export's result later.
+    /// </summary>
+    private static void RemoveEarlierPartialFiles(string directory, string prefix)
+    {
+        EnumerationOptions options = new() { IgnoreInaccessible = true };
+        foreach (string earlier in Directory.EnumerateFiles(directory, $"{prefix}*.partial", options))
+        {
+            try
+            {
+                File.Delete(earlier);
+            }
+            catch (UnauthorizedAccessException)
+            {
+                // It belongs to another user of a shared directory such as /tmp.
+            }
+        }
     }
 
     /// <summary>Syncs a directory. Errors are ignored, because not every file system can do that.</summary>

@@ -68,7 +68,8 @@ public static class KernelPath
 
     /// <summary>
     /// Applies the kernel's rule <c>fs.protected_symlinks</c>, which reading a link would otherwise bypass. In a
-    /// directory such as /tmp, another user could direct this process to any file.
+    /// directory such as /tmp, another user could direct this process to any file. As in the kernel, the rule covers
+    /// only a link at the end of a path.
     /// </summary>
     private static void RequireSafeLink(string link, string directory)
     {

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Cairn.Control;
 using Cairn.Linux;
 using Cairn.Transfer;
 
@@ -21,6 +22,24 @@ public sealed class ExportFileStreamTests : IDisposable
 
         Assert.Equal("last night", File.ReadAllText(path));
         Assert.Equal([path], Directory.GetFiles(_directory.Path));
+    }
+
+    [Fact]
+    public void A_suspended_export_cannot_replace_the_file_of_its_successor()
+    {
+        string path = Path.Join(_directory.Path, "backup");
+        using ExportFileStream suspended = ExportFileStream.Open(path, size: 0);
+        using ExportFileStream unrelated = ExportFileStream.Open(path + "2", size: 0);
+        suspended.Write("monday"u8);
+
+        using ExportFileStream successor = ExportFileStream.Open(path, size: 0);
+        successor.Write("tuesday"u8);
+        successor.Commit();
+        unrelated.Commit();
+
+        Assert.Empty(Directory.GetFiles(_directory.Path, "*.partial"));
+        Assert.Throws<AdminException>(() => suspended.Commit());
+        Assert.Equal("tuesday", File.ReadAllText(path));
     }
 
     [Fact]

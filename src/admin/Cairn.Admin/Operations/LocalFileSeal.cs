@@ -8,8 +8,8 @@ using Google.Protobuf;
 namespace Cairn.Admin.Operations;
 
 /// <summary>
-/// Proves that this host has asked for exactly this transfer, with the file as it still is. A resume trusts nothing
-/// else: another host with the same key can forge a record, and a local user can replace the file with a link.
+/// Proves that this host has chosen the file of a transfer, and that the file has not changed since. The record alone
+/// does not, because another host with the same key can forge it, and a local user can replace the file with a link.
 /// </summary>
 internal static class LocalFileSeal
 {
@@ -26,17 +26,31 @@ internal static class LocalFileSeal
         }
     }
 
-    public static bool IsValid(OperationRequest request) => request.FindOption(OptionName) == Compute(request);
+    public static bool IsValid(OperationRequest request)
+    {
+        try
+        {
+            return request.FindOption(OptionName) == Compute(request);
+        }
+        catch (IOException)
+        {
+            // The path could be resolved when it was sealed, so something has changed.
+            return false;
+        }
+    }
 
     private static string Compute(OperationRequest request)
     {
         OperationRequest claim = new() { File = request.File };
         claim.Options.AddRange(request.Options.Where(static option => option.Name != OptionName));
-        claim.AddOption(OptionName, DescribeFile(request.File));
+        claim.AddOption("file-state", DescribeFile(request.File));
 
-        // The monitors choose the volume ID of an import. They also set the path, which is only for display.
+        // The volume of an import is not sealed: a forger gets only the content that its key has already been sent.
         if (request.Kind == OperationKind.Export)
         {
+            claim.Kind = OperationKind.Export;
+
+            // The monitors add the volume's path, which is only for display.
             claim.Volume = request.Volume?.Clone() ?? new OperationVolume();
             claim.Volume.Path = "";
         }
@@ -46,8 +60,8 @@ internal static class LocalFileSeal
     }
 
     /// <summary>
-    /// Describes the file that a path leads to. An export changes a regular file only when it completes, which makes
-    /// its seal useless. It writes to a device from the start, so a device is described by its name alone.
+    /// Describes the file that a path leads to. An export changes a regular file when it completes, so its seal cannot
+    /// be replayed afterward. It writes to a device from the start, so a device is described by its name alone.
     /// </summary>
     private static string DescribeFile(string path)
     {
