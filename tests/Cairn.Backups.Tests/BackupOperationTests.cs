@@ -116,6 +116,41 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
     }
 
     [Fact]
+    public async Task A_backup_cannot_be_removed_until_its_restore_has_ended()
+    {
+        var backup = await _admin.Backups.BeginBackupAsync(_name, _volume);
+        string id = Assert.Single(await backup.RunAsync(new())).Backup.Id;
+        var restore = await _admin.Backups.BeginRestoreAsync(_name, id, fixture.Pool, $"{_name}-2");
+        await restore.LeaveToClusterAsync();
+
+        CliResult refused = await Cluster.TryCairnAsync("backup", "rm", _name, id);
+        ErrorAssert.Printed(ErrorCode.InUse, refused.Error, $"cairn operation cancel {restore.Id}");
+
+        await Cluster.CairnAsync("operation", "cancel", $"{restore.Id}");
+        await Cluster.CairnAsync("backup", "rm", _name, id);
+    }
+
+    [Fact]
+    public async Task A_backup_does_not_expire_until_its_restore_has_ended()
+    {
+        await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "yearly=1", "--from", $"{_volume}");
+
+        // The rule retains the first backup, and the newest one is always retained.
+        await RunPolicyAsync();
+        string needed = await RunPolicyAsync();
+        var restore = await _admin.Backups.BeginRestoreAsync(_name, needed, fixture.Pool, $"{_name}-2");
+
+        await RunPolicyAsync();
+        using BackupRepository target = await _catalog.OpenTargetAsync(_name);
+        Assert.Equal(3, await target.ListAsync().CountAsync());
+        await restore.RunAsync(new());
+        await AssertRestoredAsync();
+
+        await RunPolicyAsync();
+        Assert.Equal(2, await target.ListAsync().CountAsync());
+    }
+
+    [Fact]
     public async Task A_backup_waits_for_a_canceled_one_that_has_not_stopped_yet()
     {
         var first = await _admin.Backups.BeginBackupAsync(_name, _volume);
@@ -247,6 +282,21 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
     }
 
     private Task<TargetRecord> ReadTargetAsync() => _catalog.ReadTargetAsync(_name, default);
+
+    /// <returns>The ID of the new backup.</returns>
+    private async Task<string> RunPolicyAsync()
+    {
+        TargetRecord target = await ReadTargetAsync();
+        OperationRequest request = BackupRequests.ForPolicy(_name, _name, target, _volume);
+        BackupOrder order = new(_name, target, _volume) { Policy = _name };
+
+        IReadOnlyList<BackupResult> results = [];
+        await using OperationRun run = await _catalog.Operations.StartAsync(request, default);
+        await run.RunAsync(BackUpAsync, default);
+        return Assert.Single(results).Backup.Id;
+
+        async Task BackUpAsync(CancellationToken token) => results = await _catalog.RunAsync(order, run, token);
+    }
 
     private async Task<MemoryBucket> UseBucketAsync()
     {

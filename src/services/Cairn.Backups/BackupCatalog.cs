@@ -304,6 +304,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         BackupLocation location = await GetLocationAsync(name, target, token);
         BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: false, token);
         repository.ListBusyChainsAsync = listToken => ListLockedChainsAsync(name, listToken);
+        repository.ListRestoresAsync = ListRestoresAsync;
         return repository;
     }
 
@@ -400,6 +401,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         OperationProgress progress = new(run, order.Progress) { SetsCheckpoints = !order.IsFull };
         Pacer pacer = new(GetDutyCyclePercent(order.Record, order.Volume), time);
         VolumeBackup backup = new(chain, volumes, order.Volume, order.Target, new CopyEngine(progress, pacer));
+        backup.ListRestoresAsync = ListRestoresAsync;
         run.GetWaitReason = () => backup.WaitReason;
 
         IReadOnlyList<BackupResult> results;
@@ -794,6 +796,14 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         PolicyRecord? current = config.Policies.GetValueOrDefault(policy);
         BackupSchedule? schedule = current?.Target == target ? new BackupSchedule(current.Rules) : null;
         await backup.PruneAsync(policy, schedule, token);
+    }
+
+    /// <summary>Lists the unfinished restores from all targets. The ID of a backup is unique among them.</summary>
+    private async Task<List<OperationRecord>> ListRestoresAsync(CancellationToken token)
+    {
+        List<OperationStatus> all = await Operations.ListAsync(new OperationQuery { Unfinished = true }, token);
+        IEnumerable<OperationRecord> records = all.Select(static status => status.Record);
+        return [.. records.Where(static record => record.Kind == OperationKind.BackupRestore)];
     }
 
     private async Task PruneAfterFailureAsync(

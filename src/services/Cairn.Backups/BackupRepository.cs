@@ -5,6 +5,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
+using Cairn.Maps.Commands;
 using Cairn.Volumes.Copying;
 using Cairn.Volumes.Transfer;
 
@@ -36,6 +37,9 @@ public sealed class BackupRepository : IDisposable
     /// Returns the chains that a backup is running for. They are not adopted, and may have unfinished backups.
     /// </summary>
     internal Func<CancellationToken, Task<IEnumerable<string>>>? ListBusyChainsAsync { get; set; }
+
+    /// <summary>Returns the cluster's unfinished restores. Null if the target is used without a cluster.</summary>
+    internal Func<CancellationToken, Task<List<OperationRecord>>>? ListRestoresAsync { get; set; }
 
     /// <summary>Opens a target, and checks the key.</summary>
     /// <param name="create">
@@ -135,10 +139,13 @@ public sealed class BackupRepository : IDisposable
     /// Removes backups, and deletes the data that no other backup needs. No other backup is affected.
     /// </summary>
     /// <exception cref="BackupException">
-    /// One of them neither exists nor has a tombstone, and none was removed. Or the space of a volume cannot be freed.
+    /// One of them is being restored, or neither exists nor has a tombstone, and none was removed. Or the space of a
+    /// volume cannot be freed.
     /// </exception>
     public async Task RemoveAsync(IReadOnlyCollection<string> ids, CancellationToken cancellationToken = default)
     {
+        await RequireNoRestoreAsync(ids, cancellationToken);
+
         // A chain is the set of all backups of one volume. Both steps below share these objects, because a chain
         // remembers the removals that it could not record on a full disk, and records them once it has freed space.
         IEnumerable<string> chainIds = ids.Where(BackupChain.IsBackupId).Select(BackupChain.GetChainId).Distinct();
@@ -502,6 +509,25 @@ public sealed class BackupRepository : IDisposable
         {
             BackupChain chain = chains[BackupChain.GetChainId(id)];
             await chain.RemoveAsync(BackupChain.GetName(id), token);
+        }
+    }
+
+    private async Task RequireNoRestoreAsync(IReadOnlyCollection<string> ids, CancellationToken token)
+    {
+        if (ListRestoresAsync is null)
+        {
+            return;
+        }
+
+        List<OperationRecord> restores = await ListRestoresAsync(token);
+        OperationRecord? restore = restores.Find(operation => ids.Contains(operation.Request.Backup));
+        if (restore is not null)
+        {
+            throw new BackupException(
+                ErrorCode.InUse,
+                $"backup {restore.Request.Backup} is being restored to {restore.Request.Volume.Path}; "
+                    + $"let that complete, or run 'cairn operation cancel {restore.Id}'"
+            );
         }
     }
 

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Cairn.Common;
+using Cairn.Maps.Commands;
 using Cairn.Volumes.Copying;
 
 namespace Cairn.Backups;
@@ -28,6 +29,9 @@ internal sealed class VolumeBackup(
 
     /// <summary>Why reading from the cluster is waiting, or null. Any thread may ask.</summary>
     public string? WaitReason => _source?.WaitReason;
+
+    /// <summary>Returns the cluster's unfinished restores, whose backups stay even if they have expired.</summary>
+    public Func<CancellationToken, Task<List<OperationRecord>>>? ListRestoresAsync { get; set; }
 
     /// <summary>Returns whether the name of a snapshot shows that a backup to a target has created it.</summary>
     public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot)
@@ -112,6 +116,13 @@ internal sealed class VolumeBackup(
         {
             BackupInfo[] backups = await chain.ListAsync(token);
             expired = schedule.FindExpiredBackups(backups, policy);
+        }
+
+        if (expired.Length > 0 && ListRestoresAsync is not null)
+        {
+            List<OperationRecord> restores = await ListRestoresAsync(token);
+            HashSet<string> neededIds = [.. restores.Select(static restore => restore.Request.Backup)];
+            expired = [.. expired.Where(backup => !neededIds.Contains(backup.Id))];
         }
 
         foreach (BackupInfo backup in expired)

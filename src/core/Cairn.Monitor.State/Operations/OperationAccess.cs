@@ -19,6 +19,12 @@ internal static class OperationAccess
             return CanScrub(caller);
         }
 
+        // A client that removes backups must know which of them are being restored.
+        if (operation.Kind == OperationKind.BackupRestore && ManagesService(caller, OperationKind.Backup))
+        {
+            return true;
+        }
+
         return AllowsVolumes(caller, operation, VolumeAccess.Read) || ManagesService(caller, operation.Kind);
     }
 
