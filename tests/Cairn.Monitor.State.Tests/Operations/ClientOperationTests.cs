@@ -146,6 +146,26 @@ public sealed class ClientOperationTests
     }
 
     [Fact]
+    public void An_operation_that_stops_advancing_without_a_reason_names_its_backup_target()
+    {
+        OperationRequest verification = new() { Kind = OperationKind.BackupVerify, BackupTarget = "offsite" };
+        OperationAttempt attempt = _world.Operate(new() { Start = verification }).OperationReply!.Attempt;
+        Assert.Equal("", GetMessage());
+
+        for (int i = 0; i < 7; i++)
+        {
+            Report(attempt);
+            _world.Advance(5);
+        }
+
+        Assert.Contains("target 'offsite'", GetMessage(), StringComparison.Ordinal);
+        Report(attempt, "the pool is full");
+        Assert.Equal("the pool is full", GetMessage());
+
+        string GetMessage() => _world.Operate(new() { List = new() }).OperationReply!.Operations[0].Message;
+    }
+
+    [Fact]
     public void Other_tenants_cannot_see_control_or_run_an_operation()
     {
         Caller outsider = _world.AddClient("outsider", "profile volumes-admin pool=gold");

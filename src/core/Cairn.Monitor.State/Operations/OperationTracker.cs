@@ -28,6 +28,12 @@ public sealed class OperationTracker
     /// <summary>If this monitor was suspended or was not the leader for this long, its observations are void.</summary>
     private const long MaxTickGapMs = 3_000;
 
+    /// <summary>
+    /// After this long without progress, a backup target is named as the likely cause. A runner cannot distinguish a
+    /// hung target from a slow link, so this does not count as blocked.
+    /// </summary>
+    private const long SlowTargetMs = 30_000;
+
     private const int PageBytes = 256 << 10;
 
     private readonly SortedDictionary<ulong, Observation> _observations = [];
@@ -167,15 +173,27 @@ public sealed class OperationTracker
         return isBlocked || isIdle;
     }
 
-    private static string GetMessage(MonitorState state, OperationRecord operation, Observation seen) =>
+    private static string GetMessage(MonitorState state, OperationRecord operation, Observation seen, long nowMs) =>
         operation.Phase switch
         {
             OperationPhase.Queued when HasYielded(operation) && seen.WaitReason.Length > 0 => seen.WaitReason,
             OperationPhase.Queued => DescribeQueue(state, operation),
             OperationPhase.Interrupted => $"its process has stopped; {OperationAdvice.GetRemedy(operation)}",
             OperationPhase.Failed => $"{operation.Outcome}; {OperationAdvice.GetRemedy(operation)}",
-            _ => seen.WaitReason,
+            _ => DescribeWait(operation, seen, nowMs),
         };
+
+    private static string DescribeWait(OperationRecord operation, Observation seen, long nowMs)
+    {
+        string target = operation.Request?.BackupTarget ?? "";
+        bool isUnexplained = seen.WaitReason.Length == 0 && nowMs - seen.AdvancedMs > SlowTargetMs;
+        if (isUnexplained && target.Length > 0)
+        {
+            return $"it is not advancing; target '{target}' may be slow or unreachable from {operation.Runner.Host}";
+        }
+
+        return seen.WaitReason;
+    }
 
     private static string DescribeQueue(MonitorState state, OperationRecord operation)
     {
@@ -276,7 +294,7 @@ public sealed class OperationTracker
             Record = operation,
             Progress = seen.Progress,
             Bytes = seen.Bytes,
-            Message = GetMessage(state, operation, seen),
+            Message = GetMessage(state, operation, seen, nowMs),
             Stalled = IsStalled(state, operation, seen, nowMs),
         };
     }
