@@ -87,14 +87,16 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     /// <summary>The host name that the client reports to the monitors.</summary>
     public string HostName => ClientEnvironment.HostName;
 
+    /// <summary>
+    /// The number of object operations that have been waiting for 30 seconds or longer. It is updated once per second.
+    /// </summary>
+    public int StalledCount => _objecter.StalledCount;
+
     /// <summary>The latest map received, or null before the first one.</summary>
     internal OsdMap? LatestMap => _objecter.Map;
 
     /// <summary>The latest map. The client must be connected.</summary>
     internal OsdMap Map => _objecter.Map!;
-
-    /// <inheritdoc cref="OsdObjecter.StalledCount"/>
-    internal int StalledCount => _objecter.StalledCount;
 
     /// <summary>The session with the monitors, for calls other than <see cref="ExecuteCommandAsync"/>.</summary>
     internal IMonitorSession Monitors { get; private set; }

@@ -16,10 +16,6 @@ internal static class OperationClientExtensions
         CairnClient client = await monitors.GetClientAsync(token);
         OperationChannel channel = CatalogClient.For(client).Operations;
         channel.NotifyWait = monitors.Notify;
-
-        // A volume knows only of the requests that the OSDs refuse, and not of those that they leave unanswered.
-        const string Unanswered = "the OSDs have not answered some requests for 30 seconds; see 'cairn health detail'";
-        channel.GetWaitReason = () => client.StalledCount > 0 ? Unanswered : null;
         return client;
     }
 }

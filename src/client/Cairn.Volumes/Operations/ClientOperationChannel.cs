@@ -8,6 +8,12 @@ namespace Cairn.Volumes.Operations;
 /// <summary>Reaches the operation table through a client, under the ID with which it opens volumes.</summary>
 internal sealed class ClientOperationChannel(CairnClient client) : OperationChannel(client.Time)
 {
+    private const string Unanswered =
+        "the OSDs have not answered some requests for 30 seconds; see 'cairn health detail'";
+
+    /// <remarks>A volume knows only of the requests that the OSDs refuse, and not of unanswered ones.</remarks>
+    public override string? WaitReason => client.StalledCount > 0 ? Unanswered : null;
+
     protected override OperationProcess Process =>
         new()
         {

@@ -26,8 +26,8 @@ public abstract class OperationChannel(TimeProvider time)
     /// <summary>Reports to the user periodically why a run is waiting. It is called on any thread.</summary>
     public Action<string>? NotifyWait { get; set; }
 
-    /// <summary>Returns why this process is waiting, or null. It applies to each run that gives no reason.</summary>
-    public Func<string?> GetWaitReason { get; set; } = static () => null;
+    /// <summary>Why this process is waiting, or null. It applies to each run that gives no reason.</summary>
+    public virtual string? WaitReason => null;
 
     protected abstract OperationProcess Process { get; }
 

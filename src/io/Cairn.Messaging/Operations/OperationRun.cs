@@ -197,7 +197,7 @@ public sealed class OperationRun : IAsyncDisposable
     private static string Shorten(string text) =>
         text.Length > OperationRecord.MaxMessageLength ? text[..OperationRecord.MaxMessageLength] : text;
 
-    private string? FindWaitReason() => GetWaitReason() ?? _channel.GetWaitReason();
+    private string? FindWaitReason() => GetWaitReason() ?? _channel.WaitReason;
 
     /// <summary>A dismissal makes the work fail in many ways, so the monitors' reason replaces its error.</summary>
     private void ThrowIfDismissed(CommandResult? result)
