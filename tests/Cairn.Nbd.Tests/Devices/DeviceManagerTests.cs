@@ -518,6 +518,55 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         Assert.Equal(NbdError.None, await WriteDeviceAsync());
     }
 
+    [Fact]
+    public async Task A_read_only_device_drops_its_cache_when_a_writer_gets_or_loses_the_lock()
+    {
+        await AttachReadOnlyAsync(Start());
+
+        Task dropped = _driver.FillCache();
+        await using Volume writer = await _world.TakeOverAsync();
+        await dropped.WaitAsync(Limit);
+
+        dropped = _driver.FillCache();
+        await _world.Pool.BreakLockAsync("v").WaitAsync(Limit);
+        await dropped.WaitAsync(Limit);
+    }
+
+    [Fact]
+    public async Task A_read_only_device_drops_its_cache_when_its_server_has_restarted()
+    {
+        DeviceManager devices = Start();
+        await AttachReadOnlyAsync(devices);
+        await StopAsync(devices);
+
+        Task dropped = _driver.FillCache();
+        Start();
+
+        await dropped.WaitAsync(Limit);
+    }
+
+    [Fact]
+    public async Task A_read_only_device_drops_its_cache_when_it_is_fenced()
+    {
+        await AttachReadOnlyAsync(Start());
+        DeviceVolumeProvider volumes = _server.CreateDeviceVolumes();
+        Export export = await volumes.ResumeAsync(CreateBackend() with { IsReadOnly = true }, default).WaitAsync(Limit);
+
+        Task dropped = _driver.FillCache();
+        export.Volume.RequiredHandle.Invalidate("the host was fenced");
+
+        await dropped.WaitAsync(Limit);
+        Assert.NotEqual(NbdError.None, await ReadDeviceAsync());
+    }
+
+    /// <summary>Attaches the volume, and waits for the drop of the cache with which every read-only device starts.</summary>
+    private async Task AttachReadOnlyAsync(DeviceManager devices)
+    {
+        Task dropped = _driver.FillCache();
+        await AttachAsync(devices, isReadOnly: true);
+        await dropped.WaitAsync(Limit);
+    }
+
     private static Task<DeviceStatus> AttachAsync(DeviceManager devices, Guest guest, bool isReadOnly = false) =>
         devices.AttachAsync(Name, isReadOnly, takeOver: false, CancellationToken.None, guest).WaitAsync(Limit);
 

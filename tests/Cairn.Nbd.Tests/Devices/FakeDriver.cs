@@ -19,6 +19,7 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
 
     private readonly Lock _lock = new();
     private TaskCompletionSource<Socket> _socket = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile TaskCompletionSource? _cacheDropped;
     private string? _backend;
     private ulong _cookie;
 
@@ -129,6 +130,17 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
     }
 
     public IDisposable? OpenExclusive(int device, bool flush) => IsInUse ? null : new MemoryStream();
+
+    /// <summary>Simulates reads that fill the page cache.</summary>
+    /// <returns>A task that completes when the cache has been dropped.</returns>
+    public Task FillCache()
+    {
+        TaskCompletionSource dropped = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _cacheDropped = dropped;
+        return dropped.Task;
+    }
+
+    public void DropCache(int device) => _cacheDropped?.TrySetResult();
 
     public void TriggerUevent(int device) { }
 

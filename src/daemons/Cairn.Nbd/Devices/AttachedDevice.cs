@@ -106,7 +106,7 @@ internal sealed class AttachedDevice
             }
         }
 
-        device.Stopped = device.RunReconnectLoopAsync(serving);
+        device.Stopped = device.RunAsync(serving);
         return device;
     }
 
@@ -115,7 +115,7 @@ internal sealed class AttachedDevice
     public static AttachedDevice Resume(DeviceContext context, int number, DeviceBackendId backend, Export export)
     {
         AttachedDevice device = new(context, backend, export) { Number = number };
-        device.Stopped = device.RunReconnectLoopAsync(Task.CompletedTask);
+        device.Stopped = device.RunAsync(Task.CompletedTask);
         return device;
     }
 
@@ -157,6 +157,22 @@ internal sealed class AttachedDevice
     /// <summary>Creates a source that is canceled when either this device or the process stops.</summary>
     private CancellationTokenSource CreateLinkedStopSource() =>
         CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, _context.Stopping);
+
+    /// <summary>Serves the device until it is stopped or removed.</summary>
+    /// <inheritdoc cref="RunReconnectLoopAsync" path="/param"/>
+    private async Task RunAsync(Task serving)
+    {
+        using CancellationTokenSource invalidating = CreateLinkedStopSource();
+        if (Backend.IsReadOnly)
+        {
+            // Nothing waits for this task, because opening the device can block until this process serves it.
+            ReadOnlyCacheInvalidator invalidator = new(_context, Number, Export.Volume);
+            _ = invalidator.RunAsync(invalidating.Token);
+        }
+
+        await RunReconnectLoopAsync(serving).ConfigureAwait(false);
+        invalidating.Cancel();
+    }
 
     /// <summary>
     /// Keeps the device connected. The kernel sends the device's I/O to this process over a socket, so whenever that

@@ -37,6 +37,10 @@ internal interface INbdDriver
     /// <returns>The claim, which the caller disposes, or null if the device is in use.</returns>
     IDisposable? OpenExclusive(int device, bool flush);
 
+    /// <summary>Drops the clean pages that the kernel has cached for a device. It does not wait for any I/O.</summary>
+    /// <inheritdoc cref="Connect" path="/exception"/>
+    void DropCache(int device);
+
     /// <summary>Makes udev reprocess a device.</summary>
     void TriggerUevent(int device);
 }

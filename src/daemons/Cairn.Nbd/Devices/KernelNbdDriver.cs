@@ -20,6 +20,12 @@ internal sealed class KernelNbdDriver : INbdDriver
     /// <summary>O_EXCL, which for a block device means that it is not mounted, and O_CLOEXEC.</summary>
     private const int ReadExclusively = 0x80 | 0x80000;
 
+    /// <summary>O_RDONLY and O_CLOEXEC.</summary>
+    private const int ReadOnly = 0x80000;
+
+    /// <summary>POSIX_FADV_DONTNEED. Unlike BLKFLSBUF, it does not wait for a file system on the device.</summary>
+    private const int AdviseDontNeed = 4;
+
     // These are the sequence numbers of the two requests that are sent on each netlink socket.
     private const uint FamilyQuerySequence = 1;
     private const uint CommandSequence = 2;
@@ -115,6 +121,25 @@ internal sealed class KernelNbdDriver : INbdDriver
         }
 
         return opened;
+    }
+
+    public void DropCache(int device)
+    {
+        int descriptor = Libc.open($"/dev/{Name}{device}", ReadOnly, mode: 0);
+        if (descriptor < 0)
+        {
+            throw new IOException($"cannot open /dev/{Name}{device}: {Marshal.GetLastPInvokeErrorMessage()}");
+        }
+
+        // A length of 0 stands for the whole device.
+        using SafeFileHandle opened = new(descriptor, ownsHandle: true);
+        int error = Libc.posix_fadvise(opened, offset: 0, length: 0, AdviseDontNeed);
+        if (error != 0)
+        {
+            throw new IOException(
+                $"cannot drop the cache of /dev/{Name}{device}: {Marshal.GetPInvokeErrorMessage(error)}"
+            );
+        }
     }
 
     public void TriggerUevent(int device)
