@@ -75,6 +75,16 @@ public sealed class InputErrorTests : IAsyncDisposable
     }
 
     [Theory]
+    [InlineData("")]
+    [InlineData("web1")]
+    public async Task A_detach_from_one_virtual_machine_cannot_be_forced(string name)
+    {
+        (int code, _, string error) = await _world.RunAsync("volume", "detach", "data/v", "--force", "--vm", name);
+        Assert.Equal(ExitCode.Usage, code);
+        ErrorAssert.Printed(ErrorCode.Usage, error, "--vm");
+    }
+
+    [Theory]
     [InlineData("", ErrorCode.Usage)]
     [InlineData("new/", ErrorCode.Usage)]
     [InlineData("missing/backup", ErrorCode.FileNotFound)]

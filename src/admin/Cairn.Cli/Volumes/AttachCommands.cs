@@ -160,9 +160,22 @@ internal static class AttachCommands
     private static Task DetachAsync(Invocation cli, VolumePath path, bool force, string? virtualMachine)
     {
         VolumeAttacher attacher = new();
-        if (string.IsNullOrEmpty(virtualMachine))
+        if (virtualMachine is null)
         {
             return attacher.DetachAsync($"{path}", force, cli.Token);
+        }
+
+        // An unset shell variable must not turn this into a detach from all virtual machines.
+        if (virtualMachine.Length == 0)
+        {
+            throw Usage("specify the virtual machine's name with --vm");
+        }
+
+        if (force)
+        {
+            throw Usage(
+                "--force cannot be combined with --vm; without --vm, it detaches the volume from all its users"
+            );
         }
 
         return attacher.ReleaseAsync(virtualMachine, $"{path}", cancellationToken: cli.Token);
