@@ -455,6 +455,8 @@ def main():
     options = parse_arguments()
     started = time.monotonic() - options.setup_seconds
     LOGS.mkdir(parents=True, exist_ok=True)
+    # What the commands under test remember, such as unfinished imports, must not end up in the user's home directory.
+    os.environ["XDG_STATE_HOME"] = str(ROOT / "artifacts/test-state")
     # Ctrl+C ends the run at once. KeyboardInterrupt would wait for the threads, which would start further steps.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
 

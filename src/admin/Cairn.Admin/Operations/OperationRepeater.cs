@@ -26,12 +26,12 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
 
     public Task RepeatAsync(OperationRecord operation, TransferCounter count, CancellationToken token)
     {
-        if (UsesFile(operation) && !LocalFileSeal.IsValid(operation.Request))
+        if (UsesFile(operation) && !HasReceipt(operation.Request))
         {
             throw new AdminException(
                 ErrorCode.Refused,
-                $"cannot resume operation {operation.Id}: its file has changed, was chosen on another host, or is a "
-                    + "device from before a reboot; "
+                $"cannot resume operation {operation.Id}: its file has changed, is a device from before a reboot, or was "
+                    + "not chosen by this user of this host in the last 30 days; "
                     + $"repeat its command, or run 'cairn operation cancel {operation.Id}'"
             );
         }
@@ -40,6 +40,19 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
         return UsesFile(operation)
             ? new VolumeFileTransfer(monitors).RepeatAsync(operation.Request, count, token)
             : new BackupAdmin(monitors).RepeatAsync(operation, count, token);
+    }
+
+    private bool HasReceipt(OperationRequest request)
+    {
+        try
+        {
+            return new TransferReceipt(request, TransferReceipt.DefaultDirectory, monitors.Time.GetUtcNow()).Exists;
+        }
+        catch (IOException)
+        {
+            // The path could be resolved when the transfer began, so something has changed.
+            return false;
+        }
     }
 
     private static bool UsesFile(OperationRecord operation) =>

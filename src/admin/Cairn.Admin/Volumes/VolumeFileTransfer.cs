@@ -22,6 +22,7 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
     private const string RawOption = "raw";
     private const string DiffOption = "diff";
     private const string SinceOption = "since";
+    private const string DestinationOption = "destination";
 
     /// <summary>Within this time, the monitors notice that the process of an earlier export has been killed.</summary>
     private static readonly TimeSpan InUseTimeout = TimeSpan.FromMilliseconds(2 * OperationTracker.RunnerTimeoutMs);
@@ -39,7 +40,7 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         CancellationToken token
     )
     {
-        OperationRequest origin = DescribeInput(input);
+        OperationRequest origin = DescribeImport(input, path);
         origin.AddOption(ObjectSizeOption, $"{options.ObjectSize}");
         origin.AddOption(RawOption, $"{options.SkipFormatCheck}");
         if (options.Size is not null)
@@ -51,14 +52,14 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
             options = options with { Size = ExportFileStream.GetDiskSize(disk) };
         }
 
-        LocalFileSeal.Add(origin);
-
         bool hasLength = input is { CanSeek: true, Length: > 0 };
         count.TotalBytes = hasLength ? input.Length : options.Size;
 
         VolumePool pool = await _volumes.OpenPoolAsync(path.Pool, token);
         VolumeImporter importer = new(pool) { Origin = origin };
-        return await importer.ImportImageAsync(path.Name, input, options, count.CountData(), token);
+        return await RunWithReceiptAsync(origin, MayLeaveImportHalted, () =>
+            importer.ImportImageAsync(path.Name, input, options, count.CountData(), token)
+        );
     }
 
     /// <inheritdoc cref="VolumeAdmin.ImportDiffAsync"/>
@@ -70,19 +71,71 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         CancellationToken token
     )
     {
-        OperationRequest origin = DescribeInput(input);
-        LocalFileSeal.Add(origin);
-
+        OperationRequest origin = DescribeImport(input, path);
         VolumePool pool = await _volumes.OpenPoolAsync(path.Pool, token);
         VolumeImporter importer = new(pool) { Origin = origin };
-        return await importer.ImportDiffAsync(path.Name, input, force, count.CountData(), token);
+        return await RunWithReceiptAsync(origin, MayLeaveImportHalted, () =>
+            importer.ImportDiffAsync(path.Name, input, force, count.CountData(), token)
+        );
     }
 
     /// <returns>Whether an existing file was replaced.</returns>
     public async Task<bool> ExportAsync(VolumeExport export, TransferCounter count, CancellationToken token)
     {
+        OperationRequest request = Describe(export);
+        return await RunWithReceiptAsync(request, MayLeaveExportHalted, () =>
+            RunExportAsync(export, request, count, token)
+        );
+    }
+
+    /// <summary>Runs a transfer, whose receipt exists for as long as it may have to be resumed.</summary>
+    /// <param name="mayLeaveHalted">Whether the operation may remain to be resumed after an error.</param>
+    private async Task<T> RunWithReceiptAsync<T>(
+        OperationRequest request,
+        Func<Exception, bool> mayLeaveHalted,
+        Func<Task<T>> transfer
+    )
+    {
+        TransferReceipt receipt = new(request, TransferReceipt.DefaultDirectory, monitors.Time.GetUtcNow());
+        receipt.Create();
+        try
+        {
+            T result = await transfer();
+            receipt.Delete();
+            return result;
+        }
+        catch (Exception e) when (!mayLeaveHalted(e))
+        {
+            receipt.Delete();
+            throw;
+        }
+    }
+
+    /// <summary>Any error may be the refusal of a resume, which leaves the earlier attempt as it was.</summary>
+    private static bool MayLeaveImportHalted(Exception error) =>
+        error is not VolumeException { Reason: ErrorCode.OperationCanceled };
+
+    private static bool MayLeaveExportHalted(Exception error)
+    {
+        // The receipt is also that of the earlier export to this file, which is still running.
+        if (error is VolumeException { Reason: ErrorCode.InUse })
+        {
+            return true;
+        }
+
+        return error is not OperationCanceledException && ClassifyExportError(error) != OperationPhase.Aborted;
+    }
+
+    /// <returns>Whether an existing file was replaced.</returns>
+    private async Task<bool> RunExportAsync(
+        VolumeExport export,
+        OperationRequest request,
+        TransferCounter count,
+        CancellationToken token
+    )
+    {
         VolumePool pool = await _volumes.OpenPoolAsync(export.Volume.PoolId, token);
-        await using OperationRun run = await StartExportAsync(pool.Catalog.Operations, Describe(export), token);
+        await using OperationRun run = await StartExportAsync(pool.Catalog.Operations, request, token);
         run.ClassifyError = ClassifyExportError;
 
         // The size of a diff is not known in advance.
@@ -149,15 +202,19 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         };
     }
 
-    private static OperationRequest DescribeInput(Stream input)
+    private static OperationRequest DescribeImport(Stream input, VolumePath destination)
     {
+        // Imports of one file into several volumes must not share a receipt, because the first to end deletes it.
+        OperationRequest request = new();
+        request.AddOption(DestinationOption, $"{destination}");
+
         // A stream that was made from a descriptor has no path as its name.
         if (input is FileStream { CanSeek: true, Position: 0 } file && Path.IsPathRooted(file.Name))
         {
-            return new OperationRequest { File = GetLastingPath(file.Name) };
+            request.File = GetLastingPath(file.Name);
         }
 
-        return new OperationRequest();
+        return request;
     }
 
     private static OperationRequest Describe(VolumeExport export)
@@ -183,7 +240,6 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
             request.AddOption(SinceOption, export.Since);
         }
 
-        LocalFileSeal.Add(request);
         return request;
     }
 
