@@ -25,6 +25,8 @@ public sealed class OperationRun : IAsyncDisposable
     private ulong _savedSequence;
     private long _savedAt;
     private bool _hasEnded;
+    private ulong _reportedSteps;
+    private bool _isAdvancing;
     private long? _notifiedAt;
 
     internal OperationRun(OperationChannel channel, OperationAttempt attempt, OperationCheckpoint checkpoint)
@@ -158,6 +160,12 @@ public sealed class OperationRun : IAsyncDisposable
 
     internal OperationReport CreateReport()
     {
+        lock (_lock)
+        {
+            _isAdvancing = _report.Steps != _reportedSteps;
+            _reportedSteps = _report.Steps;
+        }
+
         string waitReason = Shorten(FindWaitReason() ?? "");
         lock (_lock)
         {
@@ -197,7 +205,17 @@ public sealed class OperationRun : IAsyncDisposable
     private static string Shorten(string text) =>
         text.Length > OperationRecord.MaxMessageLength ? text[..OperationRecord.MaxMessageLength] : text;
 
-    private string? FindWaitReason() => GetWaitReason() ?? _channel.WaitReason;
+    /// <summary>The channel's reason covers the whole process, so it does not apply to work that is advancing.</summary>
+    private string? FindWaitReason()
+    {
+        string? reason = GetWaitReason();
+        if (reason is not null || _isAdvancing)
+        {
+            return reason;
+        }
+
+        return _channel.WaitReason;
+    }
 
     /// <summary>A dismissal makes the work fail in many ways, so the monitors' reason replaces its error.</summary>
     private void ThrowIfDismissed(CommandResult? result)
