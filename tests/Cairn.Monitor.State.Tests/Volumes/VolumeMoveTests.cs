@@ -45,6 +45,16 @@ public sealed class VolumeMoveTests
         Ok(world.Move("a", "gold/a"));
     }
 
+    [Fact]
+    public void A_volume_cannot_be_renamed_during_its_move()
+    {
+        Ok(_world.Move("a", "gold/a", steps: 1));
+
+        ChangeResult refusal = _world.Update("a", new VolumeUpdate { Name = "b" });
+
+        ErrorAssert.Is(ErrorCode.VolumeInUse, refusal.Code, refusal.Message, "gold/a", "cairn operation cancel");
+    }
+
     private static VolumeUpdate CreateKubernetesLabel()
     {
         Maps.Wire.Option label = new() { Name = VolumeLabels.CsiRequest, Value = "hash" };

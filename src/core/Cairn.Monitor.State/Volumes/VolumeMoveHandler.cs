@@ -125,12 +125,31 @@ internal static class VolumeMoveHandler
         return $"started to move volume '{editor.GetPath(source)}'";
     }
 
+    /// <summary>A move has chosen the volume's future name when it began, and would silently undo a rename.</summary>
+    public static void RequireCanRename(CatalogEditor editor, CatalogVolume volume)
+    {
+        OperationRecord? move = FindMovesOf(editor, volume).FirstOrDefault();
+        if (move is not null)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.VolumeInUse,
+                $"cannot rename volume '{editor.GetPath(volume)}': it is being moved to '{move.Request.Volume.Path}'; "
+                    + OperationAdvice.WaitOrCancel(move.Id)
+            );
+        }
+    }
+
+    private static IEnumerable<OperationRecord> FindMovesOf(CatalogEditor editor, CatalogVolume source) =>
+        editor.Operations.Active.Where(operation =>
+            operation.Kind == OperationKind.Move && OperationTable.GetKey(operation.Request.Source) == source.Key
+        );
+
     /// <summary>A move to the same pool is not refused here, because a new move replaces it if it is abandoned.</summary>
     private static void RequireNoMoveToOtherPool(CatalogEditor editor, CatalogVolume source, long pool)
     {
-        foreach (OperationRecord other in editor.Operations.Active.Where(static o => o.Kind == OperationKind.Move))
+        foreach (OperationRecord other in FindMovesOf(editor, source))
         {
-            if (OperationTable.GetKey(other.Request.Source) == source.Key && other.Request.Volume.Pool != pool)
+            if (other.Request.Volume.Pool != pool)
             {
                 throw new VolumeRefusedException(
                     ErrorCode.VolumeInUse,

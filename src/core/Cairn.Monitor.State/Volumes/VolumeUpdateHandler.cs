@@ -26,6 +26,7 @@ internal static class VolumeUpdateHandler
         if (update.HasName)
         {
             editor.Require(VolumeAccess.Use, volume.Pool, id: null, "rename volumes");
+            VolumeMoveHandler.RequireCanRename(editor, volume);
             volume = VolumeCreateHandler.ClaimNameFor(editor, volume, update.Name);
         }
 
