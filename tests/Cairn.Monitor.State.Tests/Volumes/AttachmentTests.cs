@@ -605,6 +605,21 @@ public sealed class AttachmentTests
     }
 
     [Fact]
+    public void The_volume_of_a_stopped_server_counts_as_open_while_its_guest_has_the_lock()
+    {
+        Caller server = _world.AddClient("host1", BothPools);
+        Ok(_world.Snapshot("v", "s"));
+        Ok(Serve("vm", server));
+        Ok(Acquire("vm"));
+        _world.Expire(server);
+
+        ResultAssert.Is(ErrorCode.VolumeInUse, _world.Begin("v", VolumeJobKind.Restore, "s"), "break-lock vms/v");
+        ResultAssert.Is(ErrorCode.VolumeInUse, _world.Remove("v"), "break-lock vms/v");
+        BreakLock();
+        Ok(_world.Remove("v"));
+    }
+
+    [Fact]
     public void Revoking_a_stopped_server_requires_confirmation_while_its_guest_has_the_lock()
     {
         Caller server = _world.AddClient("host1", BothPools);

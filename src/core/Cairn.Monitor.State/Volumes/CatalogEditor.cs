@@ -169,17 +169,17 @@ internal sealed class CatalogEditor : CatalogView
 
     /// <summary>
     /// Requires that no open handle matches the predicate, unless the change is forced. In that case, this adds the
-    /// matching handles to <c>Reply.Evicted</c>, and the caller must drop them.
+    /// matching handles to <c>Reply.Evicted</c>, and the caller must drop them. An NBD client that has the lock counts
+    /// even while it is absent, because a virtual machine waits for as long as its server is stopped.
     /// </summary>
     /// <param name="action">The refused action, such as "remove volume 'vms/db'".</param>
     public void RequireClosed(CatalogVolume volume, Func<Attachment, bool> predicate, bool force, string action)
     {
         // Just after a monitor recovery, the catalog may not list all handles yet. Only then does this call refuse.
         RequireKnownUsers(volume.Pool);
-        Attachment[] users =
-        [
-            .. GetUsers(volume).Concat(JobOperations.GetAbsentReaders(Operations, volume)).Where(predicate),
-        ];
+        IEnumerable<Attachment> absentReaders = JobOperations.GetAbsentReaders(Operations, volume);
+        IEnumerable<Attachment> absentWriters = volume.Attachments.Where(IsAbsentNbdWriter);
+        Attachment[] users = [.. GetUsers(volume).Concat(absentReaders).Concat(absentWriters).Where(predicate)];
         if (users.Length == 0)
         {
             return;
@@ -189,17 +189,34 @@ internal sealed class CatalogEditor : CatalogView
         {
             // If only jobs have the volume open, the client retries briefly, because a killed job's handle expires
             // within seconds.
-            ulong operation = users[0].Operation;
-            string advice =
-                operation == 0 ? "close it, or use --force to disconnect it" : OperationAdvice.WaitOrCancel(operation);
             throw new VolumeRefusedException(
                 users.All(static h => h.RunsJob) ? ErrorCode.VolumeBusy : ErrorCode.VolumeInUse,
-                $"cannot {action}: it is open on {FormatUsers(users)}; {advice}"
+                $"cannot {action}: it is open on {FormatUsers(users)}; {AdviseOnUser(volume, users[0])}"
             );
         }
 
         Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, "disconnect a volume's clients");
         Reply.Evicted += (uint)users.Length;
+    }
+
+    private static bool IsAbsentNbdWriter(Attachment attachment) =>
+        attachment.IsNbdClient && attachment.IsWriter && attachment.Unattended;
+
+    /// <summary>Says how to get past a user that has a volume open.</summary>
+    private string AdviseOnUser(CatalogVolume volume, Attachment user)
+    {
+        if (user.Operation != 0)
+        {
+            return OperationAdvice.WaitOrCancel(user.Operation);
+        }
+
+        if (IsAbsentNbdWriter(user))
+        {
+            return "that NBD client is not connected, but may return; "
+                + $"if it has exited, run 'cairn volume break-lock {GetPath(volume)}'";
+        }
+
+        return "close it, or use --force to disconnect it";
     }
 
     /// <summary>
