@@ -253,6 +253,26 @@ public sealed class ClientOperationTests
     }
 
     [Fact]
+    public void The_owner_of_a_copy_can_cancel_it_after_losing_access_to_the_source()
+    {
+        const string Destination = "profile volumes pool=gold";
+        Caller owner = _world.AddClient("owner", $"profile volumes pool=vms, {Destination}");
+        (ulong id, _) = BeginCopy("gold/copy", owner);
+        _world.Advance(45);
+        Capabilities caps = new() { Mon = Destination, Osd = Destination };
+        Ok(
+            _world.World.Command(
+                new Command
+                {
+                    AuthCaps = new() { Entity = owner.Entity, Caps = caps },
+                }
+            )
+        );
+
+        Ok(_world.Operate(new() { Cancel = id }, owner));
+    }
+
+    [Fact]
     public void The_source_of_a_copy_is_in_use_before_its_new_runner_has_opened_it()
     {
         (ulong id, _) = BeginCopy();

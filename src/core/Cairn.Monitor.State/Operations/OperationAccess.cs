@@ -55,9 +55,14 @@ internal static class OperationAccess
             return isOwner || ManagesService(caller, operation.Kind);
         }
 
+        // An owner that has lost its access to the source must still be able to remove the unfinished copy.
+        if (isOwner)
+        {
+            return caller.Allows(VolumeAccess.Use, operation.Request.Volume.Pool, operation.Request.Volume.Id);
+        }
+
         // Stopping the work of another client is like disconnecting it.
-        bool disturbsNobody = isOwner || operation.IsHalted;
-        return AllowsVolumes(caller, operation, disturbsNobody ? VolumeAccess.Use : VolumeAccess.Manage);
+        return AllowsVolumes(caller, operation, operation.IsHalted ? VolumeAccess.Use : VolumeAccess.Manage);
     }
 
     /// <summary>Whether the caller may become the runner. A worker has the name of the owner.</summary>
