@@ -113,6 +113,8 @@ internal sealed class CommandRpcHandler(
         reply ??= await CheckPreconditionsAsync(command, cancellationToken);
         if (reply is not null)
         {
+            // An earlier copy of the command may have been committed during the checks, and may have made them fail.
+            reply = feed.State.Sessions.FindReply(sender.Entity, command.Session) ?? reply;
             return reply.ToWire();
         }
 
