@@ -90,7 +90,11 @@ public sealed partial class ServerCertificate
     [LoggerMessage(7005, LogLevel.Information, "loaded the certificate of {Subject}, which expires at {Expiry:u}")]
     private static partial void LogLoaded(ILogger logger, string subject, DateTimeOffset expiry);
 
-    [LoggerMessage(7007, LogLevel.Warning, "cannot reload the certificate: {Reason}; it will be retried")]
+    [LoggerMessage(
+        7007,
+        LogLevel.Warning,
+        "cannot reload the certificate: {Reason}; the previous one remains in use until the files are corrected"
+    )]
     private static partial void LogReloadFailed(ILogger logger, string reason);
 
     private static SslServerAuthenticationOptions CreateServerOptions(SslStreamCertificateContext context) =>
