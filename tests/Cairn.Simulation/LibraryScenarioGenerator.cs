@@ -19,6 +19,26 @@ internal static class LibraryScenarioGenerator
     private const double VolumeShare = 0.3;
     private const uint PgNumMax = 4;
 
+    /// <summary>Every attachment scenario draws from these commands.</summary>
+    private static readonly DiskCommand[] AttachmentCommands =
+    [
+        DiskCommand.Move,
+        DiskCommand.Synchronize,
+        DiskCommand.FailOver,
+        DiskCommand.Publish,
+        DiskCommand.Unpublish,
+        DiskCommand.BreakLock,
+        DiskCommand.Flatten,
+        DiskCommand.Snapshot,
+        DiskCommand.Grow,
+    ];
+
+    /// <summary>Only half of the scenarios also draw from these, because they make races among the others rarer.</summary>
+    private static readonly DiskCommand[] OtherDiskCommands =
+    [
+        .. Enum.GetValues<DiskCommand>().Except(AttachmentCommands),
+    ];
+
     /// <returns>Null if the seed is not one of a volume scenario.</returns>
     public static Scenario? DrawVolumeScenario(SeededRandom random, ScenarioOverrides limits)
     {
@@ -119,7 +139,7 @@ internal static class LibraryScenarioGenerator
         int seconds = limits.Seconds ?? random.Pick([25, 70]);
         Scenario basis = DrawVolumeScenario(random, limits with { Volumes = true, Seconds = seconds })!;
 
-        List<DiskCommand> commands = random.PickSome(Enum.GetValues<DiskCommand>(), random.Pick([0.2, 0.5]));
+        List<DiskCommand> commands = random.PickSome(AttachmentCommands, random.Pick([0.2, 0.5]));
         commands.Add(random.Pick([DiskCommand.Move, DiskCommand.FailOver, DiskCommand.Publish]));
 
         bool hasServers = random.NextBool(0.5);
@@ -129,15 +149,26 @@ internal static class LibraryScenarioGenerator
             commands = [DiskCommand.Flatten, random.Pick([DiskCommand.Move, DiskCommand.Snapshot])];
         }
 
-        var workload = new AttachmentWorkload(
-            commands,
-            guests: (int)random.NextInRange(1, 3),
-            meanGapUs: random.NextInRange(2_000_000, 6_000_000),
-            isClone: random.NextBool(0.4)
-        )
+        int guests = (int)random.NextInRange(1, 3);
+        long meanGapUs = random.NextInRange(2_000_000, 6_000_000);
+        bool isClone = random.NextBool(0.4);
+        int servers = hasServers ? (int)random.NextInRange(1, 3) : 0;
+        bool hasStrictLock = random.NextBool(0.25);
+        if (random.NextBool(0.5))
         {
-            Servers = hasServers ? (int)random.NextInRange(1, 3) : 0,
-            HasStrictLock = random.NextBool(0.25),
+            commands.AddRange(random.PickSome(OtherDiskCommands, random.Pick([0.2, 0.5])));
+        }
+
+        // A restore is allowed on a demoted copy, where it causes a split brain that only a person can resolve.
+        if (commands.Contains(DiskCommand.FailOver))
+        {
+            commands.Remove(DiskCommand.Restore);
+        }
+
+        var workload = new AttachmentWorkload(commands, guests, meanGapUs, isClone)
+        {
+            Servers = servers,
+            HasStrictLock = hasStrictLock,
         };
 
         // The final audit waits for handles to expire, and then for the old data of a move to be purged.

@@ -18,6 +18,10 @@ namespace Cairn.Simulation.Attachments;
 internal sealed record AttachmentWorld(SimCluster Cluster, DiskHistory History, long UntilUs)
 {
     public const string Disk = "disk";
+
+    /// <summary>The name that the local copy has for a while if it is renamed.</summary>
+    public const string OtherName = "renamed";
+
     public const string FirstPool = "sim";
     public const string SecondPool = "second";
     public const string RemotePool = "remote";
@@ -51,6 +55,9 @@ internal sealed record AttachmentWorld(SimCluster Cluster, DiskHistory History, 
 
     public bool MayHaveBeenDemoted { get; set; }
 
+    /// <summary>Whether a restore or a shrink may have undone increments.</summary>
+    public bool MayHaveShrunk { get; set; }
+
     /// <summary>The commands that add one block to the disk.</summary>
     public List<CallInterval> Increments { get; } = [];
 
@@ -83,12 +90,32 @@ internal sealed record AttachmentWorld(SimCluster Cluster, DiskHistory History, 
         {
             if (Cluster.Monitor.Map.Pools[id].Name == pool)
             {
-                return catalog.Volumes.Values.FirstOrDefault(static v => v.Record is { Name: Disk, Trash: null });
+                return catalog.Volumes.Values.FirstOrDefault(static v => IsDisk(v) && v.Record.Trash is null);
             }
         }
 
         return null;
     }
+
+    /// <summary>The volumes of all pools, including those in the trash.</summary>
+    public IEnumerable<CatalogVolume> AllVolumes =>
+        Cluster.Monitor.State.Volumes.Pools.Values.SelectMany(static catalog => catalog.Volumes.Values);
+
+    /// <summary>Returns the local copy if it is in the trash, which also has the old data of moves.</summary>
+    public CatalogVolume? FindRemovedDisk()
+    {
+        // After a monitor recovery, the disk may be in a pool that has not been loaded yet.
+        bool isCatalogLoaded = Cluster.Monitor.Map.Pools.Keys.All(Cluster.Monitor.State.Volumes.IsLoaded);
+        if (!isCatalogLoaded || FindCopy(LocalPool) is not null)
+        {
+            return null;
+        }
+
+        HashSet<string> formerIds = [.. AllVolumes.SelectMany(static v => v.Record.Former).Select(static f => f.Id)];
+        return AllVolumes.FirstOrDefault(v => IsDisk(v) && v.Record.Trash is not null && !formerIds.Contains(v.Key.Id));
+    }
+
+    private static bool IsDisk(CatalogVolume volume) => volume.Record.Name is Disk or OtherName;
 
     /// <summary>Objects are first written at different times, so that some are still absent at a takeover.</summary>
     public bool CanWrite(int block)

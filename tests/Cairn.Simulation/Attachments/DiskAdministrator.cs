@@ -1,5 +1,7 @@
 using Cairn.Client;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Volumes;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Runners;
@@ -11,7 +13,7 @@ using static Cairn.Simulation.Attachments.AttachmentWorld;
 
 namespace Cairn.Simulation.Attachments;
 
-/// <summary>The commands of an attachment workload. None of them may change what the guests have written.</summary>
+/// <summary>The commands of an attachment workload. Only a restore may change what the guests have written.</summary>
 public enum DiskCommand
 {
     Move,
@@ -23,11 +25,23 @@ public enum DiskCommand
     Flatten,
     Snapshot,
     Grow,
+    Restore,
+    Shrink,
+    Remove,
+    Rename,
+    Fence,
+    Clone,
+    Copy,
+    Export,
+    RemoveSnapshot,
+    Schedule,
 }
 
 /// <summary>A process that runs one command on the disk. It may be killed or frozen at any step.</summary>
 internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom random, ClientProcess process)
 {
+    private const string ClonePrefix = "clone";
+
     public async Task RunAsync(DiskCommand command)
     {
         world.Operations++;
@@ -57,9 +71,50 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
         return await VolumeMover.BeginAsync(from, Disk, into, options, cancellationToken);
     }
 
-    /// <summary>Returns an auditor that unpublishes the disk if an operation says that it is in its way.</summary>
+    /// <summary>Returns an auditor that removes what an operation says is in its way.</summary>
     public OperationAuditor CreateOperationAuditor() =>
-        new(world.LongOperations, process) { RemoveObstacleAsync = UnpublishIfAskedAsync };
+        new(world.LongOperations, process) { RemoveObstacleAsync = RemoveObstacleAsync };
+
+    /// <summary>Brings the local copy back from the trash, and gives the copies their name again, if that is necessary.</summary>
+    public async Task PutDiskBackAsync()
+    {
+        CatalogVolume? removed = world.FindRemovedDisk();
+        if (removed is not null)
+        {
+            VolumePool pool = VolumePool.Open(process.Client, removed.Pool);
+            await pool.Trash.RestoreAsync(VolumeReference.FromId(removed.Key.Id));
+        }
+
+        // A standby keeps the name that its source had when it was created.
+        foreach (string poolName in (string[])[world.LocalPool, RemotePool])
+        {
+            if (world.FindCopy(poolName)?.Record.Name == OtherName)
+            {
+                VolumePool pool = await OpenPoolAsync(poolName);
+                await pool.RenameAsync(OtherName, Disk);
+            }
+        }
+    }
+
+    /// <summary>Purges the clones of the disk, which would keep it from being moved.</summary>
+    public async Task PurgeClonesAsync()
+    {
+        CatalogVolume[] clones =
+        [
+            .. world.AllVolumes.Where(static v => v.Record.Name.StartsWith(ClonePrefix, StringComparison.Ordinal)),
+        ];
+        foreach (CatalogVolume clone in clones)
+        {
+            VolumePool pool = VolumePool.Open(process.Client, clone.Pool);
+            VolumeReference id = VolumeReference.FromId(clone.Key.Id);
+            if (clone.Record.Trash is null)
+            {
+                await pool.RemoveAsync(id);
+            }
+
+            await pool.Trash.PurgeAsync(id);
+        }
+    }
 
     /// <summary>Synchronizes the mirror, and checks the snapshot that the other copy has received.</summary>
     public async Task SynchronizeAsync()
@@ -79,6 +134,13 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
 
     private async Task DispatchAsync(DiskCommand command, SimRunner runner)
     {
+        // A command that was killed may have left the disk renamed or removed.
+        bool isDiskMissing = world.FindCopy(world.LocalPool)?.Record.Name != Disk;
+        if (isDiskMissing && random.NextBool(0.5))
+        {
+            await PutDiskBackAsync();
+        }
+
         VolumePool pool = await OpenPoolAsync(world.ActivePool);
         Task running = command switch
         {
@@ -91,6 +153,16 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
             DiskCommand.Flatten => FlattenAsync(pool, runner),
             DiskCommand.Snapshot => CreateSnapshotAsync(pool),
             DiskCommand.Grow => GrowAsync(pool),
+            DiskCommand.Restore => RestoreAsync(pool, runner),
+            DiskCommand.Shrink => ShrinkAsync(pool, runner),
+            DiskCommand.Remove => RemoveForAWhileAsync(),
+            DiskCommand.Rename => RenameForAWhileAsync(),
+            DiskCommand.Fence => FenceAsync(pool),
+            DiskCommand.Clone => CloneForAWhileAsync(pool),
+            DiskCommand.Copy => CopyAsync(pool, runner),
+            DiskCommand.Export => ExportAsync(pool),
+            DiskCommand.RemoveSnapshot => RemoveSnapshotAsync(pool),
+            DiskCommand.Schedule => pool.Snapshots.SetRulesAsync(Disk, [SnapshotRule.Parse("10s=1")]),
             _ => throw new ArgumentOutOfRangeException(nameof(command)),
         };
         await running;
@@ -123,13 +195,22 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
         await move;
     }
 
-    private async Task UnpublishIfAskedAsync(OperationStatus status)
+    private async Task RemoveObstacleAsync(OperationStatus status)
     {
-        if (!status.Message.Contains("published", StringComparison.Ordinal))
+        await PutDiskBackAsync();
+        if (status.Message.Contains(ClonePrefix, StringComparison.Ordinal))
         {
-            return;
+            await PurgeClonesAsync();
         }
 
+        if (status.Message.Contains("published", StringComparison.Ordinal))
+        {
+            await UnpublishForAsync(status);
+        }
+    }
+
+    private async Task UnpublishForAsync(OperationStatus status)
+    {
         OperationVolume published = status.Record.Request.Source ?? status.Record.Request.Volume;
         VolumePool pool = VolumePool.Open(process.Client, published.Pool);
         await EvictAsync(() => pool.Provisioning.UnpublishAsync(Disk));
@@ -191,6 +272,145 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
         await pool.GrowAsync(Disk, Blocks.Bytes);
         call.EndBy(world.NowUs);
     }
+
+    /// <summary>Takes a snapshot, lets the guests write, and then restores it.</summary>
+    private async Task RestoreAsync(VolumePool pool, SimRunner runner)
+    {
+        VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(Disk, $"r{process.Number}");
+        long[] tags = await ReadAndCloseAsync(pool.Snapshots.OpenAsync(Disk, snapshot.Name));
+        await PauseAsync();
+
+        CallInterval call = new(world.NowUs);
+        world.MayHaveShrunk = true;
+        world.History.BeginRestore(process.Number, tags, call);
+        await EvictAsync(async () =>
+        {
+            BegunOperation restore = await BeginRestoreAsync(pool, snapshot.Name, runner.Token);
+            bool isRestored = await runner.RunOrLeaveAsync(restore);
+            if (isRestored)
+            {
+                call.EndBy(world.NowUs);
+            }
+        });
+    }
+
+    private async Task<BegunOperation> BeginRestoreAsync(VolumePool pool, string snapshot, CancellationToken token)
+    {
+        try
+        {
+            return await pool.Operations.BeginRestoreAsync(Disk, snapshot, force: random.NextBool(0.7), token);
+        }
+        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse)
+        {
+            world.History.DropRestore(process.Number);
+            throw;
+        }
+    }
+
+    /// <summary>Cuts off the increments, which no guest writes.</summary>
+    private async Task ShrinkAsync(VolumePool pool, SimRunner runner)
+    {
+        await GrowAsync(pool);
+        world.MayHaveShrunk = true;
+        bool force = random.NextBool(0.7);
+        await EvictAsync(() => pool.ResizeAsync(Disk, InitialSize, allowShrink: true, force, runner.Token));
+    }
+
+    private async Task RemoveForAWhileAsync()
+    {
+        VolumePool pool = await OpenPoolAsync(world.LocalPool);
+        await EvictAsync(() => pool.RemoveAsync(Disk, retention: null, force: random.NextBool(0.7)));
+        await PauseAsync();
+        await PutDiskBackAsync();
+    }
+
+    private async Task RenameForAWhileAsync()
+    {
+        VolumePool pool = await OpenPoolAsync(world.LocalPool);
+        await pool.RenameAsync(Disk, OtherName);
+        await PauseAsync();
+        await PutDiskBackAsync();
+    }
+
+    /// <summary>Fences one of the hosts that have the disk attached.</summary>
+    private Task FenceAsync(VolumePool pool)
+    {
+        IEnumerable<Attachment> attachments = world.FindCopy(pool.Name)?.Attachments ?? [];
+        List<string> hosts =
+        [
+            .. attachments.Where(static a => a.Publication is null).Select(static a => a.Client.Host),
+        ];
+        string host = hosts.Count > 0 ? random.Pick(hosts) : process.HostName;
+        return EvictAsync(() => pool.FenceAsync(Disk, host));
+    }
+
+    private async Task CloneForAWhileAsync(VolumePool pool)
+    {
+        CallInterval call = new(world.NowUs);
+        VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(Disk, $"c{process.Number}");
+        call.EndBy(world.NowUs);
+
+        VolumeInfo clone = await pool.Clones.CreateAsync(Disk, snapshot.Name, $"{ClonePrefix}{process.Number}");
+        await PauseAsync();
+        long[] tags = await ReadAndCloseAsync(pool.OpenAsync(clone, readOnly: true));
+        CheckUnlessOfStandby($"clone {clone}", tags, call);
+        await PurgeClonesAsync();
+    }
+
+    private async Task CopyAsync(VolumePool pool, SimRunner runner)
+    {
+        VolumePool into = await OpenPoolAsync(random.Pick([FirstPool, SecondPool]));
+        string name = $"copy{process.Number}";
+
+        CallInterval call = new(world.NowUs);
+        await using Volume source = await pool.Snapshots.OpenTemporaryAsync(Disk);
+        call.EndBy(world.NowUs);
+
+        BegunOperation copy = await into.Operations.BeginCopyAsync(name, source, runner.Token);
+        bool isCopied = await runner.RunOrLeaveAsync(copy);
+        if (isCopied)
+        {
+            long[] tags = await ReadAndCloseAsync(into.OpenAsync(name, readOnly: true));
+            CheckUnlessOfStandby(name, tags, call);
+        }
+    }
+
+    private async Task ExportAsync(VolumePool pool)
+    {
+        using MemoryStream output = new();
+        CallInterval call = new(world.NowUs);
+        await pool.Transfer.ExportAsync(Disk, output);
+        call.EndBy(world.NowUs);
+        CheckUnlessOfStandby($"the export of client.{process.Number}", Blocks.Decode(output.ToArray()), call);
+    }
+
+    /// <summary>Removes the snapshot with the lowest name, after creating another one.</summary>
+    private async Task RemoveSnapshotAsync(VolumePool pool)
+    {
+        await CreateSnapshotAsync(pool);
+        await PauseAsync();
+
+        string name = world.Snapshots.Keys.FirstOrDefault($"s{process.Number}");
+        world.Snapshots.Remove(name);
+        await pool.Snapshots.RemoveAsync(Disk, [name], force: random.NextBool(0.5));
+    }
+
+    /// <summary>During a failover, an image may have been taken of a standby, whose content is older.</summary>
+    private void CheckUnlessOfStandby(string image, long[] tags, CallInterval taken)
+    {
+        if (!world.MayHaveBeenDemoted)
+        {
+            world.History.CheckImage(image, tags, taken);
+        }
+    }
+
+    private static async Task<long[]> ReadAndCloseAsync(Task<Volume> opening)
+    {
+        await using Volume volume = await opening;
+        return await ReadAsync(volume, firstBlock: 0, Blocks.Max);
+    }
+
+    private Task PauseAsync() => process.DelayAsync(random.NextInRange(0, 4_000_000));
 
     /// <summary>Runs a command after which the guests that have the disk open may get errors.</summary>
     private Task EvictAsync(Func<Task> command)

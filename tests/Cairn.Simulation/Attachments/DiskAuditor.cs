@@ -39,7 +39,14 @@ internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, 
         try
         {
             OperationAuditor operations = administrator.CreateOperationAuditor();
-            if (FollowsAdvice)
+            await administrator.PutDiskBackAsync();
+            await administrator.PurgeClonesAsync();
+
+            // Only its operation knows the snapshot of an interrupted restore.
+            bool hasOtherJob = world.AllVolumes.Any(static v =>
+                v.Record.Job?.Kind is VolumeJobKind.Restore or VolumeJobKind.Shrink
+            );
+            if (FollowsAdvice || hasOtherJob)
             {
                 await operations.EndAllAsync();
                 await operations.CheckLeftoversAsync();
@@ -135,7 +142,8 @@ internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, 
 
         int applied = Blocks.Count(disk.Size - InitialSize);
         int acknowledged = world.Increments.Count(static increment => increment.HasEnded);
-        if (applied < acknowledged || applied > world.Increments.Count)
+        bool isIncrementLost = applied < acknowledged && !world.MayHaveShrunk;
+        if (isIncrementLost || applied > world.Increments.Count)
         {
             world.Report(
                 "an acknowledged command is applied exactly once",

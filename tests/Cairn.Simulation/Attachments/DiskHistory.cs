@@ -10,7 +10,8 @@ namespace Cairn.Simulation.Attachments;
 /// <remarks>
 /// The writes to a block have different tags, so a read shows which of them it has seen. A write has ended once it has
 /// been acknowledged or read. A guest is the writer for at most one period, so all of its writes come before those of
-/// the next writer, including the ones that were never acknowledged.
+/// the next writer, including the ones that were never acknowledged. A restore counts as a guest that writes every
+/// block at once, and is the only way in which a tag returns.
 /// </remarks>
 /// <param name="initialTags">The content of each block before the first write: 0 or <see cref="TemplateTag"/>.</param>
 internal sealed class DiskHistory(IReadOnlyList<long> initialTags)
@@ -36,6 +37,20 @@ internal sealed class DiskHistory(IReadOnlyList<long> initialTags)
         _writes.Add(write);
         return write;
     }
+
+    /// <summary>Records a restore, which may take effect at any time within its interval.</summary>
+    /// <param name="restorer">The number of the process that begins it.</param>
+    /// <param name="tags">The content of its snapshot.</param>
+    public void BeginRestore(int restorer, IReadOnlyList<long> tags, CallInterval time)
+    {
+        for (int block = 0; block < initialTags.Count; block++)
+        {
+            _writes.Add(new DiskWrite(restorer, block, tags[block], time) { IsRestore = true });
+        }
+    }
+
+    /// <summary>Forgets a restore that has been refused, so that it excuses no old content.</summary>
+    public void DropRestore(int restorer) => _writes.RemoveAll(w => w.Guest == restorer);
 
     /// <summary>Records that a write has taken effect, which it must not do after its guest was replaced.</summary>
     public void EndWrite(DiskWrite write, long nowUs)
@@ -64,7 +79,8 @@ internal sealed class DiskHistory(IReadOnlyList<long> initialTags)
         IEnumerable<DiskWrite> visible = FindWritesBefore(block, read).Where(w => !IsHiddenByCache(w));
         CheckBlock($"client.{guest}", block, tag, read, visible);
 
-        DiskWrite? seen = FindWrite(block, tag);
+        // Even if a restore has brought the tag back, the original write has taken effect.
+        DiskWrite? seen = _writes.Find(w => w.Block == block && w.Tag == tag && !w.IsRestore);
         if (seen is not null)
         {
             EndWrite(seen, read.EndUs);
@@ -84,17 +100,24 @@ internal sealed class DiskHistory(IReadOnlyList<long> initialTags)
     /// <param name="visible">The writes to the block that the reader must have seen, or seen overwritten.</param>
     private void CheckBlock(string reader, int block, long tag, CallInterval read, IEnumerable<DiskWrite> visible)
     {
-        DiskWrite? seen = FindWrite(block, tag);
-        bool isInvented = seen is null ? tag != initialTags[block] : read.Precedes(seen.Time);
-        if (isInvented)
+        // These are the writes that the reader may have seen. Null stands for the initial content.
+        List<DiskWrite?> sources = [.. _writes.Where(w => w.Block == block && w.Tag == tag && !read.Precedes(w.Time))];
+        if (tag == initialTags[block])
+        {
+            sources.Add(null);
+        }
+
+        if (sources.Count == 0)
         {
             Violations.Add(new Violation(NoInventedData, $"{reader} ({read}) has tag {tag} in block {block}"));
             return;
         }
 
-        DiskWrite? lost = visible.LastOrDefault(write => seen is null || Overwrites(write, seen));
-        if (lost is not null)
+        DiskWrite? FindLost(DiskWrite? seen) => visible.LastOrDefault(write => seen is null || Overwrites(write, seen));
+
+        if (sources.TrueForAll(seen => FindLost(seen) is not null))
         {
+            DiskWrite? lost = FindLost(sources[0]);
             Violations.Add(new Violation(NoLostWrite, $"{reader} ({read}) has tag {tag} instead of {lost}"));
         }
     }
@@ -119,14 +142,16 @@ internal sealed class DiskHistory(IReadOnlyList<long> initialTags)
     private IEnumerable<DiskWrite> FindWritesBefore(int block, CallInterval read) =>
         _writes.Where(w => w.Block == block && w.Time.Precedes(read));
 
-    private DiskWrite? FindWrite(int block, long tag) => _writes.Find(w => w.Block == block && w.Tag == tag);
-
-    private long GetNextTag(int block) => _writes.Count(w => w.Block == block) + 1;
+    private long GetNextTag(int block) => _writes.Count(w => w.Block == block && !w.IsRestore) + 1;
 }
 
 /// <summary>A write of one block.</summary>
 /// <param name="Guest">The number of the guest's process.</param>
 internal sealed record DiskWrite(int Guest, int Block, long Tag, CallInterval Time)
 {
-    public override string ToString() => $"client.{Guest}'s write of tag {Tag} to block {Block} ({Time})";
+    /// <summary>Whether it is a part of a restore.</summary>
+    public bool IsRestore { get; init; }
+
+    public override string ToString() =>
+        $"client.{Guest}'s {(IsRestore ? "restore" : "write")} of tag {Tag} to block {Block} ({Time})";
 }
