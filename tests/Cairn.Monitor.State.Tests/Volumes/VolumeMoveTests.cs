@@ -55,6 +55,18 @@ public sealed class VolumeMoveTests
         ErrorAssert.Is(ErrorCode.VolumeInUse, refusal.Code, refusal.Message, "gold/a", "cairn operation cancel");
     }
 
+    [Fact]
+    public void A_volume_cannot_get_another_name_through_the_trash_during_its_move()
+    {
+        Ok(_world.Move("a", "gold/a", steps: 1));
+        Ok(_world.Remove("a", force: true));
+
+        ChangeResult refusal = _world.Run("a", new() { Undelete = new() { NewName = "b" } });
+
+        ErrorAssert.Is(ErrorCode.VolumeInUse, refusal.Code, refusal.Message, "cairn operation cancel");
+        Ok(_world.Run("a", new() { Undelete = new() }));
+    }
+
     private static VolumeUpdate CreateKubernetesLabel()
     {
         Maps.Wire.Option label = new() { Name = VolumeLabels.CsiRequest, Value = "hash" };

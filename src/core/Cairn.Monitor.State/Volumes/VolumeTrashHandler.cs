@@ -131,6 +131,11 @@ internal static class VolumeTrashHandler
             );
         }
 
+        if (name != volume.Record.Name)
+        {
+            VolumeMoveHandler.RequireCanRename(editor, volume);
+        }
+
         CatalogVolume restored = TakeOutOfTrash(editor, volume, name);
         bool lacksOperation = restored.Record.Job is not null && editor.Operations.FindByJob(restored.Key) is null;
         if (lacksOperation && !editor.Draft.IsFromRelease01)
