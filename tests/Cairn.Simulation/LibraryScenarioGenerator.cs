@@ -165,6 +165,12 @@ internal static class LibraryScenarioGenerator
             commands.Remove(DiskCommand.Restore);
         }
 
+        // A standby keeps the name that its source had when it was created, but the workload finds it by name.
+        if (commands.Contains(DiskCommand.FailOver) || commands.Contains(DiskCommand.Synchronize))
+        {
+            commands.Remove(DiskCommand.Rename);
+        }
+
         var workload = new AttachmentWorkload(commands, guests, meanGapUs, isClone)
         {
             Servers = servers,

@@ -75,7 +75,7 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
     public OperationAuditor CreateOperationAuditor() =>
         new(world.LongOperations, process) { RemoveObstacleAsync = RemoveObstacleAsync };
 
-    /// <summary>Brings the local copy back from the trash, and gives the copies their name again, if that is necessary.</summary>
+    /// <summary>Brings the local copy back from the trash, and gives it its name again, if that is necessary.</summary>
     public async Task PutDiskBackAsync()
     {
         CatalogVolume? removed = world.FindRemovedDisk();
@@ -85,14 +85,10 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
             await pool.Trash.RestoreAsync(VolumeReference.FromId(removed.Key.Id));
         }
 
-        // A standby keeps the name that its source had when it was created.
-        foreach (string poolName in (string[])[world.LocalPool, RemotePool])
+        if (world.FindCopy(world.LocalPool)?.Record.Name == OtherName)
         {
-            if (world.FindCopy(poolName)?.Record.Name == OtherName)
-            {
-                VolumePool pool = await OpenPoolAsync(poolName);
-                await pool.RenameAsync(OtherName, Disk);
-            }
+            VolumePool pool = await OpenPoolAsync(world.LocalPool);
+            await pool.RenameAsync(OtherName, Disk);
         }
     }
 

@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Simulation.Clients;
@@ -42,11 +43,11 @@ internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, 
             await administrator.PutDiskBackAsync();
             await administrator.PurgeClonesAsync();
 
-            // Only its operation knows the snapshot of an interrupted restore.
-            bool hasOtherJob = world.AllVolumes.Any(static v =>
-                v.Record.Job?.Kind is VolumeJobKind.Restore or VolumeJobKind.Shrink
+            // Only their operations know the snapshots that a restore and a copy read, so those are not repeated.
+            bool needsAdvice = world.LongOperations.Table.Active.Any(static operation =>
+                operation.Kind is OperationKind.Restore or OperationKind.Shrink or OperationKind.Copy
             );
-            if (FollowsAdvice || hasOtherJob)
+            if (FollowsAdvice || needsAdvice)
             {
                 await operations.EndAllAsync();
                 await operations.CheckLeftoversAsync();

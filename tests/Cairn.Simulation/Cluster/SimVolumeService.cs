@@ -18,6 +18,9 @@ namespace Cairn.Simulation.Cluster;
 /// </summary>
 internal sealed class SimVolumeService(SimCluster simCluster, SimMonitor monitor)
 {
+    /// <summary>This is the interval of the monitor's LeaderTaskRunner.</summary>
+    public const long ClockUpdateIntervalMs = 60_000;
+
     private readonly SortedDictionary<long, SavedDirectory> _directories = [];
     private VolumeService _service = new();
 
@@ -88,7 +91,9 @@ internal sealed class SimVolumeService(SimCluster simCluster, SimMonitor monitor
             monitor.Propose(change);
         }
 
-        if (state.Volumes.Pools.Values.Any(HasExpiredTrash))
+        // Any log entry removes the released snapshots that are no longer needed, so the leader writes one periodically.
+        bool isReleaseDue = !state.Volumes.Released.IsEmpty && monitor.ClockMs - state.ClockMs >= ClockUpdateIntervalMs;
+        if (isReleaseDue || state.Volumes.Pools.Values.Any(HasExpiredTrash))
         {
             monitor.Propose(new Change { Expire = new Expire() });
         }

@@ -36,8 +36,13 @@ internal sealed class AttemptChecker(OperationWorld world)
     public bool MayHaveLostSource(OperationRecord operation) =>
         operation.Request.Source is not null && _disturbed.Contains(operation.Id);
 
+    /// <summary>A removal needs no force before a move that has just begun has opened its source.</summary>
     private static bool Evicts(VolumeCommand command) =>
-        command.Force || command.BreakLock is not null || command.Publish is not null || command.Unpublish is not null;
+        command.Force
+        || command.Remove is not null
+        || command.BreakLock is not null
+        || command.Publish is not null
+        || command.Unpublish is not null;
 
     private static bool UsesPool(OperationRequest request, long pool) =>
         request.Volume?.Pool == pool || request.Source?.Pool == pool;

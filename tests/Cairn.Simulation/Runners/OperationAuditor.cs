@@ -1,8 +1,10 @@
 using Cairn.Client;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Volumes;
 using Cairn.Messaging.Operations;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Simulation.Clients;
+using Cairn.Simulation.Cluster;
 using Cairn.Volumes.Catalog;
 
 namespace Cairn.Simulation.Runners;
@@ -14,7 +16,10 @@ namespace Cairn.Simulation.Runners;
 internal sealed class OperationAuditor(OperationWorld world, ClientProcess process)
 {
     private const long TimeoutUs = 100_000_000;
-    private const long CleanupTimeoutUs = 10_000_000;
+
+    /// <summary>In an idle cluster, a hidden snapshot remains until the leader next writes the time to the log.</summary>
+    private const long CleanupTimeoutUs = (SimVolumeService.ClockUpdateIntervalMs * 1000) + 10_000_000;
+
     private const long PollIntervalUs = 1_000_000;
 
     private readonly OperationChannel _channel = CatalogClient.For(process.Client).Operations;
@@ -66,8 +71,14 @@ internal sealed class OperationAuditor(OperationWorld world, ClientProcess proce
             return $"volume {volume.Record.Name} has the attachment of a runner";
         }
 
-        bool hasHiddenSnapshot = volume.Snapshots.Values.Any(static s => s.Temporary || s.CopyOf != 0);
-        return hasHiddenSnapshot ? $"volume {volume.Record.Name} has a hidden snapshot" : null;
+        SnapshotRecord? hidden = volume.Snapshots.Values.FirstOrDefault(static s => s.Temporary || s.CopyOf != 0);
+        if (hidden is null)
+        {
+            return null;
+        }
+
+        string readers = string.Join(", ", volume.Attachments.Where(a => a.Snapshot == hidden.Snapshot));
+        return $"volume {volume.Record.Name} has the hidden snapshot {hidden}, with the attachments [{readers}]";
     }
 
     private string? FindLeftover()
