@@ -5,6 +5,8 @@ namespace Cairn.Admin.Tests;
 
 public sealed class TransferReceiptTests : IDisposable
 {
+    private const ulong Operation = 7;
+
     private readonly string _directory = Directory.CreateTempSubdirectory("cairn-receipts-").FullName;
     private DateTimeOffset _now = DateTimeOffset.UtcNow;
 
@@ -16,12 +18,12 @@ public sealed class TransferReceiptTests : IDisposable
     public void A_receipt_is_valid_only_for_its_own_file_and_direction()
     {
         OperationRequest import = new() { Kind = OperationKind.Import, File = Path.Join(_directory, "image.raw") };
-        Assert.False(GetReceipt(import).Exists);
+        Assert.False(GetReceipt(import).Admits(Operation));
 
-        GetReceipt(import).Create();
-        Assert.True(GetReceipt(import).Exists);
-        Assert.False(GetReceipt(new OperationRequest(import) { File = "/etc/shadow" }).Exists);
-        Assert.False(GetReceipt(new OperationRequest(import) { Kind = OperationKind.Export }).Exists);
+        GetReceipt(import).OnBegun(Operation);
+        Assert.True(GetReceipt(import).Admits(Operation));
+        Assert.False(GetReceipt(new OperationRequest(import) { File = "/etc/shadow" }).Admits(Operation));
+        Assert.False(GetReceipt(new OperationRequest(import) { Kind = OperationKind.Export }).Admits(Operation));
     }
 
     [Fact]
@@ -40,7 +42,7 @@ public sealed class TransferReceiptTests : IDisposable
         {
             OperationRequest forged = export.Clone();
             forge(forged);
-            Assert.False(GetReceipt(forged).Exists);
+            Assert.False(GetReceipt(forged).Admits(Operation));
         }
     }
 
@@ -49,7 +51,7 @@ public sealed class TransferReceiptTests : IDisposable
     {
         OperationRequest export = BeginExport();
         File.CreateSymbolicLink(export.File, Path.Join(_directory, "victim"));
-        Assert.False(GetReceipt(export).Exists);
+        Assert.False(GetReceipt(export).Admits(Operation));
     }
 
     [Fact]
@@ -57,20 +59,63 @@ public sealed class TransferReceiptTests : IDisposable
     {
         OperationRequest export = BeginExport();
         File.WriteAllText(export.File, "newer");
-        Assert.False(GetReceipt(export).Exists);
+        Assert.False(GetReceipt(export).Admits(Operation));
     }
 
     [Fact]
-    public void A_transfer_that_has_ended_cannot_be_replayed_after_its_file_has_been_removed()
+    public void The_receipt_of_a_canceled_operation_does_not_admit_a_copy_of_its_record()
     {
         OperationRequest export = BeginExport();
-        TransferReceipt receipt = GetReceipt(export);
-        File.WriteAllText(export.File, "exported");
-        receipt.Delete();
+        Assert.False(GetReceipt(export).Admits(Operation + 1));
+    }
 
-        File.Delete(export.File);
+    [Fact]
+    public async Task A_receipt_exists_from_before_the_operation_begins_until_the_transfer_has_succeeded()
+    {
+        OperationRequest export = BeginExport();
 
-        Assert.False(GetReceipt(export).Exists);
+        bool existedAtStart = await GetReceipt(export)
+            .RunAsync(() => Task.FromResult(GetReceipt(export).Admits(Operation + 1)));
+
+        Assert.True(existedAtStart);
+        Assert.Empty(Directory.GetFiles(Receipts));
+    }
+
+    [Fact]
+    public async Task A_refused_repetition_leaves_the_receipt_of_the_earlier_operation()
+    {
+        OperationRequest export = BeginExport();
+
+        Task<bool> repetition = GetReceipt(export).RunAsync(() => Task.FromException<bool>(new IOException()));
+
+        await Assert.ThrowsAsync<IOException>(() => repetition);
+        Assert.True(GetReceipt(export).Admits(Operation));
+        Assert.False(GetReceipt(export).Admits(Operation + 1));
+    }
+
+    [Fact]
+    public void Only_receipts_are_deleted_when_they_expire()
+    {
+        BeginExport();
+        string other = Path.Join(Receipts, "notes.txt");
+        File.WriteAllText(other, "");
+        _now += TimeSpan.FromDays(31);
+
+        GetReceipt(new OperationRequest { File = Path.Join(_directory, "next.raw") }).OnBegun(Operation);
+
+        Assert.True(File.Exists(other));
+        Assert.Equal(2, Directory.GetFiles(Receipts).Length);
+    }
+
+    [Fact]
+    public void A_user_without_a_home_directory_gets_no_receipts_in_the_working_directory()
+    {
+        string relative = Path.GetRelativePath(Environment.CurrentDirectory, Receipts);
+        OperationRequest import = new() { File = Path.Join(_directory, "image.raw") };
+
+        new TransferReceipt(import, relative, _now).OnBegun(Operation);
+
+        Assert.False(Directory.Exists(Receipts));
     }
 
     [Fact]
@@ -78,7 +123,7 @@ public sealed class TransferReceiptTests : IDisposable
     {
         OperationRequest export = BeginExport();
         _now += TimeSpan.FromDays(31);
-        Assert.False(GetReceipt(export).Exists);
+        Assert.False(GetReceipt(export).Admits(Operation));
     }
 
     [Fact]
@@ -87,10 +132,9 @@ public sealed class TransferReceiptTests : IDisposable
         File.WriteAllText(Receipts, "not a directory");
         TransferReceipt receipt = GetReceipt(new OperationRequest { File = Path.Join(_directory, "image.raw") });
 
-        receipt.Create();
+        receipt.OnBegun(Operation);
 
-        Assert.False(receipt.Exists);
-        receipt.Delete();
+        Assert.False(receipt.Admits(Operation));
     }
 
     private TransferReceipt GetReceipt(OperationRequest request) => new(request, Receipts, _now);
@@ -103,8 +147,8 @@ public sealed class TransferReceiptTests : IDisposable
             File = Path.Join(_directory, "image.raw"),
             Volume = new OperationVolume { Pool = 1, Id = "db" },
         };
-        GetReceipt(export).Create();
-        Assert.True(GetReceipt(export).Exists);
+        GetReceipt(export).OnBegun(Operation);
+        Assert.True(GetReceipt(export).Admits(Operation));
         return export;
     }
 }

@@ -137,12 +137,17 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    // Use a private state directory, so that the dev cluster pointer of the user running the tests is not touched.
+    /// <summary>
+    /// The state directory of this cluster's commands. It is private, so that the dev cluster pointer of the user
+    /// running the tests is not touched.
+    /// </summary>
+    public string StateHome => _root.FullName;
+
     private Dictionary<string, string> Environment =>
         new()
         {
             ["CAIRN_CONF"] = ConfPath,
-            ["XDG_STATE_HOME"] = _root.FullName,
+            ["XDG_STATE_HOME"] = StateHome,
             ["NO_COLOR"] = "1",
         };
 }

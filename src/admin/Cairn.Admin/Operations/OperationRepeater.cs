@@ -26,7 +26,7 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
 
     public Task RepeatAsync(OperationRecord operation, TransferCounter count, CancellationToken token)
     {
-        if (UsesFile(operation) && !HasReceipt(operation.Request))
+        if (UsesFile(operation) && !HasReceipt(operation))
         {
             throw new AdminException(
                 ErrorCode.Refused,
@@ -42,11 +42,16 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
             : new BackupAdmin(monitors).RepeatAsync(operation, count, token);
     }
 
-    private bool HasReceipt(OperationRequest request)
+    private bool HasReceipt(OperationRecord operation)
     {
         try
         {
-            return new TransferReceipt(request, TransferReceipt.DefaultDirectory, monitors.Time.GetUtcNow()).Exists;
+            TransferReceipt receipt = new(
+                operation.Request,
+                TransferReceipt.DefaultDirectory,
+                monitors.Time.GetUtcNow()
+            );
+            return receipt.Admits(operation.Id);
         }
         catch (IOException)
         {

@@ -8,17 +8,24 @@ using Google.Protobuf;
 namespace Cairn.Admin.Operations;
 
 /// <summary>
-/// Proves that this user of this host has begun a transfer, that it is unfinished, and that its file has not changed
-/// since. The operation's record alone does not, because another host with the same key can forge it, and a local user
-/// can replace the file with a link.
+/// Proves that this user of this host has begun the operation of a transfer, and that its file has not changed since.
+/// The operation's record alone does not, because another host with the same key can forge it, and a local user can
+/// replace the file with a link.
 /// </summary>
-/// <remarks>A receipt is an empty file, whose name is a digest of everything that a resume takes from the record.</remarks>
+/// <remarks>
+/// A receipt is a file whose name is a digest of everything that a resume takes from the record. It contains the
+/// operation's ID, so it is worthless once that operation has ended.
+/// </remarks>
 internal sealed class TransferReceipt
 {
     private const string BootIdPath = "/proc/sys/kernel/random/boot_id";
+
+    /// <summary>The content of a receipt while the monitors have not yet reported the operation's ID.</summary>
+    private const string Pending = "pending";
+
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
-    /// <summary>This limits what remains of transfers that were killed and never resumed.</summary>
+    /// <summary>This limits what remains of transfers that have never completed.</summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromDays(30);
 
     private readonly string _directory;
@@ -26,6 +33,8 @@ internal sealed class TransferReceipt
 
     /// <summary>The receipt's file, or null for a transfer that cannot be resumed, such as one through a pipe.</summary>
     private readonly string? _path;
+
+    private bool _hasBegun;
 
     /// <param name="request">The transfer, with all of its options. Its file is examined now.</param>
     /// <param name="directory">The directory of the receipts.</param>
@@ -43,12 +52,61 @@ internal sealed class TransferReceipt
 
     public static string DefaultDirectory => Path.Join(ConfigFileLocator.StateDirectory, "transfers");
 
-    public bool Exists => _path is not null && File.Exists(_path) && !IsExpired(_path);
-
-    /// <summary>Creates the receipt. If that fails, the transfer still works, but its resume is refused.</summary>
-    public void Create()
+    /// <summary>Whether the receipt allows this operation to be resumed.</summary>
+    public bool Admits(ulong operation)
     {
-        if (_path is null)
+        string? content = Read();
+        return content == Pending || content == $"{operation}";
+    }
+
+    /// <summary>Runs the transfer, and keeps the receipt unless it succeeds.</summary>
+    /// <param name="transfer">It must call <see cref="OnBegun"/> as soon as it has an operation.</param>
+    public async Task<T> RunAsync<T>(Func<Task<T>> transfer)
+    {
+        // The process may be killed when the monitors have recorded the operation, but have not replied yet.
+        string? previous = Read();
+        Write(Pending);
+        try
+        {
+            T result = await transfer();
+            Write(content: null);
+            return result;
+        }
+        catch when (!_hasBegun)
+        {
+            // The operation of an earlier attempt may still have to be resumed.
+            Write(previous);
+            throw;
+        }
+    }
+
+    /// <summary>Restricts the receipt to the operation that the transfer has begun.</summary>
+    public void OnBegun(ulong operation)
+    {
+        _hasBegun = true;
+        Write($"{operation}");
+    }
+
+    /// <summary>Returns the content of the receipt, or null if there is no valid one.</summary>
+    private string? Read()
+    {
+        try
+        {
+            bool isValid = File.Exists(_path) && IsDirectoryTrusted() && !IsExpired(_path);
+            return isValid ? File.ReadAllText(_path!) : null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Stores the receipt. If that fails, the transfer still works, but its resume is refused.</summary>
+    /// <param name="content">The content, or null to delete the receipt.</param>
+    private void Write(string? content)
+    {
+        // The directory is relative if the user has no home directory.
+        if (_path is null || !Path.IsPathRooted(_directory))
         {
             return;
         }
@@ -56,24 +114,41 @@ internal sealed class TransferReceipt
         try
         {
             Directory.CreateDirectory(_directory, OwnerOnly);
-            File.WriteAllBytes(_path, []);
-            foreach (string expired in Directory.GetFiles(_directory).Where(IsExpired))
+            if (!IsDirectoryTrusted())
             {
-                File.Delete(expired);
+                return;
+            }
+
+            DeleteExpiredReceipts();
+            if (content is null)
+            {
+                File.Delete(_path);
+            }
+            else
+            {
+                File.WriteAllText(_path, content);
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The user may have no home directory, or a read-only one.
+            // The home directory may be read-only or full.
         }
     }
 
-    /// <summary>Deletes the receipt, so that a forged record cannot repeat a transfer that has ended.</summary>
-    public void Delete()
+    /// <summary>Another user could plant receipts in a directory or behind a link that belongs to that user.</summary>
+    private bool IsDirectoryTrusted() =>
+        Path.IsPathRooted(_directory) && FileStatus.GetOwner(_directory) == Libc.geteuid();
+
+    private void DeleteExpiredReceipts()
     {
-        if (File.Exists(_path))
+        foreach (string file in Directory.GetFiles(_directory))
         {
-            File.Delete(_path);
+            string name = Path.GetFileName(file);
+            bool isReceipt = name.Length == 2 * SHA256.HashSizeInBytes && name.All(char.IsAsciiHexDigitLower);
+            if (isReceipt && IsExpired(file))
+            {
+                File.Delete(file);
+            }
         }
     }
 

@@ -56,8 +56,9 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         count.TotalBytes = hasLength ? input.Length : options.Size;
 
         VolumePool pool = await _volumes.OpenPoolAsync(path.Pool, token);
-        VolumeImporter importer = new(pool) { Origin = origin };
-        return await RunWithReceiptAsync(origin, MayLeaveImportHalted, () =>
+        TransferReceipt receipt = GetReceipt(origin);
+        VolumeImporter importer = new(pool) { Origin = origin, OnBegun = receipt.OnBegun };
+        return await receipt.RunAsync(() =>
             importer.ImportImageAsync(path.Name, input, options, count.CountData(), token)
         );
     }
@@ -73,8 +74,9 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
     {
         OperationRequest origin = DescribeImport(input, path);
         VolumePool pool = await _volumes.OpenPoolAsync(path.Pool, token);
-        VolumeImporter importer = new(pool) { Origin = origin };
-        return await RunWithReceiptAsync(origin, MayLeaveImportHalted, () =>
+        TransferReceipt receipt = GetReceipt(origin);
+        VolumeImporter importer = new(pool) { Origin = origin, OnBegun = receipt.OnBegun };
+        return await receipt.RunAsync(() =>
             importer.ImportDiffAsync(path.Name, input, force, count.CountData(), token)
         );
     }
@@ -83,53 +85,18 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
     public async Task<bool> ExportAsync(VolumeExport export, TransferCounter count, CancellationToken token)
     {
         OperationRequest request = Describe(export);
-        return await RunWithReceiptAsync(request, MayLeaveExportHalted, () =>
-            RunExportAsync(export, request, count, token)
-        );
+        TransferReceipt receipt = GetReceipt(request);
+        return await receipt.RunAsync(() => RunExportAsync(export, request, receipt, count, token));
     }
 
-    /// <summary>Runs a transfer, whose receipt exists for as long as it may have to be resumed.</summary>
-    /// <param name="mayLeaveHalted">Whether the operation may remain to be resumed after an error.</param>
-    private async Task<T> RunWithReceiptAsync<T>(
-        OperationRequest request,
-        Func<Exception, bool> mayLeaveHalted,
-        Func<Task<T>> transfer
-    )
-    {
-        TransferReceipt receipt = new(request, TransferReceipt.DefaultDirectory, monitors.Time.GetUtcNow());
-        receipt.Create();
-        try
-        {
-            T result = await transfer();
-            receipt.Delete();
-            return result;
-        }
-        catch (Exception e) when (!mayLeaveHalted(e))
-        {
-            receipt.Delete();
-            throw;
-        }
-    }
-
-    /// <summary>Any error may be the refusal of a resume, which leaves the earlier attempt as it was.</summary>
-    private static bool MayLeaveImportHalted(Exception error) =>
-        error is not VolumeException { Reason: ErrorCode.OperationCanceled };
-
-    private static bool MayLeaveExportHalted(Exception error)
-    {
-        // The receipt is also that of the earlier export to this file, which is still running.
-        if (error is VolumeException { Reason: ErrorCode.InUse })
-        {
-            return true;
-        }
-
-        return error is not OperationCanceledException && ClassifyExportError(error) != OperationPhase.Aborted;
-    }
+    private TransferReceipt GetReceipt(OperationRequest request) =>
+        new(request, TransferReceipt.DefaultDirectory, monitors.Time.GetUtcNow());
 
     /// <returns>Whether an existing file was replaced.</returns>
     private async Task<bool> RunExportAsync(
         VolumeExport export,
         OperationRequest request,
+        TransferReceipt receipt,
         TransferCounter count,
         CancellationToken token
     )
@@ -137,6 +104,7 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         VolumePool pool = await _volumes.OpenPoolAsync(export.Volume.PoolId, token);
         await using OperationRun run = await StartExportAsync(pool.Catalog.Operations, request, token);
         run.ClassifyError = ClassifyExportError;
+        receipt.OnBegun(run.Id);
 
         // The size of a diff is not known in advance.
         count.TotalBytes = export.IsDiff ? null : export.Volume.Size;
@@ -204,7 +172,7 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
 
     private static OperationRequest DescribeImport(Stream input, VolumePath destination)
     {
-        // Imports of one file into several volumes must not share a receipt, because the first to end deletes it.
+        // Imports of one file into several volumes must not share a receipt, which names only one operation.
         OperationRequest request = new();
         request.AddOption(DestinationOption, $"{destination}");
 
