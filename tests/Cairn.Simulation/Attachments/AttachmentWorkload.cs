@@ -80,6 +80,8 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         _random = random;
         World.LongOperations = new OperationWorld(simCluster, random.Fork(), untilUs, World.Report);
         World.LongOperations.Start();
+        World.Restores = new RestoreLog(World);
+        World.Restores.Start();
         for (int i = 0; i < Servers; i++)
         {
             NbdHost host = new(simCluster, $"nbd{i}");

@@ -41,6 +41,9 @@ internal sealed record AttachmentWorld(SimCluster Cluster, DiskHistory History, 
     /// <summary>The workload sets this when it starts.</summary>
     public OperationWorld LongOperations { get; set; } = null!;
 
+    /// <inheritdoc cref="LongOperations"/>
+    public RestoreLog Restores { get; set; } = null!;
+
     public TakeoverLog Takeovers { get; } = new(Cluster);
 
     /// <summary>The hosts that run NBD servers.</summary>

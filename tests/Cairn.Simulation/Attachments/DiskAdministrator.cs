@@ -272,35 +272,21 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
     /// <summary>Takes a snapshot, lets the guests write, and then restores it.</summary>
     private async Task RestoreAsync(VolumePool pool, SimRunner runner)
     {
+        CallInterval call = new(world.NowUs);
         VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(Disk, $"r{process.Number}");
+        call.EndBy(world.NowUs);
+
         long[] tags = await ReadAndCloseAsync(pool.Snapshots.OpenAsync(Disk, snapshot.Name));
+        CheckUnlessOfStandby($"snapshot {snapshot.Name}", tags, call);
         await PauseAsync();
 
-        CallInterval call = new(world.NowUs);
-        world.MayHaveShrunk = true;
-        world.History.BeginRestore(process.Number, tags, call);
+        world.Restores.Plan(process.Number, snapshot.Name, tags);
+        bool force = random.NextBool(0.7);
         await EvictAsync(async () =>
         {
-            BegunOperation restore = await BeginRestoreAsync(pool, snapshot.Name, runner.Token);
-            bool isRestored = await runner.RunOrLeaveAsync(restore);
-            if (isRestored)
-            {
-                call.EndBy(world.NowUs);
-            }
+            BegunOperation restore = await pool.Operations.BeginRestoreAsync(Disk, snapshot.Name, force, runner.Token);
+            await runner.RunOrLeaveAsync(restore);
         });
-    }
-
-    private async Task<BegunOperation> BeginRestoreAsync(VolumePool pool, string snapshot, CancellationToken token)
-    {
-        try
-        {
-            return await pool.Operations.BeginRestoreAsync(Disk, snapshot, force: random.NextBool(0.7), token);
-        }
-        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInUse)
-        {
-            world.History.DropRestore(process.Number);
-            throw;
-        }
     }
 
     /// <summary>Cuts off the increments, which no guest writes.</summary>

@@ -49,7 +49,7 @@ internal sealed class DiskHistory(IReadOnlyList<long> initialTags)
         }
     }
 
-    /// <summary>Forgets a restore that has been refused, so that it excuses no old content.</summary>
+    /// <summary>Forgets a restore that has been canceled, so that it excuses no old content.</summary>
     public void DropRestore(int restorer) => _writes.RemoveAll(w => w.Guest == restorer);
 
     /// <summary>Records that a write has taken effect, which it must not do after its guest was replaced.</summary>

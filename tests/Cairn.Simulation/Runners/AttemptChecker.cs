@@ -36,13 +36,8 @@ internal sealed class AttemptChecker(OperationWorld world)
     public bool MayHaveLostSource(OperationRecord operation) =>
         operation.Request.Source is not null && _disturbed.Contains(operation.Id);
 
-    /// <summary>A removal needs no force before a move that has just begun has opened its source.</summary>
     private static bool Evicts(VolumeCommand command) =>
-        command.Force
-        || command.Remove is not null
-        || command.BreakLock is not null
-        || command.Publish is not null
-        || command.Unpublish is not null;
+        command.Force || command.BreakLock is not null || command.Publish is not null || command.Unpublish is not null;
 
     private static bool UsesPool(OperationRequest request, long pool) =>
         request.Volume?.Pool == pool || request.Source?.Pool == pool;
@@ -65,6 +60,11 @@ internal sealed class AttemptChecker(OperationWorld world)
             OnEviction(command.Volume, begun: result.Volume?.Attempt?.Id, getState());
         }
 
+        if (command.Volume?.Remove is not null)
+        {
+            OnRemoval(result.Volume!.Id, getState());
+        }
+
         if (command.Operation?.Update is not null)
         {
             OnUpdate(command.Operation.Update, getState());
@@ -83,6 +83,18 @@ internal sealed class AttemptChecker(OperationWorld world)
         foreach (OperationRecord operation in state.Operations.Active)
         {
             if (operation.Id != begun && UsesPool(operation.Request, command.Volumes[0].Pool))
+            {
+                _disturbed.Add(operation.Id);
+            }
+        }
+    }
+
+    /// <summary>A removal needs no force before a move that has just begun has opened its source.</summary>
+    private void OnRemoval(string volume, MonitorState state)
+    {
+        foreach (OperationRecord operation in state.Operations.Active)
+        {
+            if (operation.Kind == OperationKind.Move && operation.Request.Source.Id == volume)
             {
                 _disturbed.Add(operation.Id);
             }
