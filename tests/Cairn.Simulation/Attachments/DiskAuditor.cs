@@ -56,6 +56,7 @@ internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, 
             await FinishCommandsAsync();
             await operations.EndAllAsync();
             await operations.CheckLeftoversAsync();
+            await StopSchedulesAsync();
 
             // The disk must not depend on what a move has left in the old pool.
             await WaitUntilAsync(() => !Catalog.Pools.Values.Any(IsAboutToPurge));
@@ -65,6 +66,20 @@ internal sealed class DiskAuditor(AttachmentWorld world, ClientProcess process, 
         catch (CairnException e)
         {
             world.Report("interrupted commands can be completed", $"{e.Code}: {e}");
+        }
+    }
+
+    /// <summary>A snapshot that expires at the end of the run would not have been trimmed when that is checked.</summary>
+    private async Task StopSchedulesAsync()
+    {
+        foreach (string poolName in (string[])[world.LocalPool, RemotePool])
+        {
+            CatalogVolume? copy = world.FindCopy(poolName);
+            if (copy is not null && world.Cluster.Monitor.Map.SnapshotSchedules.ContainsKey(copy.Key.Namespace))
+            {
+                VolumePool pool = await administrator.OpenPoolAsync(poolName);
+                await pool.Snapshots.SetRulesAsync(Disk, []);
+            }
         }
     }
 
