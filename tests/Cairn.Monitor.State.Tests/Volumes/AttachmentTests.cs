@@ -582,6 +582,20 @@ public sealed class AttachmentTests
         Assert.Equal(expected * Attachment.LeaseMs, VolumeReply.GetLeaseWait(result.Volume).TotalMilliseconds);
     }
 
+    /// <summary>The command that revokes it waits too, but the writer need not wait for that command.</summary>
+    [Theory]
+    [InlineData(4, true)]
+    [InlineData(5, false)]
+    public void A_new_writer_waits_for_the_lease_of_a_reader_that_has_just_been_revoked(int seconds, bool waits)
+    {
+        Ok(_world.Open("v", new Caller(2, "reader"), writable: false));
+        Ok(_world.Run("v", new() { BreakLock = new() { Host = "reader" } }));
+        _world.Advance(seconds);
+
+        Ok(Serve("vm"));
+        Assert.Equal(waits, Ok(Acquire("vm")).Evicted > 0);
+    }
+
     [Fact]
     public void A_guest_that_has_changed_its_server_can_be_restarted_but_its_former_identity_stays_fenced()
     {

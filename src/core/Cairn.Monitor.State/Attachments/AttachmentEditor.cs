@@ -107,7 +107,7 @@ internal static class AttachmentEditor
         editor.Reply.Evicted = Math.Max(editor.Reply.Evicted, (uint)leases);
 
         editor.FenceReaders(volume);
-        volume = RememberLeaseOfWriters(editor, volume, isSelected);
+        volume = RememberLeases(editor, volume, isSelected);
         volume = editor.Update(volume with { LastRevocation = reason }, static record =>
             record.ValidFrom = record.Version
         );
@@ -115,29 +115,36 @@ internal static class AttachmentEditor
     }
 
     /// <summary>Counts the selected attachments that may have a lease. Unknown ones count as one.</summary>
-    public static int CountLeases(this CatalogEditor editor, CatalogVolume volume, Func<Attachment, bool> isSelected)
-    {
-        // During the grace period after a recovery, the catalog may not know that a lock was broken.
-        bool mayHaveUnlistedLease = editor.Draft.ClockMs < volume.LeaseEndsMs || editor.IsInGracePeriod(volume.Pool);
-        return Math.Max(volume.Attended.Count(isSelected), mayHaveUnlistedLease ? 1 : 0);
-    }
+    public static int CountLeases(this CatalogEditor editor, CatalogVolume volume, Func<Attachment, bool> isSelected) =>
+        Math.Max(volume.Attended.Count(isSelected), editor.MayHaveUnlistedLease(volume) ? 1 : 0);
+
+    /// <summary>
+    /// Whether a handle that does not count as open may still have a lease: it has just been evicted, or the monitors
+    /// have just been recovered and do not know it yet.
+    /// </summary>
+    public static bool MayHaveUnlistedLease(this CatalogEditor editor, CatalogVolume volume) =>
+        editor.Draft.ClockMs < volume.LeaseEndsMs || editor.IsInGracePeriod(volume.Pool);
 
     /// <summary>Fences all writers. They count as open again, as readers, only if their processes respond.</summary>
     public static CatalogVolume BreakLock(this CatalogEditor editor, CatalogVolume volume)
     {
-        volume = RememberLeaseOfWriters(editor, volume, static _ => true);
+        volume = RememberLeases(editor, volume, static a => a.IsWriter);
         return editor.ChangeAttachments(volume, static a => a.IsWriter, static a => a.AsFenced().AsUnattended());
     }
 
-    /// <summary>A writer that is evicted may use its object map until its lease ends. Later commands wait too.</summary>
-    private static CatalogVolume RememberLeaseOfWriters(
+    /// <summary>
+    /// An evicted writer, or reader of a clone, may use its object map until its lease ends. Later commands wait too.
+    /// </summary>
+    private static CatalogVolume RememberLeases(
         CatalogEditor editor,
         CatalogVolume volume,
         Func<Attachment, bool> isEvicted
     )
     {
-        bool evictsWriter = volume.Attended.Any(a => a.IsWriter && isEvicted(a));
-        return evictsWriter ? volume with { LeaseEndsMs = editor.Draft.ClockMs + Attachment.LeaseMs } : volume;
+        bool MayHaveObjectMap(Attachment attachment) => attachment.IsWriter || volume.Record.ReadsFromParent;
+
+        bool endsLease = volume.Attended.Any(a => isEvicted(a) && MayHaveObjectMap(a));
+        return endsLease ? volume with { LeaseEndsMs = editor.Draft.ClockMs + Attachment.LeaseMs } : volume;
     }
 
     /// <summary>

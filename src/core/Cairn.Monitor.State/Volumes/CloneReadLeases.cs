@@ -1,4 +1,5 @@
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Attachments;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -9,7 +10,7 @@ namespace Cairn.Monitor.State.Volumes;
 /// <remarks>
 /// A reader trusts its cache only for one version of the record, and only within <see cref="Attachment.LeaseMs"/> of
 /// its last confirmation. The version is therefore increased, and the caller waits that long if there may be a reader.
-/// The monitors do not record the leases, so a crash of either side leaves nothing to clean up.
+/// The monitors record only when the lease of an evicted handle ends, so a crash leaves nothing to clean up.
 /// </remarks>
 internal static class CloneReadLeases
 {
@@ -34,8 +35,7 @@ internal static class CloneReadLeases
             return volume;
         }
 
-        // After a recovery, the monitors do not know all handles at once.
-        int unknownReaders = editor.IsInGracePeriod(volume.Pool) ? 1 : 0;
+        int unknownReaders = editor.MayHaveUnlistedLease(volume) ? 1 : 0;
         editor.Reply.Evicted = (uint)(knownReaders + unknownReaders);
         return editor.IncreaseVersion(volume);
     }
