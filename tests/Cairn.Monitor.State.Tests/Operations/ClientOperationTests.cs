@@ -97,6 +97,24 @@ public sealed class ClientOperationTests
         ResultAssert.Is(ErrorCode.VolumeNotFound, _world.Open("copy"));
     }
 
+    /// <summary>The runner has opened its source before the operation began, so that handle names no attempt.</summary>
+    [Fact]
+    public void Only_the_runner_of_a_copy_gets_its_expired_handle_on_the_source_back()
+    {
+        (ulong id, ulong snapshot) = BeginCopy();
+        VolumeOpen open = new() { OpenedVersion = _world["db"].Record.Version };
+        ChangeResult RegisterAgain(Caller by) => _world.Run("db", new() { Open = open, Snapshot = $"{snapshot}" }, by);
+
+        _world.Expire(Caller.Admin);
+        ResultAssert.Is(ErrorCode.SnapshotNotFound, RegisterAgain(Worker));
+        Ok(RegisterAgain(Caller.Admin));
+
+        // The snapshot stays hidden, and disappears with its last user.
+        Ok(_world.Operate(new() { Cancel = id }));
+        Ok(_world.RunAs(_world["db"].Key, _world["db"].Attachments.Single(), new() { Close = new() }));
+        Assert.DoesNotContain(snapshot, _world.GetSnapshotIds(_world["db"]));
+    }
+
     [Fact]
     public void A_delayed_checkpoint_does_not_replace_a_newer_one()
     {

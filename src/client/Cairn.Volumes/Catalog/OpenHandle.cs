@@ -389,8 +389,9 @@ internal sealed class OpenHandle
 
             return reply.Volumes.Count > 0;
         }
-        catch (VolumeException e) when (e.Reason == ErrorCode.VolumeInvalidated)
+        catch (VolumeException e) when (e.Reason is ErrorCode.VolumeInvalidated or ErrorCode.SnapshotNotFound)
         {
+            // A snapshot that has been hidden passes the heartbeat's check, but never becomes visible again.
             Invalidate(e.Message);
             return true;
         }

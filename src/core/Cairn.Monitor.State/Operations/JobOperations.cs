@@ -207,14 +207,39 @@ internal static class JobOperations
     /// <summary>Returns the snapshot that a command opens, if its operation's checkpoint names it; otherwise null.</summary>
     public static ulong? FindPinnedSnapshot(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
     {
-        OperationRecord? operation = editor.Operations.Find(command.Attempt?.Id ?? 0);
-        if (operation?.Request.Source is null || OperationTable.GetKey(operation.Request.Source) != volume.Key)
+        if (!ulong.TryParse(command.Snapshot, out ulong snapshot) || !editor.GetSnapshots(volume).Contains(snapshot))
         {
             return null;
         }
 
-        bool isPinned = ulong.TryParse(command.Snapshot, out ulong snapshot) && Pins(operation, snapshot);
-        return isPinned && editor.GetSnapshots(volume).Contains(snapshot) ? snapshot : null;
+        bool ReadsSnapshot(OperationRecord operation) =>
+            operation.Request?.Source is not null
+            && OperationTable.GetKey(operation.Request.Source) == volume.Key
+            && Pins(operation, snapshot);
+
+        return FindOperationsOf(editor, command).Any(ReadsSnapshot) ? snapshot : null;
+    }
+
+    /// <summary>
+    /// Returns the operations for which a command may act. A copy opens its source before it begins, so that handle
+    /// names no attempt when it registers again, and is recognized by its process.
+    /// </summary>
+    private static IEnumerable<OperationRecord> FindOperationsOf(CatalogEditor editor, VolumeCommand command)
+    {
+        if (command.Attempt is not null)
+        {
+            OperationRecord? named = editor.Operations.Find(command.Attempt.Id);
+            return named is null ? [] : [named];
+        }
+
+        if (command.Open is not { HasOpenedVersion: true })
+        {
+            return [];
+        }
+
+        return editor.Operations.Active.Where(operation =>
+            operation.Runner?.Id == command.Client.Id && operation.Runner.Entity == editor.Entity
+        );
     }
 
     private static OperationAttempt Begin(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
