@@ -1,12 +1,14 @@
 using Cairn.Client;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
+using Cairn.Messaging.Operations;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Runners;
 using Cairn.Simulation.Volumes;
 using Cairn.Volumes;
+using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Operations;
 using Cairn.Volumes.Transfer;
 using static Cairn.Simulation.Attachments.AttachmentWorld;
@@ -87,8 +89,22 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
 
         if (world.FindCopy(world.LocalPool)?.Record.Name == OtherName)
         {
+            await CancelHaltedMovesAsync();
             VolumePool pool = await OpenPoolAsync(world.LocalPool);
             await pool.RenameAsync(OtherName, Disk);
+        }
+    }
+
+    /// <summary>
+    /// Follows the advice of a refused rename. Recovered monitors may accept a rename before they have found the move.
+    /// </summary>
+    private async Task CancelHaltedMovesAsync()
+    {
+        OperationChannel channel = CatalogClient.For(process.Client).Operations;
+        IEnumerable<OperationRecord> active = world.LongOperations.Table.Active;
+        foreach (OperationRecord move in active.Where(static o => o.Kind == OperationKind.Move && o.IsHalted))
+        {
+            await channel.SendAsync(new OperationCommand { Cancel = move.Id }, CancellationToken.None);
         }
     }
 
