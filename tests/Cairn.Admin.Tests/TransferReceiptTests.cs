@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Cairn.Admin.Operations;
 using Cairn.Maps.Commands;
 
@@ -8,6 +9,7 @@ public sealed class TransferReceiptTests : IDisposable
     private const ulong Operation = 7;
 
     private readonly string _directory = Directory.CreateTempSubdirectory("cairn-receipts-").FullName;
+    private Guid _cluster = Guid.NewGuid();
     private DateTimeOffset _now = DateTimeOffset.UtcNow;
 
     private string Receipts => Path.Join(_directory, "receipts");
@@ -51,6 +53,23 @@ public sealed class TransferReceiptTests : IDisposable
     {
         OperationRequest export = BeginExport();
         File.CreateSymbolicLink(export.File, Path.Join(_directory, "victim"));
+        Assert.False(GetReceipt(export).Admits(Operation));
+    }
+
+    [Fact]
+    public void A_pipe_that_appears_at_the_path_invalidates_the_receipt()
+    {
+        OperationRequest export = BeginExport();
+        using Process mkfifo = Process.Start("mkfifo", [export.File]);
+        mkfifo.WaitForExit();
+        Assert.False(GetReceipt(export).Admits(Operation));
+    }
+
+    [Fact]
+    public void A_receipt_is_valid_only_in_its_own_cluster()
+    {
+        OperationRequest export = BeginExport();
+        _cluster = Guid.NewGuid();
         Assert.False(GetReceipt(export).Admits(Operation));
     }
 
@@ -113,7 +132,7 @@ public sealed class TransferReceiptTests : IDisposable
         string relative = Path.GetRelativePath(Environment.CurrentDirectory, Receipts);
         OperationRequest import = new() { File = Path.Join(_directory, "image.raw") };
 
-        new TransferReceipt(import, relative, _now).OnBegun(Operation);
+        new TransferReceipt(import, _cluster, relative, _now).OnBegun(Operation);
 
         Assert.False(Directory.Exists(Receipts));
     }
@@ -137,7 +156,7 @@ public sealed class TransferReceiptTests : IDisposable
         Assert.False(receipt.Admits(Operation));
     }
 
-    private TransferReceipt GetReceipt(OperationRequest request) => new(request, Receipts, _now);
+    private TransferReceipt GetReceipt(OperationRequest request) => new(request, _cluster, Receipts, _now);
 
     private OperationRequest BeginExport()
     {

@@ -30,7 +30,7 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
         {
             throw new AdminException(
                 ErrorCode.Refused,
-                $"cannot resume operation {operation.Id}: its file has changed, is a device from before a reboot, or was "
+                $"cannot resume operation {operation.Id}: its file has changed, is a device, or was "
                     + "not chosen by this user of this host in the last 30 days; "
                     + $"repeat its command, or run 'cairn operation cancel {operation.Id}'"
             );
@@ -48,6 +48,7 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
         {
             TransferReceipt receipt = new(
                 operation.Request,
+                monitors.Config.Fsid,
                 TransferReceipt.DefaultDirectory,
                 monitors.Time.GetUtcNow()
             );

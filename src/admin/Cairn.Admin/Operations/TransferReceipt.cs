@@ -14,12 +14,11 @@ namespace Cairn.Admin.Operations;
 /// </summary>
 /// <remarks>
 /// A receipt is a file whose name is a digest of everything that a resume takes from the record. It contains the
-/// operation's ID, so it is worthless once that operation has ended.
+/// operation's ID, so it is worthless once that operation has ended. It does not guard against a change during the
+/// resume: a directory to which others can write is then exactly as unsafe as it was for the original command.
 /// </remarks>
 internal sealed class TransferReceipt
 {
-    private const string BootIdPath = "/proc/sys/kernel/random/boot_id";
-
     /// <summary>The content of a receipt while the monitors have not yet reported the operation's ID.</summary>
     private const string Pending = "pending";
 
@@ -37,8 +36,9 @@ internal sealed class TransferReceipt
     private bool _hasBegun;
 
     /// <param name="request">The transfer, with all of its options. Its file is examined now.</param>
+    /// <param name="cluster">The cluster's ID, because operation IDs are unique only within it.</param>
     /// <param name="directory">The directory of the receipts.</param>
-    public TransferReceipt(OperationRequest request, string directory, DateTimeOffset now)
+    public TransferReceipt(OperationRequest request, Guid cluster, string directory, DateTimeOffset now)
     {
         _directory = directory;
         _expiredBeforeUtc = now.UtcDateTime - Lifetime;
@@ -46,7 +46,7 @@ internal sealed class TransferReceipt
         string? fileState = DescribeFile(request.File);
         if (fileState is not null)
         {
-            _path = Path.Join(directory, ComputeDigest(request, fileState));
+            _path = Path.Join(directory, ComputeDigest(request, cluster, fileState));
         }
     }
 
@@ -152,9 +152,10 @@ internal sealed class TransferReceipt
         }
     }
 
-    private static string ComputeDigest(OperationRequest request, string fileState)
+    private static string ComputeDigest(OperationRequest request, Guid cluster, string fileState)
     {
         OperationRequest claim = new() { File = request.File, Options = { request.Options } };
+        claim.AddOption("cluster", $"{cluster}");
         claim.AddOption("file-state", fileState);
 
         // Only an export's volume is included. A forger can redirect an import, but only to a volume of the same key,
@@ -171,7 +172,7 @@ internal sealed class TransferReceipt
         return Convert.ToHexStringLower(SHA256.HashData(claim.ToByteArray()));
     }
 
-    /// <summary>Describes the file that a path leads to, or returns null if no other process could open it again.</summary>
+    /// <summary>Describes the file that a path leads to, or returns null unless it is a regular file or absent.</summary>
     private static string? DescribeFile(string path)
     {
         string? target = path.Length == 0 ? null : KernelPath.FollowLinks(path);
@@ -180,20 +181,20 @@ internal sealed class TransferReceipt
             return null;
         }
 
-        // An export changes a device from the start. After a reboot, the device's name may belong to another disk.
         FileModeInfo? mode = FileModeInfo.FromPath(target);
-        if (mode is { IsBlockDevice: true })
+        if (mode is null)
         {
-            return $"device {target} {File.ReadAllText(BootIdPath)}";
+            return $"absent {target}";
         }
 
-        if (mode is { IsRegularFile: true })
+        // A device's name may belong to another disk by now, and anyone could be reading a pipe.
+        if (!mode.Value.IsRegularFile)
         {
-            FileInfo file = new(target);
-            return $"file {target} {file.Length} {file.LastWriteTimeUtc.Ticks}";
+            return null;
         }
 
-        return $"other {target}";
+        FileInfo file = new(target);
+        return $"file {target} {file.Length} {file.LastWriteTimeUtc.Ticks}";
     }
 
     private bool IsExpired(string receipt) => File.GetLastWriteTimeUtc(receipt) < _expiredBeforeUtc;

@@ -90,7 +90,7 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
     }
 
     private TransferReceipt GetReceipt(OperationRequest request) =>
-        new(request, TransferReceipt.DefaultDirectory, monitors.Time.GetUtcNow());
+        new(request, monitors.Config.Fsid, TransferReceipt.DefaultDirectory, monitors.Time.GetUtcNow());
 
     /// <returns>Whether an existing file was replaced.</returns>
     private async Task<bool> RunExportAsync(
