@@ -39,6 +39,50 @@ public sealed class RaftNodeTests : IDisposable
     }
 
     [Fact]
+    public async Task An_entry_is_in_flight_from_its_creation_until_it_has_been_applied()
+    {
+        StateFeed feed = new();
+        await using RaftNode node = await CreateAsync("a", CreatePeers("a"), isNew: false, applied =>
+            feed.Publish(applied.State)
+        );
+
+        // The limits are read while the entry is being created.
+        Task<MonitorState>? stateForHeartbeat = null;
+        Proposer? proposer = null;
+        Limits StartHeartbeat()
+        {
+            stateForHeartbeat ??= ReadStateAsync();
+            return new Limits();
+        }
+
+        async Task<MonitorState> ReadStateAsync()
+        {
+            await proposer!.EntryInFlight;
+            return feed.State;
+        }
+
+        proposer = new(
+            node.Cluster,
+            () => node.LeaderTerm,
+            feed,
+            StartHeartbeat,
+            static () => FeatureLevel.Latest,
+            Hang.Limit,
+            new ClusterClock(feed, TimeProvider.System),
+            NullLogger.Instance
+        );
+        await node.StartAsync(CancellationToken.None);
+        using CancellationTokenSource stop = new();
+        Task running = proposer.RunAsync(stop.Token);
+
+        await proposer.ProposeAsync(CreateGenesis(), CancellationToken.None);
+        Assert.Same(feed.State, await stateForHeartbeat!);
+
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+    }
+
+    [Fact]
     public async Task An_entry_keeps_the_term_of_its_leader_during_a_step_down()
     {
         StateFeed feed = new();

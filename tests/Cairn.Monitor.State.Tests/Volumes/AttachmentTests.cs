@@ -597,6 +597,17 @@ public sealed class AttachmentTests
     }
 
     [Fact]
+    public void A_new_writer_waits_for_a_reader_that_may_have_returned_just_before_it_expired()
+    {
+        Caller reader = new(2, "reader");
+        Ok(_world.Open("v", reader, writable: false));
+        _world.Expire(reader);
+
+        Ok(Serve("vm"));
+        Assert.Equal(1u, Ok(Acquire("vm")).Evicted);
+    }
+
+    [Fact]
     public void A_guest_that_has_changed_its_server_can_be_restarted_but_its_former_identity_stays_fenced()
     {
         ChangeResult Write(string guest)

@@ -107,7 +107,7 @@ internal static class AttachmentEditor
         editor.Reply.Evicted = Math.Max(editor.Reply.Evicted, (uint)leases);
 
         editor.FenceReaders(volume);
-        volume = RememberLeases(editor, volume, isSelected);
+        volume = editor.RememberLeases(volume, isSelected);
         volume = editor.Update(volume with { LastRevocation = reason }, static record =>
             record.ValidFrom = record.Version
         );
@@ -128,15 +128,16 @@ internal static class AttachmentEditor
     /// <summary>Fences all writers. They count as open again, as readers, only if their processes respond.</summary>
     public static CatalogVolume BreakLock(this CatalogEditor editor, CatalogVolume volume)
     {
-        volume = RememberLeases(editor, volume, static a => a.IsWriter);
+        volume = editor.RememberLeases(volume, static a => a.IsWriter);
         return editor.ChangeAttachments(volume, static a => a.IsWriter, static a => a.AsFenced().AsUnattended());
     }
 
     /// <summary>
     /// An evicted writer, or reader of a clone, may use its object map until its lease ends. Later commands wait too.
     /// </summary>
-    private static CatalogVolume RememberLeases(
-        CatalogEditor editor,
+    /// <returns>The changed volume, which the caller must store.</returns>
+    public static CatalogVolume RememberLeases(
+        this CatalogEditor editor,
         CatalogVolume volume,
         Func<Attachment, bool> isEvicted
     )

@@ -56,11 +56,16 @@ internal static class DetachHandler
         bool IsExpired(Attachment attachment) =>
             VolumeSession.Of(attachment) == session && (attachment.RunsJob || !expired.JobsOnly);
 
+        bool IsExpiredReader(Attachment attachment) =>
+            IsExpired(attachment) && !attachment.IsWriter && !attachment.RunsJob;
+
         return CatalogEditor.RunAsMonitor(draft, editor =>
         {
             foreach (VolumeKey key in editor.Catalog.Sessions.GetValueOrDefault(session, []))
             {
-                editor.ChangeAttachments(editor.Catalog.Find(key)!, IsExpired, AttachmentChanges.AsUnattended);
+                // A reader may have returned and renewed its lease while this change was waiting to be proposed.
+                CatalogVolume volume = editor.RememberLeases(editor.Catalog.Find(key)!, IsExpiredReader);
+                editor.ChangeAttachments(volume, IsExpired, AttachmentChanges.AsUnattended);
             }
         });
     }

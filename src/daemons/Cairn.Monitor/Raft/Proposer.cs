@@ -66,6 +66,11 @@ internal sealed class Proposer(
         new BoundedChannelOptions(MaxPending) { SingleReader = true }
     );
 
+    private volatile Task _entryInFlight = Task.CompletedTask;
+
+    /// <summary>Completes when the entry that has already been given its time, if any, is applied or has failed.</summary>
+    public Task EntryInFlight => _entryInFlight;
+
     /// <summary>
     /// The callback that is awaited before a membership change. See
     /// <see cref="RaftNode.WaitForStableMembershipAsync"/>.
@@ -214,10 +219,7 @@ internal sealed class Proposer(
         gate.Release();
     }
 
-    /// <summary>
-    /// Applies the changes in a trial run, and then replicates them. Once in the log, a change that cannot be applied
-    /// would crash every monitor, and again on each restart.
-    /// </summary>
+    /// <summary>Proposes a batch as soon as it may be, and publishes that as <see cref="EntryInFlight"/>.</summary>
     private async Task ProposeBatchAsync(List<Proposal> batch, CancellationToken stop)
     {
         // A membership change can begin only after the previous one has taken effect.
@@ -231,6 +233,24 @@ internal sealed class Proposer(
             }
         }
 
+        TaskCompletionSource settled = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _entryInFlight = settled.Task;
+        try
+        {
+            await ProposeEntryAsync(batch, stop);
+        }
+        finally
+        {
+            settled.SetResult();
+        }
+    }
+
+    /// <summary>
+    /// Applies the changes in a trial run, and then replicates them. Once in the log, a change that cannot be applied
+    /// would crash every monitor, and again on each restart.
+    /// </summary>
+    private async Task ProposeEntryAsync(List<Proposal> batch, CancellationToken stop)
+    {
         LogEntry entry = CreateEntry(batch);
         MonitorState before = feed.State;
         AppliedEntry trial;

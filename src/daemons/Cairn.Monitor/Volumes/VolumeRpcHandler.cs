@@ -38,6 +38,12 @@ internal sealed class VolumeRpcHandler(
         VolumeCommand command = envelope.Volume;
         bool isQuery = VolumeService.IsQuery(command);
 
+        // An entry that evicts a client records when its lease ends, so no later heartbeat may renew that lease.
+        if (command.Heartbeat is not null)
+        {
+            await proposer.EntryInFlight.WaitAsync(cancellationToken);
+        }
+
         // Every query needs a current state. A deposed leader would otherwise extend the lease of an evicted client.
         // So does a command whose client's map is unknown here, because this monitor may only be behind.
         if (command.Heartbeat is { Confirm: false })
