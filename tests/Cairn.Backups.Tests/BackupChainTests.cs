@@ -143,6 +143,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
     }
 
     [Fact]
+    [Soak]
     public async Task Removing_the_previous_backup_at_any_step_of_the_next_one_never_damages_it()
     {
         await WriteAsync();

@@ -191,6 +191,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     }
 
     [Fact]
+    [Soak]
     public async Task The_service_mirrors_a_volume_with_the_rights_in_the_guide_and_follows_a_failover()
     {
         string standby = $"{_name}/{_name}";
@@ -248,6 +249,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     }
 
     [Fact]
+    [Soak]
     public async Task A_move_needs_room_and_takes_the_backup_chain_and_the_services_access_along()
     {
         await Cluster.CreatePoolAsync(_name);

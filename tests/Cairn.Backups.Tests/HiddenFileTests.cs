@@ -13,6 +13,7 @@ public sealed class HiddenFileTests
     /// Whether records and inventories are instead moved away, and later moved back over newer ones.
     /// </param>
     [Theory]
+    [Soak]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Every_backup_that_was_completed_and_not_removed_is_restored_when_the_files_reappear(

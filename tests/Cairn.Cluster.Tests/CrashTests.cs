@@ -7,6 +7,7 @@ namespace Cairn.Cluster.Tests;
 public sealed class CrashTests
 {
     [Fact]
+    [Soak]
     public async Task Killing_an_OSD_under_load_loses_nothing_and_writes_continue()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(

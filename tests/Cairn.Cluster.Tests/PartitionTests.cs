@@ -46,6 +46,7 @@ public sealed class PartitionTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_primary_partitioned_together_with_a_monitor_and_a_client_serves_no_stale_reads()
     {
         SkipUnlessSupported();

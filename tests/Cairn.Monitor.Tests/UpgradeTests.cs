@@ -51,6 +51,7 @@ public sealed class UpgradeTests
     }
 
     [Fact]
+    [Soak]
     public async Task A_new_feature_level_activates_once_all_monitors_support_it_and_an_older_monitor_then_exits_with_a_reason()
     {
         using TestQuorum quorum = TestQuorum.Create(3);

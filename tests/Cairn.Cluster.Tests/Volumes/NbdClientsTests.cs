@@ -356,6 +356,7 @@ public sealed class NbdClientsTests(VolumeClusterWithQuorum volumes) : IClassFix
     }
 
     [Fact]
+    [Soak]
     public async Task A_volume_can_be_grown_while_in_use_and_exported_and_imported()
     {
         TestCluster cluster = volumes.Cluster;

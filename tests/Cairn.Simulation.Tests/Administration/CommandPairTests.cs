@@ -11,14 +11,8 @@ public sealed class CommandPairTests
     private const int VariantsPerPair = 4;
 
     [Fact]
-    public void No_pair_of_concurrent_destructive_commands_leaves_a_PG_below_min_size() =>
-        AssertPairsAreSafe(roundsMin: 1);
-
-    [Fact]
     [Soak]
-    public void No_variant_of_any_pair_leaves_a_PG_below_min_size() => AssertPairsAreSafe(roundsMin: VariantsPerPair);
-
-    private static void AssertPairsAreSafe(int roundsMin)
+    public void No_pair_of_concurrent_destructive_commands_leaves_a_PG_below_min_size()
     {
         // Refusing everything would be safe too. Only 'osd destroy' always needs its flag.
         HashSet<string> uncovered =
@@ -46,7 +40,7 @@ public sealed class CommandPairTests
             uncovered.ExceptWith(
                 results.SelectMany(static r => r.Coverage.Counts).Select(static c => $"{c.Kind} {c.Name}")
             );
-            if (round + 1 >= roundsMin && uncovered.Count == 0)
+            if (round + 1 >= VariantsPerPair && uncovered.Count == 0)
             {
                 break;
             }

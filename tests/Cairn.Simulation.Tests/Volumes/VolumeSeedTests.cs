@@ -5,6 +5,7 @@ public sealed class VolumeSeedTests
     private static readonly ScenarioOverrides VolumesOnly = new() { Volumes = true };
 
     [Fact]
+    [Soak]
     public void The_same_seed_gives_the_same_history_of_volumes() => Assert.All<ulong>([1, 2, 3, 4], static seed =>
         {
             var runs = new SimulationResult[2];
