@@ -43,7 +43,7 @@ public sealed class OperationAdminTests(ClusterFixture fixture)
     }
 
     [Fact]
-    public async Task Only_its_owner_opens_the_file_of_an_interrupted_import_and_never_through_a_gateway()
+    public async Task Only_its_owner_resumes_an_import_and_must_name_its_file_again()
     {
         await Cluster.CairnAsync("pool", "create", "resumed");
         await Cluster.CairnAsync(
@@ -73,12 +73,34 @@ public sealed class OperationAdminTests(ClusterFixture fixture)
         foreach (CairnAdmin other in new[] { admin, throughGateway })
         {
             var refusal = await Assert.ThrowsAsync<AdminException>(() =>
-                other.Operations.ResumeAndWaitAsync(id, new())
+                other.Operations.ResumeAndWaitAsync(id, new(), new TransferFile(file, FileAccess.Read))
             );
             Assert.Equal(ErrorCode.Refused, refusal.Reason);
         }
 
-        CliResult resumed = await Cluster.TryCairnAsync("operation", "resume", $"{id}", "--id", "resumer");
+        string otherFile = Path.Combine(Cluster.DataDirectory, "other.raw");
+        await File.WriteAllBytesAsync(otherFile, Content);
+        TransferFile?[] wrongFiles = [null, new(otherFile, FileAccess.Read), new(file, FileAccess.Write)];
+        foreach (TransferFile? wrongFile in wrongFiles)
+        {
+            var refusal = await Assert.ThrowsAsync<AdminException>(() =>
+                owner.Operations.ResumeAndWaitAsync(id, new(), wrongFile)
+            );
+            Assert.Equal(ErrorCode.InvalidArgument, refusal.Reason);
+        }
+
+        OperationInfo interrupted = await admin.Operations.GetAsync(id);
+        Assert.Contains($"'cairn operation resume {id} --from FILE'", interrupted.Status, StringComparison.Ordinal);
+
+        CliResult resumed = await Cluster.TryCairnAsync(
+            "operation",
+            "resume",
+            $"{id}",
+            "--from",
+            file,
+            "--id",
+            "resumer"
+        );
         Assert.Contains(file, resumed.Error, StringComparison.Ordinal);
         Assert.StartsWith($"operation {id} has completed", resumed.Output, StringComparison.Ordinal);
     }

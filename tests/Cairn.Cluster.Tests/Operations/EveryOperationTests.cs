@@ -131,7 +131,14 @@ public sealed class EveryOperationTests
         await cluster.WaitAsync(operation.Id, OperationState.Interrupted);
         await scenario.Release();
 
-        JsonNode result = JsonNode.Parse(await cluster.RunAsync($"operation resume {operation.Id} --format json"))!;
+        string resume = $"operation resume {operation.Id} --format json";
+        if (scenario.File is not null)
+        {
+            string option = type == OperationType.Export ? "--to" : "--from";
+            resume += $" {option} {scenario.File}";
+        }
+
+        JsonNode result = JsonNode.Parse(await cluster.RunAsync(resume))!;
         Assert.Equal("completed", (string?)result["state"]);
         Assert.Equal(type != OperationType.ImportDiff, (ulong)result["id"]! == operation.Id);
     }

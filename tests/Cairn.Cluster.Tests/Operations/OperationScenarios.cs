@@ -28,6 +28,9 @@ internal sealed record Scenario(string Command, Func<Task<byte[]?>> Read, byte[]
 
     public required Func<Task> Release { get; init; }
 
+    /// <summary>The file of an import or an export, which its resume must name again.</summary>
+    public string? File { get; init; }
+
     /// <summary>Checks whatever else must hold once it has completed.</summary>
     public Func<Task> CheckCompleted { get; init; } = static () => Task.CompletedTask;
 
@@ -161,7 +164,14 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
         byte[] image = [.. "rbd diff v1\n"u8, .. _changed[12..]];
         await File.WriteAllBytesAsync(GetFile(name), image);
         string command = $"volume import {GetFile(name)} vms/{name}-new --raw --size {2 * Size}";
-        return Paused(local, command, Content($"{name}-new"), ifCanceled: null, [.. image, .. new byte[Size]]);
+        Scenario scenario = Paused(
+            local,
+            command,
+            Content($"{name}-new"),
+            ifCanceled: null,
+            [.. image, .. new byte[Size]]
+        );
+        return scenario with { File = GetFile(name) };
     }
 
     private async Task<Scenario> ImportDiffAsync(string name)
@@ -170,14 +180,22 @@ internal sealed class OperationScenarios(OperationCluster local) : IAsyncDisposa
         await OverwriteAsync($"{name}-source");
         await using FileStream diff = File.Create(GetFile(name));
         await pool.Transfer.ExportDiffAsync($"{name}-source", diff, from: "s");
-        return Paused(local, $"volume import-diff {GetFile(name)} vms/{name}", Content(name), _original, _changed);
+        Scenario scenario = Paused(
+            local,
+            $"volume import-diff {GetFile(name)} vms/{name}",
+            Content(name),
+            _original,
+            _changed
+        );
+        return scenario with { File = GetFile(name) };
     }
 
     private async Task<Scenario> ExportAsync(string name)
     {
         await OverwriteAsync(name);
         string file = GetFile(name);
-        return Paused(local, $"volume export vms/{name}@s {file}", ReadAsync, ifCanceled: null, _original);
+        Scenario scenario = Paused(local, $"volume export vms/{name}@s {file}", ReadAsync, ifCanceled: null, _original);
+        return scenario with { File = GetFile(name) };
 
         async Task<byte[]?> ReadAsync() => File.Exists(file) ? await File.ReadAllBytesAsync(file) : null;
     }

@@ -426,6 +426,27 @@ public sealed class ClientOperationTests
             Assert.Single(_world.Operate(new() { List = query }, by).OperationReply!.Operations).Record.Checkpoint;
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_repeated_export_keeps_its_ID_only_if_it_writes_the_same_data(bool isDiff)
+    {
+        OperationRequest export = new()
+        {
+            Kind = OperationKind.Export,
+            Volume = new OperationVolume { Pool = Vms, Id = _world["db"].Key.Id },
+            File = "/db.raw",
+            Key = "host:/db.raw",
+        };
+        ulong first = _world.Operate(new() { Start = export.Clone() }).OperationReply!.Attempt.Id;
+        _world.Advance(RunnerTimeoutSeconds);
+
+        export.AddOption(OperationRequest.DiffOption, $"{isDiff}");
+        ulong second = _world.Operate(new() { Start = export }).OperationReply!.Attempt.Id;
+
+        Assert.Equal(isDiff, second != first);
+    }
+
     private OperationReply StartPass()
     {
         OperationRequest pass = new()

@@ -207,7 +207,8 @@ public sealed class OperationAdmin
         {
             throw new AdminException(
                 ErrorCode.Refused,
-                $"operation {id} needs the files of this host, so it cannot be resumed without waiting for it"
+                $"operation {id} needs the files of this host, so it cannot be resumed without waiting for it; "
+                    + $"run '{status.Record.ResumeCommand}'"
             );
         }
 
@@ -220,14 +221,23 @@ public sealed class OperationAdmin
     /// this process, provided that this client has started it on this host.
     /// </summary>
     /// <param name="count">Receives the progress of a repetition.</param>
+    /// <param name="file">The file with which to repeat an import or an export. Other kinds refuse one.</param>
     /// <returns>The operation that has ended. A repeated import of a diff has a new ID.</returns>
     public async Task<OperationInfo> ResumeAndWaitAsync(
         ulong id,
         TransferCounter count,
+        TransferFile? file = null,
         CancellationToken cancellationToken = default
     )
     {
         OperationStatus status = await _channel.GetAsync(id, cancellationToken);
+        if (file is not null && !status.Record.IsFileTransfer)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"operation {id} is neither an import nor an export, so it takes no file"
+            );
+        }
 
         // A process that has just been killed still counts as the runner, until the monitors notice its silence.
         if (
@@ -246,7 +256,7 @@ public sealed class OperationAdmin
         OperationRepeater repeater = new(_monitors);
         if (repeater.CanRepeat(status.Record))
         {
-            await repeater.RepeatAsync(status.Record, count, cancellationToken);
+            await repeater.RepeatAsync(status.Record, file, count, cancellationToken);
             return await FindRepetitionAsync(status.Record, cancellationToken);
         }
 

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Cairn.Admin.Volumes;
 using Cairn.Maps.Commands;
 using Cairn.Transfer;
@@ -5,12 +6,13 @@ using Cairn.Transfer;
 namespace Cairn.Admin.Operations;
 
 /// <summary>Resumes an operation that needs local files, by repeating its work in this process.</summary>
+/// <remarks>
+/// Anyone with the owner's key can forge an operation's record, so the record never chooses which file is opened. The
+/// user names the file again, and says whether it is to be read or overwritten.
+/// </remarks>
 internal sealed class OperationRepeater(MonitorConnection monitors)
 {
-    /// <summary>
-    /// The record's author has chosen its file, so no other client may be made to open that. A gateway's files are not
-    /// its users' either.
-    /// </summary>
+    /// <summary>Only the owner repeats an operation, and not through a gateway, whose files are not its users'.</summary>
     public bool CanRepeat(OperationRecord operation)
     {
         if (!operation.IsHalted || operation.Request.Successor != OperationSuccessor.None)
@@ -20,47 +22,55 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
 
         bool isOwner = monitors.User is null && operation.Owner == monitors.Config.Entity.ToString();
         bool isSameHost = operation.Runner?.Host == Environment.MachineName;
-        bool namesItsData = UsesFile(operation) ? operation.Request.File != "" : operation.Request.BackupTarget != "";
+        bool namesItsData = operation.IsFileTransfer
+            ? operation.Request.File != ""
+            : operation.Request.BackupTarget != "";
         return isOwner && isSameHost && namesItsData;
     }
 
-    public Task RepeatAsync(OperationRecord operation, TransferCounter count, CancellationToken token)
+    /// <param name="file">The file of an import or an export, as the user has named it. Otherwise it is null.</param>
+    public Task RepeatAsync(
+        OperationRecord operation,
+        TransferFile? file,
+        TransferCounter count,
+        CancellationToken token
+    )
     {
-        if (UsesFile(operation) && !HasReceipt(operation))
+        string notice = $"repeating operation {operation.Id}: {operation.KindName} {operation.DescribeTarget()}";
+        if (!operation.IsFileTransfer)
+        {
+            monitors.Notify(notice);
+            return new BackupAdmin(monitors).RepeatAsync(operation, count, token);
+        }
+
+        RequireSameFile(operation, file);
+        monitors.Notify(notice);
+        return new VolumeFileTransfer(monitors).RepeatAsync(operation.Request, file.Path, count, token);
+    }
+
+    /// <summary>The comparison keeps a mistyped ID from importing or overwriting the file of another transfer.</summary>
+    private static void RequireSameFile(OperationRecord operation, [NotNull] TransferFile? file)
+    {
+        if (file is null)
         {
             throw new AdminException(
-                ErrorCode.Refused,
-                $"cannot resume operation {operation.Id}: its file has changed, is a device, or was "
-                    + "not chosen by this user of this host in the last 30 days; "
-                    + $"repeat its command, or run 'cairn operation cancel {operation.Id}'"
+                ErrorCode.InvalidArgument,
+                $"cannot resume operation {operation.Id} without its file; "
+                    + $"run '{operation.ResumeCommand}' with the file of the original command"
             );
         }
 
-        monitors.Notify($"repeating operation {operation.Id}: {operation.KindName} {operation.DescribeTarget()}");
-        return UsesFile(operation)
-            ? new VolumeFileTransfer(monitors).RepeatAsync(operation.Request, count, token)
-            : new BackupAdmin(monitors).RepeatAsync(operation, count, token);
-    }
-
-    private bool HasReceipt(OperationRecord operation)
-    {
-        try
+        bool isExport = operation.Kind == OperationKind.Export;
+        FileAccess neededAccess = isExport ? FileAccess.Write : FileAccess.Read;
+        bool isSamePath = VolumeFileTransfer.GetLastingPath(file.Path) == operation.Request.File;
+        if (file.Access != neededAccess || !isSamePath)
         {
-            TransferReceipt receipt = new(
-                operation.Request,
-                monitors.Config.Fsid,
-                TransferReceipt.DefaultDirectory,
-                monitors.Time.GetUtcNow()
+            string expected = file.Access == FileAccess.Write ? "an export to" : "an import from";
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"cannot resume operation {operation.Id}: it is not {expected} '{file.Path}'; "
+                    + "check the ID, or repeat your original command"
             );
-            return receipt.Admits(operation.Id);
-        }
-        catch (IOException)
-        {
-            // The path could be resolved when the transfer began, so something has changed.
-            return false;
         }
     }
-
-    private static bool UsesFile(OperationRecord operation) =>
-        operation.Kind is OperationKind.Import or OperationKind.ImportDiff or OperationKind.Export;
 }

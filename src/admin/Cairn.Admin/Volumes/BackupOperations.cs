@@ -171,6 +171,11 @@ internal sealed class BackupOperations(
             return;
         }
 
+        if (request.Kind is not (OperationKind.Backup or OperationKind.Mirror))
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, "this kind of operation cannot have a backup target");
+        }
+
         var backup = await BeginBackupAsync(volume, BackupRequests.IsFull(request), token);
         await backup.RunAsync(count, token);
     }

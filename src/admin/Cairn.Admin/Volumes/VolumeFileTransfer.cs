@@ -1,5 +1,4 @@
 using System.Globalization;
-using Cairn.Admin.Operations;
 using Cairn.Client;
 using Cairn.Linux;
 using Cairn.Maps.Commands;
@@ -20,9 +19,6 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
     private const string SizeOption = "size";
     private const string ObjectSizeOption = "object-size";
     private const string RawOption = "raw";
-    private const string DiffOption = "diff";
-    private const string SinceOption = "since";
-    private const string DestinationOption = "destination";
 
     /// <summary>Within this time, the monitors notice that the process of an earlier export has been killed.</summary>
     private static readonly TimeSpan InUseTimeout = TimeSpan.FromMilliseconds(2 * OperationTracker.RunnerTimeoutMs);
@@ -40,7 +36,7 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         CancellationToken token
     )
     {
-        OperationRequest origin = DescribeImport(input, path);
+        OperationRequest origin = DescribeImport(input);
         origin.AddOption(ObjectSizeOption, $"{options.ObjectSize}");
         origin.AddOption(RawOption, $"{options.SkipFormatCheck}");
         if (options.Size is not null)
@@ -56,11 +52,8 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         count.TotalBytes = hasLength ? input.Length : options.Size;
 
         VolumePool pool = await _volumes.OpenPoolAsync(path.Pool, token);
-        TransferReceipt receipt = GetReceipt(origin);
-        VolumeImporter importer = new(pool) { Origin = origin, OnBegun = receipt.OnBegun };
-        return await receipt.RunAsync(() =>
-            importer.ImportImageAsync(path.Name, input, options, count.CountData(), token)
-        );
+        VolumeImporter importer = new(pool) { Origin = origin };
+        return await importer.ImportImageAsync(path.Name, input, options, count.CountData(), token);
     }
 
     /// <inheritdoc cref="VolumeAdmin.ImportDiffAsync"/>
@@ -72,39 +65,19 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         CancellationToken token
     )
     {
-        OperationRequest origin = DescribeImport(input, path);
+        OperationRequest origin = DescribeImport(input);
         VolumePool pool = await _volumes.OpenPoolAsync(path.Pool, token);
-        TransferReceipt receipt = GetReceipt(origin);
-        VolumeImporter importer = new(pool) { Origin = origin, OnBegun = receipt.OnBegun };
-        return await receipt.RunAsync(() =>
-            importer.ImportDiffAsync(path.Name, input, force, count.CountData(), token)
-        );
+        VolumeImporter importer = new(pool) { Origin = origin };
+        return await importer.ImportDiffAsync(path.Name, input, force, count.CountData(), token);
     }
 
     /// <returns>Whether an existing file was replaced.</returns>
     public async Task<bool> ExportAsync(VolumeExport export, TransferCounter count, CancellationToken token)
     {
         OperationRequest request = Describe(export);
-        TransferReceipt receipt = GetReceipt(request);
-        return await receipt.RunAsync(() => RunExportAsync(export, request, receipt, count, token));
-    }
-
-    private TransferReceipt GetReceipt(OperationRequest request) =>
-        new(request, monitors.Config.Fsid, TransferReceipt.DefaultDirectory, monitors.Time.GetUtcNow());
-
-    /// <returns>Whether an existing file was replaced.</returns>
-    private async Task<bool> RunExportAsync(
-        VolumeExport export,
-        OperationRequest request,
-        TransferReceipt receipt,
-        TransferCounter count,
-        CancellationToken token
-    )
-    {
         VolumePool pool = await _volumes.OpenPoolAsync(export.Volume.PoolId, token);
         await using OperationRun run = await StartExportAsync(pool.Catalog.Operations, request, token);
         run.ClassifyError = ClassifyExportError;
-        receipt.OnBegun(run.Id);
 
         // The size of a diff is not known in advance.
         count.TotalBytes = export.IsDiff ? null : export.Volume.Size;
@@ -136,19 +109,20 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
     }
 
     /// <summary>Repeats an import or an export from its start, without disconnecting anybody from the volume.</summary>
-    public async Task RepeatAsync(OperationRequest request, TransferCounter count, CancellationToken token)
+    /// <param name="file">The file that the user has named. The request's own path must never be opened.</param>
+    public async Task RepeatAsync(OperationRequest request, string file, TransferCounter count, CancellationToken token)
     {
         VolumeInfo volume = await FindAsync(request.Volume, token);
         if (request.Kind == OperationKind.Export)
         {
-            bool isDiff = request.FindOption(DiffOption) == bool.TrueString;
-            VolumeExport export = new(volume, request.File, Stream: null, isDiff, request.FindOption(SinceOption));
+            string? since = request.FindOption(OperationRequest.SinceOption);
+            VolumeExport export = new(volume, file, Stream: null, request.IsDiff, since);
             await ExportAsync(export, count, token);
             return;
         }
 
         VolumePath path = new(volume.Pool, volume.Name);
-        await using Stream input = FileTransfer.OpenSource(request.File);
+        await using Stream input = FileTransfer.OpenSource(file);
         if (request.Kind == OperationKind.ImportDiff)
         {
             await ImportDiffAsync(path, input, force: false, count, token);
@@ -170,11 +144,9 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
         };
     }
 
-    private static OperationRequest DescribeImport(Stream input, VolumePath destination)
+    private static OperationRequest DescribeImport(Stream input)
     {
-        // Imports of one file into several volumes must not share a receipt, which names only one operation.
         OperationRequest request = new();
-        request.AddOption(DestinationOption, $"{destination}");
 
         // A stream that was made from a descriptor has no path as its name.
         if (input is FileStream { CanSeek: true, Position: 0 } file && Path.IsPathRooted(file.Name))
@@ -202,10 +174,10 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
             Key = file == "" ? "" : $"{Environment.MachineName}:{file}",
             Expendable = file == "",
         };
-        request.AddOption(DiffOption, $"{export.IsDiff}");
+        request.AddOption(OperationRequest.DiffOption, $"{export.IsDiff}");
         if (export.Since is not null)
         {
-            request.AddOption(SinceOption, export.Since);
+            request.AddOption(OperationRequest.SinceOption, export.Since);
         }
 
         return request;
@@ -215,7 +187,7 @@ internal sealed class VolumeFileTransfer(MonitorConnection monitors)
     /// Returns the absolute path of a regular file, which need not exist, or of a block device. The result is empty for
     /// anything that another process could not open again, such as a pipe or /dev/fd/3.
     /// </summary>
-    private static string GetLastingPath(string path)
+    public static string GetLastingPath(string path)
     {
         if (path.Length == 0 || Path.EndsInDirectorySeparator(path))
         {

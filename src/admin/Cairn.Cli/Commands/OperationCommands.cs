@@ -28,6 +28,16 @@ internal static class OperationCommands
 
     private static Parameter<ulong> Id => Value<ulong>("id", "Operation ID from 'cairn operation ls'.");
 
+    private static Parameter<TransferFile?> ResumedFile
+    {
+        get
+        {
+            Parameter<string> from = LocalPath("--from FILE", "File or device that the import reads.");
+            Parameter<string> to = LocalPath("--to FILE", "File or device that the export overwrites.");
+            return Combine([from, to], cli => GetResumedFile(from.Get(cli), to.Get(cli)));
+        }
+    }
+
     public static Command Create() =>
         Group(
             "operation",
@@ -197,12 +207,33 @@ internal static class OperationCommands
             "Resume an operation that has failed or was interrupted. "
                 + "One that uses local files must be resumed by the same client on the same host, and starts over.",
             Id,
+            ResumedFile,
             NoWait,
             ResumeAsync
         );
 
-    private static async Task ResumeAsync(Invocation cli, ulong id, bool noWait)
+    private static TransferFile? GetResumedFile(string? from, string? to)
     {
+        if (from is not null && to is not null)
+        {
+            throw Usage("--from cannot be combined with --to");
+        }
+
+        if (from is not null)
+        {
+            return new TransferFile(from, FileAccess.Read);
+        }
+
+        return to is null ? null : new TransferFile(to, FileAccess.Write);
+    }
+
+    private static async Task ResumeAsync(Invocation cli, ulong id, TransferFile? file, bool noWait)
+    {
+        if (noWait && file is not null)
+        {
+            throw Usage("--no-wait cannot be combined with --from or --to, because this command transfers the file");
+        }
+
         if (noWait)
         {
             await cli.Admin.Operations.ResumeAsync(id, cli.Token);
@@ -211,7 +242,7 @@ internal static class OperationCommands
         }
 
         (OperationInfo ended, _) = await TransferProgress.RunForResultAsync(cli, $"operation {id}", count =>
-            cli.Admin.Operations.ResumeAndWaitAsync(id, count, cli.Token)
+            cli.Admin.Operations.ResumeAndWaitAsync(id, count, file, cli.Token)
         );
         await cli.Show(ended, static result => [FormatResult(result)]);
     }

@@ -20,9 +20,6 @@ internal sealed class VolumeImporter(VolumePool pool)
     /// <summary>What the import's operation records about its input, or null.</summary>
     public OperationRequest? Origin { get; init; }
 
-    /// <summary>Receives the ID of the import's operation, before any data is written.</summary>
-    public Action<ulong>? OnBegun { get; init; }
-
     public async Task<VolumeInfo> ImportImageAsync(
         string name,
         Stream input,
@@ -383,7 +380,6 @@ internal sealed class VolumeImporter(VolumePool pool)
         CancellationToken cancellationToken
     )
     {
-        OnBegun?.Invoke(job.Run.Id);
         job.Run.ClassifyError = static e => IsBadInput(e) ? OperationPhase.Aborted : RunningJob.ClassifyError(e);
         try
         {

@@ -1,3 +1,5 @@
+using Cairn.Common;
+
 namespace Cairn.Maps.Commands;
 
 public sealed partial class OperationRecord
@@ -15,6 +17,21 @@ public sealed partial class OperationRecord
         ErrorNumber != 0 && Request is { Expendable: true, Successor: OperationSuccessor.Service };
 
     public bool IsRunByLeader => Request is null;
+
+    /// <summary>Whether it reads or writes a file, a device or a stream of its caller.</summary>
+    public bool IsFileTransfer => Kind is OperationKind.Import or OperationKind.ImportDiff or OperationKind.Export;
+
+    /// <summary>
+    /// The command that resumes it. It has a placeholder instead of the recorded path of a file, which anyone with the
+    /// owner's key can have chosen.
+    /// </summary>
+    public string ResumeCommand =>
+        Kind switch
+        {
+            OperationKind.Import or OperationKind.ImportDiff => $"cairn operation resume {Id} --from FILE",
+            OperationKind.Export => $"cairn operation resume {Id} --to FILE",
+            _ => $"cairn operation resume {Id}",
+        };
 
     public OperationAttempt CurrentAttempt => new() { Id = Id, Number = Attempt };
 
@@ -46,12 +63,23 @@ public sealed partial class OperationRecord
         {
             OperationKind.Copy or OperationKind.Move => DescribeTransfer(source, volume),
             OperationKind.Import or OperationKind.ImportDiff => DescribeTransfer(Request.File, volume),
-            OperationKind.Export => DescribeTransfer(volume, Request.File),
+            OperationKind.Export => DescribeTransfer(DescribeExportedData(volume), Request.File),
             OperationKind.Backup or OperationKind.Mirror => DescribeTransfer(volume, backup),
             OperationKind.BackupRestore or OperationKind.BackupVerify => DescribeTransfer(backup, volume),
             OperationKind.Scrub => Request.Summary,
             _ => volume,
         };
+    }
+
+    private string DescribeExportedData(string volume)
+    {
+        if (!Request.IsDiff)
+        {
+            return volume;
+        }
+
+        string? since = Request.FindOption(OperationRequest.SinceOption);
+        return since is null ? $"diff of {volume}" : $"diff of {volume} since {PrintableText.Sanitize(since)}";
     }
 
     private static string DescribeTransfer(string from, string to) =>
@@ -60,6 +88,14 @@ public sealed partial class OperationRecord
 
 public sealed partial class OperationRequest
 {
+    public const string DiffOption = "diff";
+
+    /// <summary>The option that names the base snapshot of an exported diff.</summary>
+    public const string SinceOption = "since";
+
+    /// <summary>Whether an export writes a diff instead of an image.</summary>
+    public bool IsDiff => FindOption(DiffOption) == bool.TrueString;
+
     /// <summary>Returns the value of an option, or null if it is not set.</summary>
     public string? FindOption(string name) => Options.FirstOrDefault(option => option.Name == name)?.Value;
 

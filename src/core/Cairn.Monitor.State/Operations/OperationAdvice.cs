@@ -31,7 +31,8 @@ internal static class OperationAdvice
 
         if (operation is { Kind: OperationKind.Mirror, HasJob: true })
         {
-            return $"the next synchronization repeats it; see 'cairn backup status' on the other cluster, or run {cancel}";
+            return "the next synchronization repeats it; see 'cairn backup status' on the cluster that has the target. "
+                + $"If none will follow, or the source has been renamed, run {cancel}";
         }
 
         if (operation.Kind == OperationKind.Flatten)
@@ -39,8 +40,13 @@ internal static class OperationAdvice
             return $"run 'cairn volume flatten {operation.Request.Volume.Path}' or {cancel}";
         }
 
-        bool namesItsData = operation.Request.File.Length > 0 || operation.Request.BackupTarget.Length > 0;
-        if (namesItsData && operation.Runner is not null)
+        if (operation.IsFileTransfer && operation.Request.File.Length > 0 && operation.Runner is not null)
+        {
+            return $"run '{operation.ResumeCommand}' with the file of the original command, "
+                + $"as {operation.Owner} on {operation.Runner.Host}, or run {cancel}";
+        }
+
+        if (operation.Request.BackupTarget.Length > 0 && operation.Runner is not null)
         {
             return $"run {resume} as {operation.Owner} on {operation.Runner.Host}, or run {cancel}";
         }
