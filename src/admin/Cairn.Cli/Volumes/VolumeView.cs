@@ -139,7 +139,8 @@ internal sealed record VolumeStatusView(
     string State,
     string Lock,
     IReadOnlyList<string> LockOwners,
-    IReadOnlyList<VolumeUserView> Users
+    IReadOnlyList<VolumeUserView> Users,
+    IReadOnlyList<string> PublishedTo
 )
 {
     public static VolumeStatusView From(VolumeReport report)
@@ -150,13 +151,21 @@ internal sealed record VolumeStatusView(
         IEnumerable<VolumeUser> oldestFirst = report.Volume.Users.OrderBy(static user => user.Since);
         VolumeUserView[] users = [.. oldestFirst.Select(user => ToView(user, report))];
 
-        return new VolumeStatusView($"{report.Volume}", volume.State, volume.Lock, lockOwners, users);
+        return new VolumeStatusView(
+            $"{report.Volume}",
+            volume.State,
+            volume.Lock,
+            lockOwners,
+            users,
+            volume.PublishedTo
+        );
     }
 
     public IEnumerable<string> Format()
     {
         string owners = LockOwners.Count == 0 ? "not held" : $"held by {string.Join(", ", LockOwners)}";
         List<string> lines = [$"volume  {Volume}", $"state   {State}", $"lock    {Lock}, {owners}"];
+        lines.AddRange(PublishedTo.Select(static host => $"host    published to {host}"));
         if (Users.Count == 0)
         {
             lines.Add("open    no");

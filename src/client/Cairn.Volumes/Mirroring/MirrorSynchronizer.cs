@@ -313,7 +313,7 @@ internal sealed class MirrorSynchronizer(
         {
             throw new VolumeExistsException(
                 $"volume {named.Info} exists in the other cluster, but does not mirror {local.Info}; "
-                    + "rename or remove it there"
+                    + "it may have the newer data, so check that, and then rename one of the two"
             );
         }
 
