@@ -310,9 +310,7 @@ public sealed class VolumePool
     }
 
     /// <summary>
-    /// Breaks a volume's exclusive lock, so that no further write from its owner is applied. If the volume is not
-    /// locked, remote NBD clients that previously owned the lock may write again, even though they may be unaware of
-    /// what others have written since.
+    /// Breaks a volume's exclusive lock, so that no further write from its owner is applied.
     /// </summary>
     /// <remarks>
     /// The task completes when every PG that responds within a few seconds rejects the former owner. Any other PG
@@ -321,6 +319,30 @@ public sealed class VolumePool
     /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
     public Task BreakLockAsync(VolumeReference volume, CancellationToken cancellationToken = default) =>
         SendFenceAsync(volume, new() { BreakLock = new VolumeBreakLock() }, cancellationToken);
+
+    /// <summary>
+    /// Lets remote or named NBD clients use a volume again after they have lost its lock, or after its content or its
+    /// name has been replaced. Stop them first, because one that is still running would continue with a stale cache.
+    /// </summary>
+    /// <param name="volume">The volume.</param>
+    /// <param name="confirm">Whether they have all been stopped. If not, the error's message names them.</param>
+    /// <param name="cancellationToken">Cancels the wait. The clients may still be readmitted.</param>
+    /// <returns>The number of readmitted clients.</returns>
+    /// <exception cref="VolumeNotFoundException">The volume does not exist.</exception>
+    /// <exception cref="VolumeException">
+    /// The confirmation is missing, or such a client is known to be connected, or has the lock on the volume that had
+    /// this name before.
+    /// </exception>
+    public async Task<int> ReadmitAsync(
+        VolumeReference volume,
+        bool confirm,
+        CancellationToken cancellationToken = default
+    )
+    {
+        VolumeCommand command = new() { Readmit = new VolumeReadmit { Confirm = confirm } };
+        VolumeReply reply = await SendAsync(volume, command, cancellationToken).NoContext();
+        return (int)reply.Readmitted;
+    }
 
     /// <summary>
     /// Invalidates every handle that one host has on a volume, and leaves those of other hosts alone.

@@ -41,6 +41,7 @@ public sealed class VolumeCommandLineTests(VolumeCluster volumes) : IClassFixtur
         [
             ["snapshot", "rm", "vms/idle@s", "--force"],
             ["break-lock", "vms/idle"],
+            ["readmit", "vms/idle"],
             ["break-lock", "vms/idle", "--host", "other"],
             ["rm", "vms/idle"],
             ["trash", "purge", "vms/idle"],

@@ -119,7 +119,7 @@ public sealed class AttachmentTests
         Close("other");
 
         Assert.True(Ok(Serve("vm")).Fenced);
-        ResultAssert.Is(ErrorCode.VolumeFenced, Acquire("vm"), "break-lock vms/v");
+        ResultAssert.Is(ErrorCode.VolumeFenced, Acquire("vm"), "readmit vms/v");
     }
 
     [Fact]
@@ -161,7 +161,7 @@ public sealed class AttachmentTests
     [InlineData("rename")]
     [InlineData("remove")]
     [InlineData("purge")]
-    public void An_export_name_leads_a_guest_to_its_old_volume_until_the_lock_of_the_new_one_is_broken(string action)
+    public void An_export_name_leads_a_guest_to_its_old_volume_until_it_is_readmitted(string action)
     {
         StartWriter("vm");
         ChangeResult result = action switch
@@ -178,8 +178,49 @@ public sealed class AttachmentTests
         Assert.Equal(action != "rename", found.Attachment.IsRevoked);
         Assert.Empty(Find("other"));
 
+        if (action == "rename")
+        {
+            ResultAssert.Is(ErrorCode.VolumeInUse, Readmit(), "still has volume 'vms/old' open");
+            Ok(_world.RunAs(_key, found.Attachment, new() { Close = new() { KeepsGuest = true } }));
+            ResultAssert.Is(ErrorCode.VolumeInUse, Readmit(), "break-lock vms/old");
+            Ok(_world.Run("old", new() { BreakLock = new() }));
+        }
+
         BreakLock();
+        Assert.Single(Find("vm"));
+        Ok(Readmit());
         Assert.Empty(Find("vm"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_user_of_one_volume_cannot_readmit_the_guests_of_its_predecessor(bool isPurged)
+    {
+        StartWriter("vm");
+        BreakLock();
+        Ok(_world.Update("v", new() { Name = "old" }));
+        if (isPurged)
+        {
+            Ok(_world.Remove("old", retentionMs: 0));
+        }
+
+        Ok(_world.Create("v"));
+        Caller tenant = _world.AddClient("tenant", "profile volumes pool=vms volume=v");
+
+        ResultAssert.Is(ErrorCode.PermissionDenied, Readmit(tenant), "had this name");
+    }
+
+    [Fact]
+    public void A_recovery_keeps_the_records_of_one_client_under_two_export_names_apart()
+    {
+        StartWriter("vm");
+        Ok(Serve(new VolumeOpen(CreateOpen("vm")) { ExportName = "vms/other" }));
+
+        Recover();
+
+        Assert.Equal("vms/v", Assert.Single(_world["v"].Attachments, static a => a.IsWriter).ExportName);
+        Assert.Equal("vms/other", Assert.Single(_world["v"].Attachments, static a => !a.IsWriter).ExportName);
     }
 
     [Fact]
@@ -200,10 +241,7 @@ public sealed class AttachmentTests
     [InlineData(GuestKind.Named, null)]
     [InlineData(GuestKind.Unnamed, null)]
     [InlineData(GuestKind.Process, ErrorCode.VolumeFenced)]
-    public void Breaking_a_free_lock_readmits_only_guests_whose_restart_is_invisible(
-        GuestKind kind,
-        ErrorCode? expected
-    )
+    public void Only_guests_whose_restart_is_invisible_are_readmitted(GuestKind kind, ErrorCode? expected)
     {
         VolumeOpen open = CreateOpen("vm");
         open.Guest.Kind = kind;
@@ -215,7 +253,7 @@ public sealed class AttachmentTests
         ResultAssert.Is(ErrorCode.VolumeFenced, Acquire("vm"));
         Close("vm", keepsGuest: true);
 
-        BreakLock();
+        Ok(Readmit());
         Assert.Equal(expected is null, _world.World.Map.Namespaces.IsEmpty);
         Ok(Serve(open));
         Assert.Equal(expected, Acquire("vm").Code);
@@ -607,6 +645,43 @@ public sealed class AttachmentTests
         Assert.Equal(1u, Ok(Acquire("vm")).Evicted);
     }
 
+    [Theory]
+    [InlineData(GuestKind.Device)]
+    [InlineData(GuestKind.Named)]
+    [InlineData(GuestKind.Unnamed)]
+    public void A_new_writer_waits_for_a_reader_that_another_server_has_replaced(GuestKind kind)
+    {
+        Ok(Serve(CreateOpen("reader", kind)));
+        Ok(Serve(CreateOpen("reader", kind)));
+        Close("reader");
+
+        Ok(Serve("vm"));
+        Assert.Equal(1u, Ok(Acquire("vm")).Evicted);
+    }
+
+    [Fact]
+    public void A_restore_waits_for_a_writer_that_may_have_returned_just_before_it_expired()
+    {
+        Caller server = new(2, "server");
+        Ok(_world.Snapshot("v", "s"));
+        Ok(Serve(CreateOpen("vm", GuestKind.Device), server));
+        Ok(Acquire("vm"));
+        _world.Expire(server);
+
+        Assert.Equal(1u, Ok(_world.Begin("v", VolumeJobKind.Restore, "s")).Evicted);
+    }
+
+    [Fact]
+    public void A_writer_waits_neither_for_a_closed_reader_nor_for_its_own_previous_server()
+    {
+        Ok(Serve("reader"));
+        Close("reader");
+        StartWriter("vm");
+
+        Ok(Serve("vm"));
+        Assert.Equal(0u, Ok(Acquire("vm", LockIntent.Claim)).Evicted);
+    }
+
     [Fact]
     public void A_guest_that_has_changed_its_server_can_be_restarted_but_its_former_identity_stays_fenced()
     {
@@ -766,6 +841,9 @@ public sealed class AttachmentTests
         Ok(_world.RunAs(_key, Get(guest), new() { Close = new() { KeepsGuest = keepsGuest } }));
 
     private void BreakLock() => Ok(_world.Run("v", new() { BreakLock = new() }));
+
+    private ChangeResult Readmit(Caller? by = null) =>
+        _world.Run("v", new() { Readmit = new() { Confirm = true } }, by);
 
     private void StartWriter(string guest)
     {

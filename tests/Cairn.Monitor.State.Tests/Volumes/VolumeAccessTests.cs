@@ -9,7 +9,7 @@ namespace Cairn.Monitor.State.Tests.Volumes;
 public sealed class VolumeAccessTests
 {
     private const string Read = "list, describe, read, export";
-    private const string Use = Read + ", write, snapshot, grow, restore, break lock";
+    private const string Use = Read + ", write, snapshot, grow, restore, break lock, readmit";
     private const string UsePool = ", create, clone, rename, remove, undelete";
     private const string Manage = ", remove snapshot, schedule, limit, lock mode, fence, evict";
 
@@ -25,6 +25,7 @@ public sealed class VolumeAccessTests
         ["grow"] = static (w, by) => w.Update("v", new VolumeUpdate { Size = 2 * Size }, by),
         ["restore"] = static (w, by) => w.Begin("v", VolumeJobKind.Restore, "s", by),
         ["break lock"] = static (w, by) => w.Run("v", new() { BreakLock = new VolumeBreakLock() }, by),
+        ["readmit"] = static (w, by) => w.Run("v", new() { Readmit = new VolumeReadmit() }, by),
         ["create"] = static (w, by) => w.Create("new", by),
         ["clone"] = static (w, by) => w.Clone("v", "s", "new", by),
         ["rename"] = static (w, by) => w.Update("v", new VolumeUpdate { Name = "new" }, by),

@@ -1,3 +1,4 @@
+using Cairn.Client;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
@@ -199,6 +200,7 @@ public sealed class ExportManagerTests : IAsyncLifetime
     {
         await Pool.Snapshots.CreateAsync("c", "s");
         await _server.OpenAsync("data/c", kind);
+        CairnClient firstServer = _server.Client;
         await _server.RestartAsync();
         await ChangeCloneAsync(change);
         if (change is "renamed" or "removed" or "purged")
@@ -211,8 +213,9 @@ public sealed class ExportManagerTests : IAsyncLifetime
         await _server.Guests.DisconnectAsync(ofNewClient);
         await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync("data/c", kind), "restart this client");
 
-        // Breaking the lock readmits only a guest whose restart cannot be recognized.
-        await Pool.BreakLockAsync("c");
+        // Only a guest whose restart cannot be recognized is readmitted, and only once it no longer counts as open.
+        _world.Expire(firstServer);
+        await Pool.ReadmitAsync("c", confirm: true);
         if (kind == GuestKind.Process)
         {
             await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync("data/c", kind));

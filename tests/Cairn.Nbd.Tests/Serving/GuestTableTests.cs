@@ -213,7 +213,7 @@ public sealed class GuestTableTests : IAsyncLifetime
     [InlineData(GuestKind.Process)]
     [InlineData(GuestKind.Named)]
     [InlineData(GuestKind.Unnamed)]
-    public async Task A_broken_lock_fences_a_writer_and_a_second_break_readmits_only_a_remote_one(GuestKind kind)
+    public async Task A_broken_lock_fences_a_writer_and_only_a_remote_one_can_be_readmitted(GuestKind kind)
     {
         await _server.OpenAndWriteAsync(Name, kind);
         await _server.RestartAsync();
@@ -222,7 +222,7 @@ public sealed class GuestTableTests : IAsyncLifetime
         await FailsAsync(ErrorCode.VolumeFenced, TestServer.WriteAsync(refused));
         await _server.Guests.InterruptAsync(refused);
 
-        await Pool.BreakLockAsync("v");
+        await Pool.ReadmitAsync("v", confirm: true);
         if (kind == GuestKind.Process)
         {
             await FailsAsync(ErrorCode.VolumeFenced, _server.OpenAndWriteAsync(Name, kind));
@@ -442,16 +442,64 @@ public sealed class GuestTableTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Breaking_the_lock_again_does_not_readmit_a_guest_that_is_still_connected()
+    public async Task A_fenced_guest_that_is_still_connected_cannot_be_readmitted()
     {
         Export stale = await _server.OpenAndWriteAsync(Name, Remote);
         await Pool.BreakLockAsync("v");
         await AssertFencedAsync(stale);
-        await Pool.BreakLockAsync("v");
         await stale.Volume.RefreshAsync();
+        await FailsAsync(ErrorCode.VolumeInUse, Pool.ReadmitAsync("v", confirm: true), "stop it");
 
         await _server.RestartAsync();
         await FailsAsync(ErrorCode.VolumeFenced, _server.OpenAndWriteAsync(Name, Remote));
+    }
+
+    [Fact]
+    public async Task Breaking_a_free_lock_does_not_readmit_a_revoked_guest()
+    {
+        await Pool.Snapshots.CreateAsync("v", "s");
+        await _server.OpenAndWriteAsync(Name, Remote);
+        await Pool.Snapshots.RestoreAsync("v", "s", force: true);
+        await Pool.BreakLockAsync("v");
+
+        await _server.RestartAsync();
+        await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync(Name, Remote), "volume readmit data/v");
+        await FailsAsync(ErrorCode.ConfirmationRequired, Pool.ReadmitAsync("v", confirm: false), Remote.Address);
+        Assert.Equal(1, await Pool.ReadmitAsync("v", confirm: true));
+    }
+
+    [Fact]
+    public async Task No_command_redirects_a_running_guest_to_the_volume_that_has_taken_its_name()
+    {
+        await _server.OpenAndWriteAsync(Name, Remote);
+        await Pool.RenameAsync("v", "old");
+        await Pool.CreateAsync("v", Size);
+        await Pool.BreakLockAsync("v");
+        await FailsAsync(ErrorCode.VolumeInUse, Pool.ReadmitAsync("v", confirm: true), "data/old");
+
+        await _server.RestartAsync();
+        await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync(Name, Remote));
+    }
+
+    [Theory]
+    [MemberData(nameof(KindsAndFlags))]
+    public async Task A_client_is_bound_to_each_name_by_which_it_has_opened_a_volume(GuestKind kind, bool restarts)
+    {
+        await _server.OpenAndWriteAsync(Name, kind);
+        await Pool.RenameAsync("v", "second");
+        if (restarts)
+        {
+            await _server.RestartAsync();
+        }
+
+        await _server.OpenAsync("data/second", kind);
+        await Pool.RenameAsync("second", "third");
+        await Pool.CreateAsync("v", Size);
+        await Pool.CreateAsync("second", Size);
+
+        await _server.RestartAsync();
+        await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync(Name, kind));
+        await FailsAsync(ErrorCode.VolumeInvalidated, _server.OpenAsync("data/second", kind));
     }
 
     [Fact]

@@ -28,6 +28,7 @@ internal static class VolumeCommands
                 DefineRemove(),
                 DefineTrashGroup(),
                 DefineBreakLock(),
+                DefineReadmit(),
                 DefinePublish(),
                 DefineUnpublish(),
                 .. Mirroring,
@@ -361,9 +362,7 @@ internal static class VolumeCommands
         Define(
             "break-lock",
             "Break a volume's exclusive lock, for example after the owner's host has failed. "
-                + "The owner is fenced, and the next writer acquires the lock. "
-                + "If the volume is not locked, this command instead readmits remote or named NBD clients that were "
-                + "rejected because the volume had changed. Restart them first: their caches may be stale.",
+                + "The owner is fenced, and the next writer acquires the lock.",
             Volume,
             Text(
                 "--host NAME",
@@ -379,9 +378,7 @@ internal static class VolumeCommands
         bool wasLocked = pool.GetLockOwners(volume).Count > 0;
         await pool.BreakLockAsync(volume, cli.Token);
 
-        string message = wasLocked
-            ? $"broke the lock on volume {volume}"
-            : $"volume {volume} was not locked; fenced clients can write again once they have been restarted";
+        string message = wasLocked ? $"broke the lock on volume {volume}" : $"volume {volume} was not locked";
         await Show(cli, volume, message);
     }
 
@@ -403,6 +400,23 @@ internal static class VolumeCommands
         }
 
         await Show(cli, volume, message);
+    }
+
+    private static Command DefineReadmit() =>
+        Define(
+            "readmit",
+            "Readmit remote or named NBD clients that are refused even after their restart, because they had lost "
+                + "the lock or the volume had been replaced. Stop them first: a stale cache would corrupt the volume.",
+            Volume,
+            Confirm("Confirm that these clients have been stopped. Without this option, the command names them."),
+            ReadmitAsync
+        );
+
+    private static async Task ReadmitAsync(Invocation cli, VolumePath path, bool confirm)
+    {
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+        int clients = await pool.ReadmitAsync(volume, confirm, cli.Token);
+        await Show(cli, volume, $"readmitted {Pluralize(clients, "NBD client")} of volume {volume}");
     }
 
     private static Command DefinePublish() =>

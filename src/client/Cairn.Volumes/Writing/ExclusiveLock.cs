@@ -86,6 +86,9 @@ internal sealed class ExclusiveLock
     /// <summary>Whether this handle owns the lock now, as far as it knows.</summary>
     public bool IsOwner => _state.Phase == LockPhase.Writing && !_closing.IsCancellationRequested;
 
+    /// <summary>Whether this handle is the writer or its successor, as far as it knows.</summary>
+    public bool HasRightToLock => _state.Phase is not (LockPhase.Reading or LockPhase.Lost);
+
     /// <inheritdoc cref="LockState.Generation"/>
     public long AcquiredEpoch => _state.Generation;
 

@@ -36,13 +36,15 @@ public sealed partial class Attachment
         && Guest.Kind == other.Guest.Kind
         && Guest.Endpoint == other.Guest.Endpoint
         && Guest.Name == other.Guest.Name
-        && Guest.Remote == other.Guest.Remote;
+        && Guest.Remote == other.Guest.Remote
+        && MayHaveSameExportName(other);
 
-    /// <summary>Whether the holder may be this guest, which has since changed its address or its server.</summary>
-    public bool MayHaveBecome(GuestId? guest)
+    /// <summary>Whether the holder may be the other's guest, which has since changed its address or its server.</summary>
+    public bool MayHaveBecome(Attachment other)
     {
+        GuestId? guest = other.Guest;
         bool hasSameOrigin = guest is not null && guest.Origin.Length > 0 && guest.Origin == Guest?.Origin;
-        return hasSameOrigin && !Equals(Guest, guest);
+        return hasSameOrigin && !Equals(Guest, guest) && MayHaveSameExportName(other);
     }
 
     public bool HasSameProcess(Attachment other) => Entity == other.Entity && Client.Id == other.Client.Id;
@@ -56,4 +58,11 @@ public sealed partial class Attachment
         bool isExclusive = Writable && !Shared;
         return Guest?.Kind == GuestKind.Unnamed && isExclusive && !other.Unattended && HasSameProcess(other);
     }
+
+    /// <summary>
+    /// A client always reconnects by the name that it has opened, so another name means another guest. A record that was
+    /// rebuilt after a monitor recovery may lack its name.
+    /// </summary>
+    public bool MayHaveSameExportName(Attachment other) =>
+        ExportName == other.ExportName || ExportName.Length == 0 || other.ExportName.Length == 0;
 }

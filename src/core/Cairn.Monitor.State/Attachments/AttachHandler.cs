@@ -223,6 +223,7 @@ internal static class AttachHandler
                 Name = open.Guest.Name,
                 Remote = open.Guest.Remote,
                 Origin = open.Guest.Origin,
+                ChosenName = open.Guest.ChosenName,
             };
             attachment.ExportName = open.ExportName;
         }
@@ -363,7 +364,7 @@ internal static class AttachHandler
     /// <summary>Returns the attachments that the guest may have had at another address or server.</summary>
     private static Attachment[] FindFormerIdentities(CatalogView view, CatalogVolume volume, Attachment attachment) =>
         volume
-            .Attachments.Where(a => a.MayHaveBecome(attachment.Guest) && a.Snapshot == attachment.Snapshot)
+            .Attachments.Where(a => a.MayHaveBecome(attachment) && a.Snapshot == attachment.Snapshot)
             .Where(a => MayServe(view, volume.Key, a))
             .ToArray();
 

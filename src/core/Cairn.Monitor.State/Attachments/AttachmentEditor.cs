@@ -103,50 +103,19 @@ internal static class AttachmentEditor
         string reason
     )
     {
-        int leases = editor.CountLeases(volume, isSelected);
+        int leases = HandleLeases.CountForRevocation(editor, volume, isSelected);
         editor.Reply.Evicted = Math.Max(editor.Reply.Evicted, (uint)leases);
 
         editor.FenceReaders(volume);
-        volume = editor.RememberLeases(volume, isSelected);
         volume = editor.Update(volume with { LastRevocation = reason }, static record =>
             record.ValidFrom = record.Version
         );
         return editor.ChangeAttachments(volume, isSelected, a => a.AsRevoked(reason));
     }
 
-    /// <summary>Counts the selected attachments that may have a lease. Unknown ones count as one.</summary>
-    public static int CountLeases(this CatalogEditor editor, CatalogVolume volume, Func<Attachment, bool> isSelected) =>
-        Math.Max(volume.Attended.Count(isSelected), editor.MayHaveUnlistedLease(volume) ? 1 : 0);
-
-    /// <summary>
-    /// Whether a handle that does not count as open may still have a lease: it has just been evicted, or the monitors
-    /// have just been recovered and do not know it yet.
-    /// </summary>
-    public static bool MayHaveUnlistedLease(this CatalogEditor editor, CatalogVolume volume) =>
-        editor.Draft.ClockMs < volume.LeaseEndsMs || editor.IsInGracePeriod(volume.Pool);
-
     /// <summary>Fences all writers. They count as open again, as readers, only if their processes respond.</summary>
-    public static CatalogVolume BreakLock(this CatalogEditor editor, CatalogVolume volume)
-    {
-        volume = editor.RememberLeases(volume, static a => a.IsWriter);
-        return editor.ChangeAttachments(volume, static a => a.IsWriter, static a => a.AsFenced().AsUnattended());
-    }
-
-    /// <summary>
-    /// An evicted writer, or reader of a clone, may use its object map until its lease ends. Later commands wait too.
-    /// </summary>
-    /// <returns>The changed volume, which the caller must store.</returns>
-    public static CatalogVolume RememberLeases(
-        this CatalogEditor editor,
-        CatalogVolume volume,
-        Func<Attachment, bool> isEvicted
-    )
-    {
-        bool MayHaveObjectMap(Attachment attachment) => attachment.IsWriter || volume.Record.ReadsFromParent;
-
-        bool endsLease = volume.Attended.Any(a => isEvicted(a) && MayHaveObjectMap(a));
-        return endsLease ? volume with { LeaseEndsMs = editor.Draft.ClockMs + Attachment.LeaseMs } : volume;
-    }
+    public static CatalogVolume BreakLock(this CatalogEditor editor, CatalogVolume volume) =>
+        editor.ChangeAttachments(volume, static a => a.IsWriter, static a => a.AsFenced().AsUnattended());
 
     /// <summary>
     /// A reader that is its own holder needs no record while it is silent. If its process is still running, it knows

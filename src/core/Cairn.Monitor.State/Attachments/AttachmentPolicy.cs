@@ -40,7 +40,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
 
         if (intent == LockIntent.Succeed)
         {
-            return AppointSuccessor(requester);
+            return AppointSuccessor(requester, nowUnixMs);
         }
 
         Attachment writer = requester.AsWriter(generation, nowUnixMs);
@@ -113,7 +113,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
         {
             // A migrating guest brings the source's cache, which only a new writer makes stale.
             bool isNewWriter = !requester.IsWriter && intent != LockIntent.Borrow;
-            return isNewWriter ? other.AsFenced() : other;
+            return isNewWriter ? Displace(other, requester) : other;
         }
 
         if (!IsRival(other, requester))
@@ -133,7 +133,13 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             return other.AsLostConnection();
         }
 
-        if (other.MayHaveBecome(requester.Guest))
+        return Displace(other, requester);
+    }
+
+    /// <summary>Fences a writer or a successor whose place the requester takes.</summary>
+    private static Attachment Displace(Attachment other, Attachment requester)
+    {
+        if (other.MayHaveBecome(requester))
         {
             // The guest has moved, and will never close this record, which must not refuse it after its next restart.
             GuestId withoutOrigin = new(other.Guest) { Origin = "" };
@@ -176,7 +182,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
     }
 
     /// <summary>A volume has one successor, so that of an earlier, abandoned migration is fenced.</summary>
-    private List<Attachment> AppointSuccessor(Attachment requester)
+    private List<Attachment> AppointSuccessor(Attachment requester, long nowUnixMs)
     {
         // A repeated request may arrive after the handover.
         if (requester.Mode != AttachmentMode.Read)
@@ -184,9 +190,18 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             return [.. attachments];
         }
 
-        IEnumerable<Attachment> others = attachments
+        ImmutableArray<Attachment> withSource = attachments;
+        Attachment? source = NamesItsSource(requester) ? FindNamedSource(requester) : null;
+        if (source is { IsWriter: false })
+        {
+            // The source gets the free lock now, or its first write would fence the successor as any new writer's does.
+            RequireNotPublishedToOthers(source, LockIntent.Succeed);
+            withSource = attachments.Replace(source, source.AsWriter(Attachment.SuspendedGeneration, nowUnixMs));
+        }
+
+        IEnumerable<Attachment> others = withSource
             .Remove(requester)
-            .Select(static a => a.IsIncoming ? a.AsFenced() : a);
+            .Select(a => a.IsIncoming ? Displace(a, requester) : a);
         return [.. others, new Attachment(requester) { Mode = AttachmentMode.Incoming }];
     }
 
@@ -203,7 +218,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             "the lock on the volume was taken over or broken after this client opened it; restart this client";
         if (requester.HidesRestarts)
         {
-            message += $". If the error persists, stop all writers, and run 'cairn volume break-lock {path}'";
+            message += $". If the error persists, stop it, and run 'cairn volume readmit {path}'";
         }
 
         throw new VolumeRefusedException(ErrorCode.VolumeFenced, message);
@@ -212,7 +227,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
     /// <summary>A fenced guest must not pass for a new one by changing its address or its server.</summary>
     private void RequireNotFencedElsewhere(Attachment requester)
     {
-        Attachment? fenced = attachments.FirstOrDefault(a => a.Fenced && a.MayHaveBecome(requester.Guest));
+        Attachment? fenced = attachments.FirstOrDefault(a => a.Fenced && a.MayHaveBecome(requester));
         bool isGuestWriter = attachments.Any(a => a.IsWriter && a.HasSameGuest(requester));
         if (fenced is null || isGuestWriter)
         {
@@ -272,7 +287,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             case LockIntent.Borrow:
                 RequireNotOpenForWriting(running);
                 break;
-            case LockIntent.Succeed:
+            case LockIntent.Succeed when !NamesItsSource(requester):
                 RequireMigrationSource(running);
                 break;
         }
@@ -353,6 +368,45 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
                     + $"If that host has failed, wait a minute, or run 'cairn volume break-lock {path}'"
             );
         }
+    }
+
+    /// <summary>The destination of an NBD client's migration has the guest name of its source. A device has none.</summary>
+    private static bool NamesItsSource(Attachment successor) => successor.Guest?.ChosenName.Length > 0;
+
+    /// <summary>
+    /// Finds the guest whose cache a successor brings. That cache must be of this volume, and must not be stale, so the
+    /// source has used the same export name, and has the lock unless nobody has.
+    /// </summary>
+    private Attachment FindNamedSource(Attachment successor)
+    {
+        string name = successor.Guest.ChosenName;
+        Attachment[] candidates = [.. attachments.Remove(successor).Where(a => a.Guest?.ChosenName == name)];
+        Attachment? stale = candidates.FirstOrDefault(static a => a.Fenced || a.IsRevoked);
+        if (stale is not null)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.Refused,
+                $"cannot receive the virtual machine: it may be '{stale.Guest.Name}', which has been fenced from "
+                    + $"volume {path}; stop that client, and run 'cairn volume readmit {path}'"
+            );
+        }
+
+        bool isLockFree = attachments.All(static a => a.Mode == AttachmentMode.Read);
+        Attachment? source = candidates
+            .Where(a => a.Writable && !a.Shared && a.MayHaveSameExportName(successor))
+            .Where(a => a.IsWriter || isLockFree)
+            .OrderBy(static a => a.Unattended)
+            .FirstOrDefault();
+        if (source is null)
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.Refused,
+                $"cannot receive the virtual machine: no guest named '{name}' is the exclusive user of volume {path} "
+                    + $"under this export name; check 'cairn volume status {path}', and whether it has been renamed"
+            );
+        }
+
+        return source;
     }
 
     /// <summary>If the volume's name has passed to another volume, a running guest must not get that one.</summary>

@@ -77,10 +77,10 @@ internal static class AttachmentProjection
         List<Attachment> attachments = [.. volume.Attachments.Where(static a => a.OwnsSnapshot)];
         attachments.AddRange(editor.GetPublications(volume).Select(ToAttachment));
 
-        List<Attachment> holders = ReadHolders(state);
         Attachment[] savedGuests = [.. SavedGuests.From(volume.Attachments)];
+        Attachment[] holders = [.. ReadHolders(state).Select(holder => AddSavedFields(holder, savedGuests))];
         attachments.AddRange(savedGuests.Where(saved => !holders.Any(holder => IsSavedCopy(saved, holder))));
-        attachments.AddRange(holders.Select(holder => AddSavedFields(holder, savedGuests)));
+        attachments.AddRange(holders);
         editor.SetAttachments(volume, attachments);
     }
 
@@ -131,14 +131,16 @@ internal static class AttachmentProjection
     /// <summary>The handles can differ, because the guest may have reconnected since it was saved.</summary>
     private static bool IsSavedCopy(Attachment saved, Attachment holder)
     {
-        bool hasSameHandle = saved.HasSameProcess(holder) && saved.Number == holder.Number;
+        bool hasSameHandle = HandleKey.Of(saved) == HandleKey.Of(holder);
         return hasSameHandle || (saved.HasSameGuest(holder) && saved.Writable && saved.Shared == holder.Shared);
     }
 
     /// <summary>Completes a holder from the map with what only the volume directory knows.</summary>
     private static Attachment AddSavedFields(Attachment holder, Attachment[] savedGuests)
     {
-        Attachment? saved = savedGuests.LastOrDefault(guest => IsSavedCopy(guest, holder));
+        // The map has no export names, so only the handle distinguishes the records of one client under several.
+        Attachment? saved = savedGuests.LastOrDefault(guest => HandleKey.Of(guest) == HandleKey.Of(holder));
+        saved ??= savedGuests.LastOrDefault(guest => IsSavedCopy(guest, holder));
         if (saved is null)
         {
             return holder;

@@ -19,6 +19,11 @@ internal static class DetachHandler
                 ? AttachHandler.IsSame(editor, command, attachment)
                 : close.Guest.Equals(attachment.Guest) && attachment.Entity == editor.Entity;
 
+        if (close.Guest is null)
+        {
+            editor.ClosedHandle = new HandleKey(editor.Entity, command.Client.Id, command.Handle);
+        }
+
         IEnumerable<VolumeKey> keys = command.Volumes.Select(t => editor.Catalog.Follow(new VolumeKey(t.Pool, t.Id)));
         bool isAnyVolumeMissing = false;
         foreach (VolumeKey key in keys.Distinct())
@@ -56,15 +61,11 @@ internal static class DetachHandler
         bool IsExpired(Attachment attachment) =>
             VolumeSession.Of(attachment) == session && (attachment.RunsJob || !expired.JobsOnly);
 
-        bool IsExpiredReader(Attachment attachment) =>
-            IsExpired(attachment) && !attachment.IsWriter && !attachment.RunsJob;
-
         return CatalogEditor.RunAsMonitor(draft, editor =>
         {
             foreach (VolumeKey key in editor.Catalog.Sessions.GetValueOrDefault(session, []))
             {
-                // A reader may have returned and renewed its lease while this change was waiting to be proposed.
-                CatalogVolume volume = editor.RememberLeases(editor.Catalog.Find(key)!, IsExpiredReader);
+                CatalogVolume volume = editor.Catalog.Find(key)!;
                 editor.ChangeAttachments(volume, IsExpired, AttachmentChanges.AsUnattended);
             }
         });

@@ -72,7 +72,7 @@ internal static class GuestFinder
     }
 
     private static bool BelongsTo(Attachment attachment, GuestId? guest) =>
-        attachment.HasSameGuest(new Attachment { Guest = guest });
+        attachment.HasSameGuest(new Attachment { Guest = guest, ExportName = attachment.ExportName });
 
     private static bool Matches(Attachment attachment, VolumeFindGuests query)
     {
@@ -84,7 +84,8 @@ internal static class GuestFinder
 
         if (query.ExportName.Length > 0)
         {
-            bool mayBeGuest = BelongsTo(attachment, query.Guest) || attachment.MayHaveBecome(query.Guest);
+            Attachment wanted = new() { Guest = query.Guest, ExportName = query.ExportName };
+            bool mayBeGuest = attachment.HasSameGuest(wanted) || attachment.MayHaveBecome(wanted);
             return mayBeGuest && attachment.ExportName == query.ExportName;
         }
 

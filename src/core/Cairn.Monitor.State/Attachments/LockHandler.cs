@@ -33,7 +33,7 @@ internal static class LockHandler
         );
         if (intent != LockIntent.Succeed)
         {
-            volume = CloneReadLeases.EndForNewOwner(editor, volume, requester);
+            volume = HandleLeases.EndForNewOwner(editor, volume, requester);
         }
 
         OsdMap mapBefore = editor.Map;
@@ -52,10 +52,7 @@ internal static class LockHandler
             : $"acquired the lock on volume '{path}'";
     }
 
-    /// <summary>
-    /// Fences the writers of a volume, or revokes the attachments of the host that the command names. If the volume is
-    /// not locked, it readmits the guests that may have been restarted since they were fenced.
-    /// </summary>
+    /// <summary>Fences the writers of a volume, or revokes the attachments of the host that the command names.</summary>
     /// <returns>The result message.</returns>
     public static string BreakLock(CatalogEditor editor, VolumeCommand command)
     {
@@ -67,16 +64,13 @@ internal static class LockHandler
         }
 
         string path = editor.GetPath(volume);
-        ReleaseExportName(editor, volume, path);
         if (volume.Attachments.Any(static a => a.IsWriter))
         {
             editor.BreakLock(volume);
             return $"broke the lock on volume '{path}'";
         }
 
-        // A guest that is still connected has evidently not been restarted.
-        editor.Detach(volume, static a => a.HidesRestarts && a.Unattended);
-        return $"volume '{path}' was not locked; fenced clients can write again once they have been restarted";
+        return $"volume '{path}' was not locked";
     }
 
     /// <summary>
@@ -161,23 +155,5 @@ internal static class LockHandler
             $"{host} was fenced from volume '{volume.Record.Name}' after opening the volume"
         );
         return $"fenced {host} from volume '{editor.GetPath(volume)}' ({editor.Reply.Evicted} open handle(s))";
-    }
-
-    /// <summary>
-    /// A guest that had another volume open under this volume's name is refused. This lifts that refusal for the guests
-    /// that may have been restarted since.
-    /// </summary>
-    private static void ReleaseExportName(CatalogEditor editor, CatalogVolume volume, string path)
-    {
-        bool HasName(Attachment attachment) => attachment.HidesRestarts && attachment.ExportName == path;
-
-        editor.EditCatalog(catalog => catalog.WithOrphans(catalog.Orphans.Without(HasName)));
-        foreach (VolumeKey key in editor.Catalog.Exports.GetValueOrDefault(path, []).Remove(volume.Key))
-        {
-            editor.ChangeAttachments(editor.Catalog.Find(key)!, HasName, static a => new Attachment(a)
-            {
-                ExportName = "",
-            });
-        }
     }
 }

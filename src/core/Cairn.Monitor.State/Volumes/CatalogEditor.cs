@@ -5,6 +5,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Attachments;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Operations;
 
@@ -16,6 +17,8 @@ namespace Cairn.Monitor.State.Volumes;
 /// </summary>
 internal sealed class CatalogEditor : CatalogView
 {
+    private readonly List<VolumeKey> _storedVolumes = [];
+
     private CatalogEditor(Draft draft, string entity)
         : base(draft.Map, draft.Volumes, entity)
     {
@@ -39,6 +42,9 @@ internal sealed class CatalogEditor : CatalogView
     /// <summary>The unfinished import that this transaction has removed in order to reuse its name, or null.</summary>
     public VolumeKey? ReplacedImport { get; set; }
 
+    /// <summary>The handle that its own process closes with this transaction, which ends its lease, or null.</summary>
+    public HandleKey? ClosedHandle { get; set; }
+
     /// <param name="change">Makes the changes, and returns the result message.</param>
     public static ChangeResult Run(Draft draft, string entity, Func<CatalogEditor, string> change)
     {
@@ -46,6 +52,7 @@ internal sealed class CatalogEditor : CatalogView
         try
         {
             string message = change(editor);
+            editor.RecordLeasesOfEvictedHandles();
             draft.Map = editor.Map;
             draft.Volumes = editor.Catalog;
             draft.Operations = editor.Operations;
@@ -77,7 +84,34 @@ internal sealed class CatalogEditor : CatalogView
     public CatalogVolume Put(CatalogVolume volume)
     {
         Catalog = Catalog.With(volume);
+        _storedVolumes.Add(volume.Key);
         return volume;
+    }
+
+    /// <summary>Makes later commands wait for the handles that this transaction has stopped listing.</summary>
+    private void RecordLeasesOfEvictedHandles()
+    {
+        // A log of release 0.1 must produce the state that it produced then.
+        if (Draft.IsFromRelease01)
+        {
+            return;
+        }
+
+        foreach (VolumeKey key in _storedVolumes.Distinct())
+        {
+            CatalogVolume? before = Draft.Volumes.Find(key);
+            CatalogVolume? after = Catalog.Find(key);
+            if (before is null || after is null)
+            {
+                continue;
+            }
+
+            CatalogVolume? withLeases = HandleLeases.RecordEvictions(before, after, ClosedHandle, Draft.ClockMs);
+            if (withLeases is not null)
+            {
+                Catalog = Catalog.With(withLeases);
+            }
+        }
     }
 
     /// <summary>Stores an operation, and returns it.</summary>

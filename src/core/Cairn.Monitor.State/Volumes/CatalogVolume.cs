@@ -22,6 +22,9 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
     /// <summary>See <see cref="VolumeState.LeaseEndsMs"/>.</summary>
     public long LeaseEndsMs { get; init; }
 
+    /// <summary>See <see cref="VolumeState.ReaderLeaseEndsMs"/>.</summary>
+    public long ReaderLeaseEndsMs { get; init; }
+
     /// <summary>See <see cref="VolumeState.LastRevocation"/>.</summary>
     public string LastRevocation { get; init; } = "";
 
@@ -44,6 +47,7 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
             SnapshotBytes = wire.Snapshots.Sum(GetBytes),
             Attachments = [.. wire.Attachments],
             LeaseEndsMs = wire.LeaseEndsMs,
+            ReaderLeaseEndsMs = wire.ReaderLeaseEndsMs,
             LastRevocation = wire.LastRevocation,
         };
 
@@ -55,6 +59,7 @@ public sealed record CatalogVolume(long Pool, VolumeRecord Record)
             Snapshots = { Snapshots.Values },
             Attachments = { Attachments },
             LeaseEndsMs = LeaseEndsMs,
+            ReaderLeaseEndsMs = ReaderLeaseEndsMs,
             LastRevocation = LastRevocation,
         };
 

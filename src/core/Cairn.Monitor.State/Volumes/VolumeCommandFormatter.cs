@@ -104,6 +104,7 @@ public static class VolumeCommandFormatter
             Action.Acquire => FormatAcquire(path, command),
             Action.Close => ReleasesLock(view, command) ? $"unlock {path}" : "",
             Action.BreakLock => FormatBreakLock(path, command.BreakLock),
+            Action.Readmit => $"readmit {path}",
             Action.BeginJob => FormatBeginJob(path, command),
             Action.RequestFlatten when !command.RequestFlatten.Run => $"flatten {path} (left to its writer)",
             Action.FinishJob => $"{FormatJob(command.FinishJob.Kind)} {path} (completed)",

@@ -129,6 +129,7 @@ internal static class VolumeCommandHandler
             command.Open?.Guest?.Endpoint,
             command.Open?.Guest?.Name,
             command.Open?.Guest?.Origin,
+            command.Open?.Guest?.ChosenName,
             command.BreakLock?.Host,
             command.Snapshot,
             command.Publish?.Entity,
@@ -143,8 +144,10 @@ internal static class VolumeCommandHandler
     private static string Dispatch(CatalogEditor editor, VolumeCommand command, string newVolumeId, ulong stamp) =>
         command.ActionCase switch
         {
-            Action.Acquire or Action.ContinueJob or Action.RequestFlatten when editor.Draft.IsFromRelease01 =>
-                throw CreateUnsupportedError(),
+            Action.Acquire
+            or Action.ContinueJob
+            or Action.RequestFlatten
+            or Action.Readmit when editor.Draft.IsFromRelease01 => throw CreateUnsupportedError(),
             Action.Create => VolumeCreateHandler.Create(editor, command, command.Create, newVolumeId),
             Action.Provision => VolumeCreateHandler.Provision(editor, command, newVolumeId),
             Action.Update => VolumeUpdateHandler.Update(editor, command.Volumes[0], command.Update),
@@ -158,6 +161,7 @@ internal static class VolumeCommandHandler
             Action.Close => DetachHandler.Close(editor, command),
             Action.Acquire => LockHandler.Acquire(editor, command),
             Action.BreakLock => LockHandler.BreakLock(editor, command),
+            Action.Readmit => ReadmitHandler.Readmit(editor, command),
             Action.BeginJob => VolumeJobHandler.Begin(editor, command),
             Action.ContinueJob => VolumeJobHandler.Continue(editor, command),
             Action.RequestFlatten when command.RequestFlatten.Run => VolumeJobHandler.RunFlatten(editor, command),

@@ -57,7 +57,7 @@ internal static class VolumeMoveHandler
         // A read lease lets a client read from its cache. It must end before the volume is written in another pool.
         if (requested.EndsReadLeases)
         {
-            source = CloneReadLeases.EndForMove(editor, source);
+            source = HandleLeases.EndForMove(editor, source);
         }
 
         Attachment moverHandle = new() { RunsJob = true, Pace = CopyKnownFields(requested) };
@@ -253,6 +253,7 @@ internal static class VolumeMoveHandler
     /// </summary>
     private static void TrashSource(CatalogEditor editor, CatalogVolume source)
     {
+        // The leases pass to the moved volume too, so this removal must not make the commit wait for them.
         CatalogVolume remains = editor.Update(source with { Attachments = [], LeaseEndsMs = 0 }, static record =>
             record.Former.Clear()
         );
@@ -435,6 +436,7 @@ internal static class VolumeMoveHandler
             Record = record,
             Attachments = { source.Attachments },
             LeaseEndsMs = source.LeaseEndsMs,
+            ReaderLeaseEndsMs = source.ReaderLeaseEndsMs,
             LastRevocation = source.LastRevocation,
         };
         foreach (SnapshotCopy snapshot in snapshots)

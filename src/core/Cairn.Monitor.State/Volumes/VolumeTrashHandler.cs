@@ -211,7 +211,8 @@ internal static class VolumeTrashHandler
             return 1;
         }
 
-        return (uint)catalog.Volumes.Values.Sum(volume => editor.CountLeases(volume, static _ => true));
+        return (uint)
+            catalog.Volumes.Values.Sum(volume => HandleLeases.CountForRevocation(editor, volume, static _ => true));
     }
 
     private static bool HasNamedSnapshot(CatalogVolume volume) =>

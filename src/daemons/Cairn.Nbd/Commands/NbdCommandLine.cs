@@ -178,7 +178,14 @@ internal static class NbdCommandLine
         return File.Exists(Path.Combine(directory, $"client.{id}.key"));
     }
 
-    private static ExportName ParseVolume(string text) =>
-        ExportName.Parse(text)
-        ?? throw new FormatException($"invalid volume name '{text}': expected POOL/NAME or POOL/NAME:shared");
+    private static ExportName ParseVolume(string text)
+    {
+        ExportName? name = ExportName.Parse(text);
+        if (name is null || name.Value.IsIncoming)
+        {
+            throw new FormatException($"invalid volume name '{text}': expected POOL/NAME or POOL/NAME:shared");
+        }
+
+        return name.Value;
+    }
 }

@@ -12,6 +12,14 @@ internal sealed class DeviceVolumeProvider(ExportResolver resolver, GuestTable g
     /// <summary>Finds a volume or snapshot by its export name.</summary>
     public async Task<ExportRequest> FindAsync(string name, bool isReadOnly, CancellationToken cancellationToken)
     {
+        if (resolver.ParseName(name).IsIncoming)
+        {
+            throw new VolumeException(
+                ErrorCode.InvalidArgument,
+                "':incoming' is only for NBD clients; attach a device with '--vm NAME --incoming'"
+            );
+        }
+
         ResolvedExport found = await resolver
             .FindAsync(name, caller: null, resumed: null, cancellationToken)
             .NoContext();

@@ -14,6 +14,9 @@ internal sealed class Export(Volume volume, GuestId guest)
 
     public GuestId Guest => guest;
 
+    /// <summary>The POOL/NAME that the guest has asked for. It is empty for a device, or if a recovery has lost it.</summary>
+    public string Name { get; init; } = "";
+
     /// <summary>The number of connections that use the export. Only <see cref="GuestTable"/> changes it.</summary>
     public int Connections { get; set; }
 
@@ -29,12 +32,11 @@ internal sealed class Export(Volume volume, GuestId guest)
     /// <summary>The wait reason that was last logged.</summary>
     public string? LoggedWaitReason { get; set; }
 
-    /// <summary>Whether the guest owns the lock or has owned it, through this server or an earlier one.</summary>
-    public bool HasHadLock =>
-        volume.RequiredHandle.InheritsLock || volume.RequiredHandle.IsFenced || volume.ExclusiveLock.AcquiredEpoch > 0;
-
     /// <summary>Whether the guest has lost the lock, but can still read.</summary>
     public bool IsFenced => volume.RequiredHandle is { IsFenced: true, Error: null };
+
+    /// <summary>Whether the export belongs to this guest. A client that uses another name is another guest.</summary>
+    public bool Serves(GuestId other, string name) => guest.Equals(other) && (Name == name || Name.Length == 0);
 
     /// <summary>Acquires the volume's lock for the guest. Await this before a connection's first write.</summary>
     /// <exception cref="VolumeLockException">The guest is not allowed to write.</exception>

@@ -80,16 +80,24 @@ internal sealed class ExportManager(ExportResolver resolver, GuestTable guests, 
             throw ExportResolver.CreateAccessDeniedException($"the parent of '{name}'", peer.Caller);
         }
 
+        // A guest that reconnects during or after its migration still has the option in its export name. One that is
+        // fenced must be refused now, while its source can still continue.
+        if (request.IsIncoming && !export.Volume.ExclusiveLock.HasRightToLock)
+        {
+            await ExpectHandoverAsync(export, cancellationToken).NoContext();
+        }
+
         return export;
     }
 
     /// <summary>
-    /// Closes an export whose handshake was not completed. A guest that has had the lock will try again, and must then
-    /// still be recognized.
+    /// Closes an export whose handshake was not completed. A guest that is entitled to the lock, or is fenced, will try
+    /// again, and must then still be recognized.
     /// </summary>
     public Task CloseUnusedAsync(Export export)
     {
-        return export.HasHadLock ? guests.InterruptAsync(export) : guests.DisconnectAsync(export);
+        bool mustBeRemembered = export.Volume.ExclusiveLock.HasRightToLock || export.Volume.RequiredHandle.IsFenced;
+        return mustBeRemembered ? guests.InterruptAsync(export) : guests.DisconnectAsync(export);
     }
 
     /// <summary>Logs when volumes become blocked or resume.</summary>
@@ -119,16 +127,59 @@ internal sealed class ExportManager(ExportResolver resolver, GuestTable guests, 
         };
     }
 
+    /// <summary>A successor needs a guest name, by which the monitors find its source.</summary>
+    private static void RequireCanSucceed(string name, GuestId guest, VolumeMode mode)
+    {
+        if (mode != VolumeMode.Write)
+        {
+            throw new ExportException(
+                OptionReplyType.Policy,
+                $"'{name}' is read-only or shared, so there is no lock to hand over; omit ':incoming'"
+            );
+        }
+
+        if (guest.Kind != GuestKind.Named)
+        {
+            throw new ExportException(
+                OptionReplyType.Policy,
+                $"'{name}' needs the guest name of its source; add ':guest=NAME'"
+            );
+        }
+    }
+
+    /// <summary>Makes a guest the successor of the lock's owner. If that fails, its export is closed.</summary>
+    private async Task ExpectHandoverAsync(Export export, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await export.Volume.ExclusiveLock.ExpectHandoverAsync().WaitAsync(cancellationToken).NoContext();
+        }
+        catch
+        {
+            await CloseUnusedAsync(export).NoContext();
+            throw;
+        }
+    }
+
     private async Task<ExportRequest> ResolveAsync(string name, NbdPeer peer, CancellationToken cancellationToken)
     {
         ExportName wanted = resolver.ParseName(name);
-        GuestId guest = peer.Identify(wanted.Guest);
+        GuestId guest = peer.IdentifyFor(wanted);
         GuestAttachment? resumed = await guests
             .FindInterruptedAsync(guest, wanted.ToString(), cancellationToken)
             .NoContext();
         ResolvedExport found = await resolver.FindAsync(name, peer.Caller, resumed, cancellationToken).NoContext();
 
         VolumeMode mode = ExportRequest.GetMode(resolver.IsReadOnly(found.Info, peer.Caller), found.IsShared);
-        return new ExportRequest(guest, found.Pool, found.Info, mode) { ExportName = wanted.ToString() };
+        if (wanted.IsIncoming)
+        {
+            RequireCanSucceed(name, guest, mode);
+        }
+
+        return new ExportRequest(guest, found.Pool, found.Info, mode)
+        {
+            ExportName = wanted.ToString(),
+            IsIncoming = wanted.IsIncoming,
+        };
     }
 }

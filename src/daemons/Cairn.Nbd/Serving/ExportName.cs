@@ -1,15 +1,19 @@
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
-/// The name of an export: POOL/VOLUME, followed by ":shared" if other clients may also write to the volume, and by
-/// ":guest=NAME" if the client names itself.
+/// The name of an export: POOL/VOLUME, followed by ":shared" if other clients may also write to the volume, by
+/// ":guest=NAME" if the client names itself, and by ":incoming" if it is the destination of a live migration.
 /// </summary>
 /// <param name="Guest">The name under which all of the client's connections count as one guest, or null.</param>
 internal readonly record struct ExportName(string Pool, string Volume, bool IsShared, string? Guest = null)
 {
     private const string SharedOption = "shared";
     private const string GuestOption = "guest=";
+    private const string IncomingOption = "incoming";
     private const int MaxGuestLength = 64;
+
+    /// <summary>Whether the client succeeds the lock's owner, and brings that owner's cache.</summary>
+    public bool IsIncoming { get; private init; }
 
     /// <returns>The parsed name, or null if the text is not an export name.</returns>
     public static ExportName? Parse(string name)
@@ -46,7 +50,7 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
     public override string ToString() => $"{Pool}/{Volume}";
 
     private static bool IsOption(string text) =>
-        text == SharedOption || text.StartsWith(GuestOption, StringComparison.Ordinal);
+        text is SharedOption or IncomingOption || text.StartsWith(GuestOption, StringComparison.Ordinal);
 
     /// <returns>Null if the option is invalid, or is a second guest name.</returns>
     private ExportName? WithOption(string option)
@@ -54,6 +58,11 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
         if (option == SharedOption)
         {
             return this with { IsShared = true };
+        }
+
+        if (option == IncomingOption)
+        {
+            return this with { IsIncoming = true };
         }
 
         string guest = option[GuestOption.Length..];

@@ -187,7 +187,7 @@ internal sealed class ExportResolver(
     private static ExportException CreateUnknownExportException(string name) =>
         new(
             OptionReplyType.Unknown,
-            $"export '{name}' does not exist; export names have the form POOL/NAME[:shared][:guest=GUEST]"
+            $"export '{name}' does not exist; export names have the form POOL/NAME[:shared][:guest=GUEST][:incoming]"
         );
 
     /// <param name="snapshot">The snapshot's name or ID.</param>

@@ -84,7 +84,8 @@ internal sealed class GuestTable(CairnClient client, Func<GuestId, bool> isRunni
         {
             message +=
                 attachment.Snapshot == 0
-                    ? $", and if the error persists, run 'cairn volume break-lock {attachment.ExportName}'"
+                    ? $". If the error persists, stop it, and run 'cairn volume readmit {attachment.ExportName}', "
+                        + "or use the volume's new name if it has been renamed"
                     : " with another guest name";
         }
 
@@ -202,7 +203,7 @@ internal sealed class GuestTable(CairnClient client, Func<GuestId, bool> isRunni
 
     /// <summary>Returns the other exports with which the same guest has the same content open.</summary>
     private IEnumerable<Export> GetSiblings(Export export) =>
-        Exports.Where(e => e != export && e.Guest.Equals(export.Guest) && HasContent(e, export.Volume.Info));
+        Exports.Where(e => e != export && e.Serves(export.Guest, export.Name) && HasContent(e, export.Volume.Info));
 
     /// <summary>Whether a new connection joins this export, instead of getting an attachment of its own.</summary>
     private static bool CanServe(Export export, ExportRequest request)
@@ -219,7 +220,9 @@ internal sealed class GuestTable(CairnClient client, Func<GuestId, bool> isRunni
     private static bool Matches(Export export, ExportRequest request)
     {
         VolumeMode mode = ExportRequest.GetMode(export.Volume.IsReadOnly, export.Volume.IsShared);
-        return export.Guest.Equals(request.Guest) && HasContent(export, request.Info) && mode == request.Mode;
+        return export.Serves(request.Guest, request.ExportName)
+            && HasContent(export, request.Info)
+            && mode == request.Mode;
     }
 
     /// <summary>
@@ -318,7 +321,11 @@ internal sealed class GuestTable(CairnClient client, Func<GuestId, bool> isRunni
             .Pool.OpenAsync(request.Info, snapshot, request.Mode, open, cancellationToken)
             .NoContext();
 
-        Export export = new(volume, request.Guest) { AbsentSince = GetStartOfAbsence(volume.RequiredHandle) };
+        Export export = new(volume, request.Guest)
+        {
+            Name = request.ExportName,
+            AbsentSince = GetStartOfAbsence(volume.RequiredHandle),
+        };
         lock (_lock)
         {
             // A client must not be able to exceed the volume's I/O limits by appearing as several guests.
@@ -439,6 +446,9 @@ internal sealed record ExportRequest(GuestId Guest, VolumePool Pool, VolumeInfo 
 
     /// <summary>See <see cref="VolumeOpen.Resuming"/>.</summary>
     public bool IsResuming { get; init; }
+
+    /// <summary>See <see cref="Serving.ExportName.IsIncoming"/>.</summary>
+    public bool IsIncoming { get; init; }
 
     /// <summary>
     /// Whether concurrent connections of a guest use one attachment. Those of an unnamed guest may belong to different

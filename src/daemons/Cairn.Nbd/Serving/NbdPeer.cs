@@ -52,7 +52,9 @@ internal sealed record NbdPeer(string Endpoint, string Address)
         string source = Caller is null ? Address : $"{Caller.Entity} at {Address}";
         if (chosenName is not null)
         {
-            return Create(GuestKind.Named, $"{chosenName} ({source})", chosenName);
+            GuestId named = Create(GuestKind.Named, $"{chosenName} ({source})", chosenName);
+            named.ChosenName = chosenName;
+            return named;
         }
 
         if (Process is not null)
@@ -61,6 +63,21 @@ internal sealed record NbdPeer(string Endpoint, string Address)
         }
 
         return Create(GuestKind.Unnamed, source, program: "");
+    }
+
+    /// <summary>
+    /// Identifies the guest that asks for an export. One that arrives by a migration differs from one that was started on
+    /// the same host, or it would be taken for that guest's reconnect, and get its lock without a check of its source.
+    /// </summary>
+    public GuestId IdentifyFor(ExportName export)
+    {
+        GuestId guest = Identify(export.Guest);
+        if (export.IsIncoming)
+        {
+            guest.Name = $"migrated {guest.Name}";
+        }
+
+        return guest;
     }
 
     /// <summary>

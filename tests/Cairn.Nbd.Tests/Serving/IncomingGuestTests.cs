@@ -1,0 +1,115 @@
+using Cairn.Maps.Auth;
+using Cairn.Nbd.Serving;
+using Cairn.Volumes;
+
+namespace Cairn.Nbd.Tests.Serving;
+
+/// <summary>Tests the live migration of an NBD client. Its source runs on host 1, and has the lock.</summary>
+public sealed class IncomingGuestTests : IAsyncLifetime
+{
+    private const string Name = "data/v:guest=vm";
+    private const string Incoming = Name + ":incoming";
+
+    private readonly VolumeTestContext _world = new();
+    private TestServer _server = null!;
+    private Export _source = null!;
+
+    public async ValueTask InitializeAsync()
+    {
+        await using Volume volume = await _world.CreateAsync(128 << 10);
+        _server = new TestServer(_world);
+        _source = await _server.OpenAndWriteAsync(Name, Host(1));
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _server.DisposeAsync();
+        await _world.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task The_destination_gets_a_strict_lock_when_its_source_leaves_and_can_then_reconnect()
+    {
+        await _world.Pool.UpdateAsync("v", new VolumeSettings { HasStrictLock = true });
+        Export destination = await _server.OpenAsync(Incoming, Host(2));
+
+        Task writing = TestServer.WriteAsync(destination);
+        await TestServer.WriteAsync(_source);
+        await _server.Guests.DisconnectAsync(_source);
+        await writing;
+
+        await _server.RestartAsync();
+        await _server.OpenAndWriteAsync(Incoming, Host(2));
+    }
+
+    [Fact]
+    public async Task A_rival_fences_the_destination_before_its_first_write()
+    {
+        Export destination = await _server.OpenAsync(Incoming, Host(2));
+        await _server.Guests.DisconnectAsync(_source);
+        await _server.OpenAndWriteAsync("data/v", Local(1));
+
+        await FailsAsync(ErrorCode.VolumeFenced, TestServer.WriteAsync(destination));
+    }
+
+    [Fact]
+    public async Task The_destination_needs_the_guest_name_of_the_writer()
+    {
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync("data/v:guest=other:incoming", Host(2)), "'other'");
+        await Assert.ThrowsAsync<ExportException>(() => _server.OpenAsync("data/v:incoming", Local(1)));
+        Assert.Single(await _world.GetUsersAsync());
+    }
+
+    [Fact]
+    public async Task A_source_that_has_never_written_may_start_during_its_migration()
+    {
+        await _server.Guests.DisconnectAsync(_source);
+        Export source = await _server.OpenAsync(Name, Host(1));
+        Export destination = await _server.OpenAsync(Incoming, Host(2));
+
+        await TestServer.WriteAsync(source);
+        await TestServer.WriteAsync(destination);
+        await FailsAsync(ErrorCode.VolumeFenced, TestServer.WriteAsync(source));
+    }
+
+    [Fact]
+    public async Task The_destination_does_not_get_another_disk_of_its_source_that_has_taken_the_name()
+    {
+        await _world.Pool.RenameAsync("v", "log");
+
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync("data/log:guest=vm:incoming", Host(2)));
+    }
+
+    [Theory]
+    [InlineData(2)]
+    [InlineData(3)]
+    public async Task A_fenced_guest_cannot_regain_the_lock_by_migrating(int hostOfRival)
+    {
+        await _server.OpenAndWriteAsync(Name, Host(hostOfRival));
+
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Incoming, Host(2)), "volume readmit data/v");
+    }
+
+    [Fact]
+    public async Task A_killed_destination_neither_blocks_a_retry_elsewhere_nor_fails_a_later_migration_too_late()
+    {
+        await _server.OpenAsync(Incoming, Host(2));
+        await _server.RestartAsync();
+        Export source = await _server.OpenAndWriteAsync(Name, Host(1));
+
+        await _server.OpenAndWriteAsync(Incoming, Host(3));
+        await _server.Guests.DisconnectAsync(source);
+
+        await FailsAsync(ErrorCode.VolumeFenced, _server.OpenAsync(Incoming, Host(2)), "volume readmit data/v");
+        await _world.Pool.ReadmitAsync("v", confirm: true);
+        await _server.OpenAndWriteAsync(Incoming, Host(2));
+    }
+
+    /// <summary>All hosts share one certificate, as they do if it belongs to the virtual machine.</summary>
+    private static NbdPeer Host(int number) =>
+        Remote with
+        {
+            Address = $"10.0.0.{number}",
+            Caller = new ClientPermissions(ClientCaps.Administrator),
+        };
+}
