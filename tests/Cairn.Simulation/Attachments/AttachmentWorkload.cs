@@ -205,10 +205,13 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
 
     private void StartServedGuest()
     {
-        // Breaking a free lock readmits remote clients on purpose, whatever they have cached.
-        GuestKind kind = commands.Contains(DiskCommand.BreakLock)
-            ? _random.Pick([GuestKind.Process, GuestKind.Device])
-            : _random.Pick([GuestKind.Process, GuestKind.Named, GuestKind.Unnamed, GuestKind.Device, GuestKind.Device]);
+        GuestKind kind = _random.Pick([
+            GuestKind.Process,
+            GuestKind.Named,
+            GuestKind.Unnamed,
+            GuestKind.Device,
+            GuestKind.Device,
+        ]);
         ClientProcess process = World.Cluster.AddClient();
         long lifetimeUs = _random.NextInRange(SecondUs, _random.Pick([10, 40, 120]) * SecondUs);
         ServedGuest guest = new(World, _random.Fork(), process, kind, leavesAtUs: World.NowUs + lifetimeUs);

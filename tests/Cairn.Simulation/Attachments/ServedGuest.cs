@@ -34,6 +34,7 @@ internal sealed class ServedGuest(
     private bool _hasBeenServed;
     private bool _hasWritten;
     private bool _isAwaitingHandover;
+    private int _migrations;
 
     public async Task RunAsync()
     {
@@ -65,7 +66,7 @@ internal sealed class ServedGuest(
     {
         if (kind != GuestKind.Device)
         {
-            return new SimNbdClient(world, random, process, kind, _path);
+            return new SimNbdClient(world, random, process, kind, _path, instance: 0);
         }
 
         LockIntent intent = random.Pick([LockIntent.TakeOver, LockIntent.IfFree, LockIntent.IfUnused]);
@@ -134,7 +135,8 @@ internal sealed class ServedGuest(
             return WriteAsync(Superblock);
         }
 
-        if (kind == GuestKind.Device && !_isAwaitingHandover && random.NextBool(0.3))
+        bool canMigrate = kind is GuestKind.Device or GuestKind.Named && _hasBeenServed && !_isAwaitingHandover;
+        if (canMigrate && random.NextBool(0.3))
         {
             return MigrateAsync();
         }
@@ -146,7 +148,7 @@ internal sealed class ServedGuest(
     /// <summary>Migrates to another host, or gives up halfway. Closing the source races with the next write.</summary>
     private async Task MigrateAsync()
     {
-        IServedDisk? destination = await TryAttachAsync(static volume => volume.ExclusiveLock.ExpectHandoverAsync());
+        IServedDisk? destination = await TryOpenDestinationAsync();
         if (destination is null)
         {
             return;
@@ -155,8 +157,12 @@ internal sealed class ServedGuest(
         IServedDisk unused = destination;
         try
         {
-            // A successor does not name its source, so only this write shows that the lock was still this guest's.
-            await WriteAsync(Superblock);
+            // A device does not name its source, so only this write shows that the lock was still this guest's.
+            if (kind == GuestKind.Device)
+            {
+                await WriteAsync(Superblock);
+            }
+
             await PauseAsync();
             if (random.NextBool(0.8))
             {
@@ -169,6 +175,28 @@ internal sealed class ServedGuest(
         finally
         {
             _detaching.Add(DetachLaterAsync(unused));
+        }
+    }
+
+    private async Task<IServedDisk?> TryOpenDestinationAsync()
+    {
+        if (kind == GuestKind.Device)
+        {
+            return await TryAttachAsync(static volume => volume.ExclusiveLock.ExpectHandoverAsync());
+        }
+
+        _migrations++;
+        SimNbdClient destination = new(world, random, process, kind, _path, _migrations) { IsIncoming = true };
+        try
+        {
+            await destination.SendAsync(static _ => Task.CompletedTask);
+            return destination;
+        }
+        catch (Exception e) when (e is CairnException or ConnectionBrokenException)
+        {
+            world.Record(process, "migration refused");
+            await destination.CloseAsync();
+            return null;
         }
     }
 

@@ -12,22 +12,28 @@ namespace Cairn.Simulation.Attachments;
 /// remote client also loses connections, which its server may consider open for a long time.
 /// </summary>
 /// <param name="path">The POOL/NAME that the disk had when the guest started.</param>
+/// <param name="instance">Distinguishes the processes between which one guest migrates.</param>
 internal sealed class SimNbdClient(
     AttachmentWorld world,
     SeededRandom random,
     ClientProcess guest,
     GuestKind kind,
-    string path
+    string path,
+    int instance
 ) : IServedDisk
 {
     private readonly NbdHost _host = random.Pick(world.Hosts);
-    private readonly string _name = $"vm{guest.Number}";
+    private readonly string _guestName = $"vm{guest.Number}";
+    private readonly string _name = $"vm{guest.Number}-{instance}";
     private readonly double _lossShare = kind == GuestKind.Process ? 0 : random.Pick([0, 0.1, 0.3]);
     private Connection? _connection;
 
+    /// <summary>Whether this client is the destination of a live migration.</summary>
+    public bool IsIncoming { get; init; }
+
     private bool IsRemote => kind != GuestKind.Process;
 
-    private string ExportName => kind == GuestKind.Named ? $"{path}:guest={_name}" : path;
+    private string ExportName => IsIncoming ? $"{AddGuestName(path)}:incoming" : AddGuestName(path);
 
     private NbdPeer Peer => new(_host.Name, Address: _name) { Process = IsRemote ? null : _name, IsRemote = IsRemote };
 
@@ -35,6 +41,7 @@ internal sealed class SimNbdClient(
     {
         if (_connection is null || !_connection.Server.Process.IsRunning)
         {
+            world.Takeovers.Register(Peer.IdentifyFor(_host.Server.Exports.Resolver.ParseName(ExportName)), guest);
             await MaybeProbeAsync();
             await ConnectAsync();
         }
@@ -66,9 +73,11 @@ internal sealed class SimNbdClient(
         error.Status is CairnStatus.Unreachable or CairnStatus.TimedOut or CairnStatus.OutcomeUnknown
         || error is VolumeException { Reason: ErrorCode.VolumeBusy or ErrorCode.VolumeMoved };
 
+    private string AddGuestName(string volume) => kind == GuestKind.Named ? $"{volume}:guest={_guestName}" : volume;
+
     /// <summary>
     /// While a remote guest is absent, a tool such as qemu-img may inspect its disk. The server cannot distinguish the
-    /// two, and must not forget the guest when the tool disconnects.
+    /// two, and must not forget the guest when the tool disconnects, even if the tool uses the disk's newer name.
     /// </summary>
     private async Task MaybeProbeAsync()
     {
@@ -77,13 +86,14 @@ internal sealed class SimNbdClient(
             return;
         }
 
+        string currentName = world.FindCopy(world.ActivePool)?.Record.Name ?? AttachmentWorld.Disk;
+        string inspected = AddGuestName(random.NextBool(0.7) ? $"{world.ActivePool}/{currentName}" : path);
         SimNbdServer server = _host.Server;
         try
         {
             await server.CallAsync(async () =>
             {
-                Export export = await server.Exports.OpenAsync(ExportName, Peer, CancellationToken.None);
-                world.Takeovers.Register(export.Volume, guest);
+                Export export = await server.Exports.OpenAsync(inspected, Peer, CancellationToken.None);
                 await server.Exports.Guests.DisconnectAsync(export);
             });
             world.Record(guest, "disk inspected");
@@ -107,7 +117,6 @@ internal sealed class SimNbdClient(
             await server.CallAsync(async () =>
             {
                 Export export = await server.Exports.OpenAsync(ExportName, Peer, CancellationToken.None);
-                world.Takeovers.Register(export.Volume, guest);
                 _connection = new Connection(server, export);
             });
         }

@@ -1,5 +1,6 @@
 using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
+using Cairn.Maps.Wire;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
 using Cairn.Volumes;
@@ -13,6 +14,7 @@ namespace Cairn.Simulation.Attachments;
 internal sealed class TakeoverLog
 {
     private readonly Dictionary<(ulong Client, ulong Handle), ClientProcess> _guestsByHandle = [];
+    private readonly Dictionary<GuestId, ClientProcess> _nbdClients = [];
     private readonly List<ClientProcess> _grantees = [];
 
     public TakeoverLog(SimCluster simCluster)
@@ -27,12 +29,20 @@ internal sealed class TakeoverLog
         _guestsByHandle[(client, volume.RequiredHandle.Number)] = guest;
     }
 
+    /// <summary>Records an NBD client before it connects, because an incoming one asks for the lock in its handshake.</summary>
+    public void Register(GuestId nbdClient, ClientProcess guest) => _nbdClients[nbdClient] = guest;
+
     /// <summary>Whether another guest has been granted the lock, or its succession, after this one.</summary>
     public bool HasRival(ClientProcess guest) =>
         _grantees.SkipWhile(other => other != guest).Any(other => other != guest);
 
     private void OnCommitted(VolumeCommand? command, CommandStatus status)
     {
+        if (command?.Open?.Guest is not null && _nbdClients.TryGetValue(command.Open.Guest, out ClientProcess? opener))
+        {
+            _guestsByHandle[(command.Client.Id, command.Handle)] = opener;
+        }
+
         // A claim only continues an earlier grant.
         if (status != CommandStatus.Ok || command?.Acquire is null || command.Acquire.Intent == LockIntent.Claim)
         {
