@@ -1,3 +1,4 @@
+using Cairn.Client;
 using Cairn.Maps.Auth;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
@@ -103,6 +104,21 @@ public sealed class IncomingGuestTests : IAsyncLifetime
         await FailsAsync(ErrorCode.VolumeFenced, _server.OpenAsync(Incoming, Host(2)), "volume readmit data/v");
         await _world.Pool.ReadmitAsync("v", confirm: true);
         await _server.OpenAndWriteAsync(Incoming, Host(2));
+    }
+
+    [Fact]
+    public async Task The_record_of_a_crashed_guest_is_never_taken_for_the_source()
+    {
+        CairnClient killedServer = _server.Client;
+        await _server.RestartAsync();
+        Export restarted = await _server.OpenAsync(Name, Host(3));
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Incoming, Host(2)), "2 connected");
+
+        _world.Expire(killedServer);
+        await FailsAsync(ErrorCode.VolumeInUse, _server.OpenAsync(Incoming, Host(2)), "break-lock data/v");
+
+        await _server.Guests.DisconnectAsync(restarted);
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Incoming, Host(2)), "0 connected");
     }
 
     /// <summary>All hosts share one certificate, as they do if it belongs to the virtual machine.</summary>

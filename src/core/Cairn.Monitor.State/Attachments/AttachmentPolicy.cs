@@ -374,8 +374,8 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
     private static bool NamesItsSource(Attachment successor) => successor.Guest?.ChosenName.Length > 0;
 
     /// <summary>
-    /// Finds the guest whose cache a successor brings. That cache must be of this volume, and must not be stale, so the
-    /// source has used the same export name, and has the lock unless nobody has.
+    /// Finds the guest whose cache a successor brings. The source is never guessed, because a refusal only leaves the
+    /// virtual machine where it is. It must be the only connected guest with the successor's names, and have no rival.
     /// </summary>
     private Attachment FindNamedSource(Attachment successor)
     {
@@ -391,19 +391,23 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             );
         }
 
-        bool isLockFree = attachments.All(static a => a.Mode == AttachmentMode.Read);
-        Attachment? source = candidates
-            .Where(a => a.Writable && !a.Shared && a.MayHaveSameExportName(successor))
-            .Where(a => a.IsWriter || isLockFree)
-            .OrderBy(static a => a.Unattended)
-            .FirstOrDefault();
-        if (source is null)
+        Attachment[] connected = candidates
+            .Where(static a => !a.Unattended && !a.IsIncoming && a.Writable && !a.Shared)
+            .Where(a => a.MayHaveSameExportName(successor))
+            .ToArray();
+        if (connected.Length != 1)
         {
             throw new VolumeRefusedException(
                 ErrorCode.Refused,
-                $"cannot receive the virtual machine: no guest named '{name}' is the exclusive user of volume {path} "
-                    + $"under this export name; check 'cairn volume status {path}', and whether it has been renamed"
+                $"cannot receive the virtual machine: volume {path} has {connected.Length} connected exclusive guests "
+                    + $"named '{name}' with this export name, instead of one; see 'cairn volume status {path}'"
             );
+        }
+
+        Attachment source = connected[0];
+        if (!source.IsWriter)
+        {
+            RequireNoOwner(attachments.FirstOrDefault(static a => a.IsWriter));
         }
 
         return source;
