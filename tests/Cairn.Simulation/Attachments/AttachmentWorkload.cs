@@ -82,6 +82,7 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         World.LongOperations.Start();
         World.Restores = new RestoreLog(World);
         World.Restores.Start();
+        new AttachmentChecker(World).Start();
         for (int i = 0; i < Servers; i++)
         {
             NbdHost host = new(simCluster, $"nbd{i}");
