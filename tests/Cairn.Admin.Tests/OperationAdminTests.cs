@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Cairn.Admin.Operations;
 using Cairn.Admin.Pgs;
 using Cairn.Admin.Volumes;
@@ -89,6 +90,8 @@ public sealed class OperationAdminTests(ClusterFixture fixture)
             Assert.Equal(ErrorCode.InvalidArgument, refusal.Reason);
         }
 
+        await AssertPipeIsRefusedAsync(owner, id, file);
+
         OperationInfo interrupted = await admin.Operations.GetAsync(id);
         Assert.Contains($"'cairn operation resume {id} --from FILE'", interrupted.Status, StringComparison.Ordinal);
 
@@ -126,6 +129,24 @@ public sealed class OperationAdminTests(ClusterFixture fixture)
         OperationInfo ended = await admin.Operations.WaitAsync(repair.Id, TimeSpan.FromMinutes(5));
         Assert.Equal("scrubbed (repair)", ended.Target);
         Assert.EndsWith("no longer exist", ended.Status, StringComparison.Ordinal);
+    }
+
+    /// <summary>Puts a pipe in place of an interrupted import's file for one attempt to resume it.</summary>
+    private static async Task AssertPipeIsRefusedAsync(CairnAdmin owner, ulong id, string file)
+    {
+        string saved = $"{file}.saved";
+        File.Move(file, saved);
+        using Process mkfifo = Process.Start("mkfifo", [file]);
+        await mkfifo.WaitForExitAsync();
+
+        // This is checked first, because a resume that accepted the pipe would block in opening it.
+        Assert.Equal("", VolumeFileTransfer.GetLastingPath(file));
+        var refusal = await Assert.ThrowsAsync<AdminException>(() =>
+            owner.Operations.ResumeAndWaitAsync(id, new(), new TransferFile(file, FileAccess.Read))
+        );
+        Assert.Equal(ErrorCode.InvalidArgument, refusal.Reason);
+
+        File.Move(saved, file, overwrite: true);
     }
 
     private CairnAdmin Connect(string client) => new(CairnClientOptions.FromFile(Cluster.ConfPath, client));
