@@ -70,6 +70,9 @@ public sealed class IncomingGuestTests : IAsyncLifetime
 
         await TestServer.WriteAsync(source);
         await TestServer.WriteAsync(destination);
+
+        // These in-memory objects are not fenced, so only the map stops the source. The simulator covers the OSDs.
+        await source.Volume.Lost.WaitAsync(Hang.Limit);
         await FailsAsync(ErrorCode.VolumeFenced, TestServer.WriteAsync(source));
     }
 
