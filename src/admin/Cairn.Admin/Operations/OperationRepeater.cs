@@ -60,9 +60,19 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
             );
         }
 
+        string path = VolumeFileTransfer.GetLastingPath(file.Path);
+        if (path.Length == 0)
+        {
+            throw new AdminException(
+                ErrorCode.InvalidArgument,
+                $"cannot resume operation {operation.Id}: '{file.Path}' is not a regular file or a block device; "
+                    + $"correct that, or run 'cairn operation cancel {operation.Id}'"
+            );
+        }
+
         bool isExport = operation.Kind == OperationKind.Export;
         FileAccess neededAccess = isExport ? FileAccess.Write : FileAccess.Read;
-        bool isSamePath = VolumeFileTransfer.GetLastingPath(file.Path) == operation.Request.File;
+        bool isSamePath = path == operation.Request.File;
         if (file.Access != neededAccess || !isSamePath)
         {
             string expected = file.Access == FileAccess.Write ? "an export to" : "an import from";
