@@ -160,7 +160,7 @@ public sealed class VolumeAttacher(string? controlSocket = null)
             TakeOver = options.BreakLock,
             Vm = options.VirtualMachine ?? "",
             Incoming = options.IsIncoming,
-            ExpectedId = options.ExpectedId ?? "",
+            Serial = options.Serial ?? "",
         };
     }
 
@@ -423,9 +423,10 @@ public sealed record VolumeAttachOptions
     public bool IsIncoming { get; init; }
 
     /// <summary>
-    /// For a virtual machine: the start of <see cref="VolumeInfo.OriginalId"/>, so that any other volume is refused.
+    /// For a virtual machine: the <see cref="VolumeInfo.Serial"/> of its volume, so that any other volume is refused.
+    /// It is required with <see cref="IsIncoming"/>, and may otherwise be null.
     /// </summary>
-    public string? ExpectedId { get; init; }
+    public string? Serial { get; init; }
 
     /// <summary>
     /// The key of a volume in the LUKS format, or null. The attachment then describes the decrypted device. The volume

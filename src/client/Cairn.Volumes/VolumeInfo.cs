@@ -7,6 +7,9 @@ namespace Cairn.Volumes;
 /// <summary>The metadata of a volume.</summary>
 public sealed record VolumeInfo
 {
+    /// <summary>This is the maximum for the serial number of a virtio disk.</summary>
+    private const int SerialLength = 20;
+
     /// <summary>
     /// The volume ID, 32 hexadecimal digits. It changes when the volume is moved, but not when it is renamed.
     /// </summary>
@@ -14,6 +17,12 @@ public sealed record VolumeInfo
 
     /// <summary>The ID with which the volume was created. It never changes.</summary>
     public string OriginalId => Identity.Id;
+
+    /// <summary>
+    /// The first 20 digits of <see cref="OriginalId"/>. They tie a virtual machine's disk to this volume, whose name may
+    /// be reused. A snapshot has the serial of its volume.
+    /// </summary>
+    public string Serial => OriginalId[..SerialLength];
 
     /// <summary>The volume's name, which is unique within the pool.</summary>
     public required string Name { get; init; }
@@ -152,6 +161,9 @@ public sealed record VolumeInfo
 
     /// <inheritdoc/>
     public override int GetHashCode() => HashCode.Combine(PoolId, Id, SnapshotId);
+
+    /// <summary>Whether a text has the form of a <see cref="Serial"/>: 20 lowercase hexadecimal digits.</summary>
+    public static bool IsSerial(string? text) => text?.Length == SerialLength && text.All(char.IsAsciiHexDigitLower);
 
     /// <summary>Returns POOL/VOLUME, followed by @SNAPSHOT for a snapshot.</summary>
     public override string ToString() => Snapshot.Length == 0 ? $"{Pool}/{Name}" : $"{Pool}/{Name}@{Snapshot}";

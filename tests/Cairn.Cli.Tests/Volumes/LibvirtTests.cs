@@ -30,7 +30,8 @@ public sealed class LibvirtTests
             [("vms/db", false, false), ("vms/gfs", false, true), ("vms/db@s", true, false)],
             Libvirt.ParseDisks(domain).Select(static d => (d.Volume, d.Options.IsReadOnly, d.Options.IsShared))
         );
-        Assert.All(Libvirt.ParseDisks(domain), static d => Assert.Equal(Volume.Id[..20], d.Options.ExpectedId));
+        Assert.All(Libvirt.ParseDisks(domain), static d => Assert.Equal(Volume.Id[..20], d.Options.Serial));
+        Assert.Contains($"name=\"vms/db:serial={Volume.Serial}\"", domain, StringComparison.Ordinal);
     }
 
     [Fact]

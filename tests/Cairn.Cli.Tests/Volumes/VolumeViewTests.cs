@@ -7,7 +7,7 @@ public sealed class VolumeViewTests
 {
     private static readonly VolumeInfo Db = new()
     {
-        Id = "1",
+        Id = new('a', 32),
         Name = "db",
         Pool = "vms",
         Size = 4096,

@@ -429,12 +429,17 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public async Task A_guest_does_not_get_another_volume_that_has_taken_its_disks_name()
     {
         DeviceManager devices = Start();
-        Guest guest = new("a", ExpectedId: "ffff");
-        ErrorAssert.Is(
-            ErrorCode.VolumeNotFound,
-            await Assert.ThrowsAsync<AttachException>(() => AttachAsync(devices, guest, true))
-        );
-        await AttachAsync(devices, guest with { ExpectedId = _volume.Id[..20] });
+        Guest guest = new("a", Serial: new string('f', 20));
+        await FailsAsync(ErrorCode.VolumeNotFound, AttachAsync(devices, guest, true));
+        await AttachAsync(devices, guest with { Serial = _volume.Serial });
+    }
+
+    [Fact]
+    public async Task A_guest_cannot_arrive_without_the_serial_of_its_volume()
+    {
+        await LockOnOtherHostAsync();
+
+        await FailsAsync(ErrorCode.InvalidArgument, AttachAsync(Start(), new Guest("a", IsIncoming: true)), "serial");
     }
 
     [Fact]
@@ -453,7 +458,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public async Task A_guest_starts_only_if_no_other_host_runs_it_and_arrives_only_if_one_does()
     {
         DeviceManager devices = Start();
-        await FailsAsync(ErrorCode.Refused, AttachAsync(devices, new Guest("a", IsIncoming: true)));
+        await FailsAsync(ErrorCode.Refused, AttachAsync(devices, new Guest("a", IsIncoming: true, _volume.Serial)));
 
         await LockOnOtherHostAsync();
         await FailsAsync(ErrorCode.VolumeInUse, AttachAsync(devices, new Guest("a")), "hv2");
@@ -474,7 +479,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     {
         Export source = await LockOnOtherHostAsync();
         DeviceManager devices = Start();
-        await AttachAsync(devices, new Guest("a", IsIncoming: true));
+        await AttachAsync(devices, new Guest("a", IsIncoming: true, _volume.Serial));
         if (areServersRestarted)
         {
             await StopAsync(devices);
@@ -502,7 +507,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     {
         Export source = await LockOnOtherHostAsync();
         DeviceManager devices = Start();
-        await AttachAsync(devices, new Guest("a", IsIncoming: true));
+        await AttachAsync(devices, new Guest("a", IsIncoming: true, _volume.Serial));
         CairnClient stopped = _server.Client;
         await StopAsync(devices);
         if (hasExpired)
@@ -577,7 +582,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
 
     private static async Task<Export> LockAsync(DeviceVolumeProvider volumes, string name)
     {
-        ExportRequest request = await volumes.FindAsync(name, isReadOnly: false, default).WaitAsync(Limit);
+        ExportRequest request = await volumes.FindAsync(name, isReadOnly: false, guest: null, default).WaitAsync(Limit);
         Export export = await volumes.OpenAsync(request, default).WaitAsync(Limit);
         await export.AdmitWriterAsync().WaitAsync(Limit);
         return export;

@@ -27,6 +27,8 @@ public sealed class ExportNameTests
     [InlineData("vms/:shared")]
     [InlineData("vms/db:")]
     [InlineData("vms/db:unknown:shared")]
+    [InlineData("vms/db:serial=")]
+    [InlineData("vms/db:serial=0123456789abcdef0123:serial=0123456789abcdef0124")]
     [InlineData("vms/db:guest=")]
     [InlineData("vms/db:guest=a:guest=b")]
     [InlineData("vms/db:guest=a (10.0.0.1)")]

@@ -9,11 +9,14 @@ namespace Cairn.Nbd.Tests.Serving;
 public sealed class IncomingGuestTests : IAsyncLifetime
 {
     private const string Name = "data/v:guest=vm";
-    private const string Incoming = Name + ":incoming";
 
     private readonly VolumeTestContext _world = new();
     private TestServer _server = null!;
     private Export _source = null!;
+
+    private string IncomingOptions => $":serial={_source.Volume.Info.Serial}:incoming";
+
+    private string Incoming => Name + IncomingOptions;
 
     public async ValueTask InitializeAsync()
     {
@@ -56,8 +59,12 @@ public sealed class IncomingGuestTests : IAsyncLifetime
     [Fact]
     public async Task The_destination_needs_the_guest_name_of_the_writer()
     {
-        await FailsAsync(ErrorCode.Refused, _server.OpenAsync("data/v:guest=other:incoming", Host(2)), "'other'");
-        await Assert.ThrowsAsync<ExportException>(() => _server.OpenAsync("data/v:incoming", Local(1)));
+        await FailsAsync(
+            ErrorCode.Refused,
+            _server.OpenAsync("data/v:guest=other" + IncomingOptions, Host(2)),
+            "'other'"
+        );
+        await Assert.ThrowsAsync<ExportException>(() => _server.OpenAsync("data/v" + IncomingOptions, Local(1)));
         Assert.Single(await _world.GetUsersAsync());
     }
 
@@ -77,11 +84,23 @@ public sealed class IncomingGuestTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_destination_does_not_get_another_disk_of_its_source_that_has_taken_the_name()
+    public async Task The_destination_needs_the_export_name_of_its_source()
     {
         await _world.Pool.RenameAsync("v", "log");
 
-        await FailsAsync(ErrorCode.Refused, _server.OpenAsync("data/log:guest=vm:incoming", Host(2)));
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync("data/log:guest=vm" + IncomingOptions, Host(2)));
+    }
+
+    [Fact]
+    public async Task The_destination_does_not_get_the_volume_of_a_namesake_that_has_taken_its_name()
+    {
+        await _world.Pool.RenameAsync("v", "old");
+        await _world.Pool.CreateAsync("v", 128 << 10);
+        await _server.OpenAndWriteAsync(Name, Host(3) with { Caller = null });
+
+        NbdPeer destination = Host(2) with { Caller = null };
+        await FailsAsync(ErrorCode.VolumeNotFound, _server.OpenAsync(Incoming, destination), "serial");
+        await FailsAsync(ErrorCode.InvalidArgument, _server.OpenAsync(Name + ":incoming", destination), "serial");
     }
 
     [Theory]

@@ -95,6 +95,12 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
             StartGuest();
         }
 
+        if (Servers > 0 && commands.Contains(DiskCommand.Rename))
+        {
+            ClientProcess process = simCluster.AddClient();
+            RunAndExit(process, new NamesakeGuests(World, random.Fork(), process).RunAsync);
+        }
+
         ScheduleWithin(2 * meanGapUs, StartCommands);
         simCluster.Events.Schedule(untilUs - World.NowUs, StartWaitingForRunners);
     }

@@ -31,6 +31,7 @@ internal sealed class ServedGuest(
     private readonly long _pauseMaxUs = random.Pick([500_000L, 2_000_000L, 10_000_000L]);
     private readonly List<Task> _detaching = [];
     private IServedDisk _disk = null!;
+    private string? _serial;
     private bool _hasBeenServed;
     private bool _hasWritten;
     private bool _isAwaitingHandover;
@@ -186,7 +187,10 @@ internal sealed class ServedGuest(
         }
 
         _migrations++;
-        SimNbdClient destination = new(world, random, process, kind, _path, _migrations) { IsIncoming = true };
+        SimNbdClient destination = new(world, random, process, kind, _path, _migrations)
+        {
+            Options = $":serial={_serial}:incoming",
+        };
         try
         {
             await destination.SendAsync(static _ => Task.CompletedTask);
@@ -250,6 +254,7 @@ internal sealed class ServedGuest(
                 await _disk.SendAsync(async export =>
                 {
                     _hasBeenServed = true;
+                    _serial ??= export.Volume.Info.Serial;
                     result = await request(export);
                 });
                 return result;

@@ -86,7 +86,7 @@ internal sealed class SimDevice(NbdHost host) : IServedDisk
 
     private async Task OpenAndLockAsync(DeviceVolumeProvider volumes, string name, Func<Volume, Task> lockAsync)
     {
-        ExportRequest request = await volumes.FindAsync(name, isReadOnly: false, CancellationToken.None);
+        ExportRequest request = await volumes.FindAsync(name, isReadOnly: false, guest: null, CancellationToken.None);
         Export export = await volumes.OpenAsync(request, CancellationToken.None);
         try
         {

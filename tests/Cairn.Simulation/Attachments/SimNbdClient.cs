@@ -28,12 +28,12 @@ internal sealed class SimNbdClient(
     private readonly double _lossShare = kind == GuestKind.Process ? 0 : random.Pick([0, 0.1, 0.3]);
     private Connection? _connection;
 
-    /// <summary>Whether this client is the destination of a live migration.</summary>
-    public bool IsIncoming { get; init; }
+    /// <summary>What follows the guest name in the export name.</summary>
+    public string Options { get; init; } = "";
 
     private bool IsRemote => kind != GuestKind.Process;
 
-    private string ExportName => IsIncoming ? $"{AddGuestName(path)}:incoming" : AddGuestName(path);
+    private string ExportName => AddGuestName(path) + Options;
 
     private NbdPeer Peer => new(_host.Name, Address: _name) { Process = IsRemote ? null : _name, IsRemote = IsRemote };
 

@@ -21,11 +21,6 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
     private const string ReconnectDelaySeconds = "86400";
 
     /// <summary>
-    /// The length of a virtio disk's serial number. It also ties the disk to its volume, whose name may be reused.
-    /// </summary>
-    private const int SerialLength = 20;
-
-    /// <summary>
     /// A migration that fails after it has been announced is not reported, so the announcement has to expire.
     /// </summary>
     private static readonly TimeSpan AnnouncementLifetime = TimeSpan.FromSeconds(10);
@@ -47,7 +42,7 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
         HostPort? address = server is null ? null : ParseServer(server);
         XElement disk = address is null ? CreateBlockDisk(volume) : CreateNetworkDisk(volume, address.Value, isShared);
         disk.Add(Element("target", [("dev", target), ("bus", bus)]));
-        disk.Add(new XElement("serial", volume.OriginalId[..SerialLength]));
+        disk.Add(new XElement("serial", volume.Serial));
 
         bool isSnapshot = volume.SnapshotId != 0;
         if (isReadOnly || isSnapshot)
@@ -178,7 +173,8 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
 
     private static XElement CreateNbdSource(VolumeInfo volume, HostPort server, bool isShared)
     {
-        string exportName = isShared ? $"{volume}:shared" : $"{volume}";
+        string sharing = isShared ? ":shared" : "";
+        string exportName = $"{volume}{sharing}:serial={volume.Serial}";
         XElement source = Element("source", [("protocol", "nbd"), ("name", exportName), ("tls", "yes")]);
         source.Add(Element("host", [("name", server.Host), ("port", $"{server.Port}")]));
         source.Add(Element("reconnect", [("delay", ReconnectDelaySeconds)]));
@@ -212,12 +208,11 @@ public sealed class Libvirt(VolumeAttacher attacher, TimeProvider time, string s
     private static VolumeAttachOptions GetAttachOptions(XElement disk)
     {
         string? serial = (string?)disk.Element("serial");
-        bool isVolumeId = serial?.Length == SerialLength && serial.All(char.IsAsciiHexDigitLower);
         return new VolumeAttachOptions
         {
             IsReadOnly = disk.Element("readonly") is not null,
             IsShared = disk.Element("shareable") is not null,
-            ExpectedId = isVolumeId ? serial : null,
+            Serial = VolumeInfo.IsSerial(serial) ? serial : null,
         };
     }
 

@@ -38,11 +38,17 @@ internal static class AttachCommands
                 "--vm NAME",
                 "Attach the volume as a disk of this virtual machine. libvirt's hook does this when it starts one."
             );
+            var serial = Text(
+                "--serial SERIAL",
+                "Refuse the virtual machine any volume but the one with this serial, which 'cairn volume info' shows."
+            );
             var incoming = Flag(
                 "--incoming",
-                "The virtual machine is migrating to this host, and its old host still has the lock."
+                "The virtual machine is migrating to this host, and its old host still has the lock. Requires --serial."
             );
-            return Combine([vm, incoming], cli => CreateGuestOptions(vm.Get(cli), incoming.Get(cli)));
+            return Combine([vm, serial, incoming], cli =>
+                CreateGuestOptions(vm.Get(cli), serial.Get(cli), incoming.Get(cli))
+            );
         }
     }
 
@@ -133,15 +139,27 @@ internal static class AttachCommands
             period: Timeout.InfiniteTimeSpan
         );
 
-    private static VolumeAttachOptions CreateGuestOptions(string? virtualMachine, bool isIncoming)
+    private static VolumeAttachOptions CreateGuestOptions(string? virtualMachine, string? serial, bool isIncoming)
     {
-        bool isNameMissing = isIncoming && virtualMachine is null;
+        bool isNameMissing = virtualMachine is null && (isIncoming || serial is not null);
         if (isNameMissing || virtualMachine == "")
         {
             throw Usage("specify the virtual machine's name with --vm");
         }
 
-        return new VolumeAttachOptions { VirtualMachine = virtualMachine, IsIncoming = isIncoming };
+        if (serial is not null && !VolumeInfo.IsSerial(serial))
+        {
+            throw Usage(
+                $"invalid serial '{serial}': expected the 20 hexadecimal digits that 'cairn volume info' shows"
+            );
+        }
+
+        return new VolumeAttachOptions
+        {
+            VirtualMachine = virtualMachine,
+            Serial = serial,
+            IsIncoming = isIncoming,
+        };
     }
 
     private static Command DefineDetach() =>

@@ -16,6 +16,7 @@ internal sealed record VolumeView(
     string Pool,
     string Name,
     string Id,
+    string Serial,
     long Size,
     long? Used,
     long? Written,
@@ -73,6 +74,7 @@ internal sealed record VolumeView(
             Pool: volume.Pool,
             Name: volume.Name,
             Id: volume.Id,
+            Serial: volume.Serial,
             Size: volume.Size,
             Used: report.UsedBytes,
             Written: report.WrittenBytes,
@@ -102,6 +104,7 @@ internal sealed record VolumeView(
         [
             $"volume   {Pool}/{Name}",
             $"id       {Id}",
+            $"serial   {Serial}",
             $"size     {FormatBytes(Size)} ({Size} bytes), object size {FormatBytes(ObjectSize)}",
             $"used     {FormatUsage(Used)}{snapshotShare}",
             $"created  {FormatTimestamp(CreatedUnixMs)}",

@@ -400,7 +400,8 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             throw new VolumeRefusedException(
                 ErrorCode.Refused,
                 $"cannot receive the virtual machine: volume {path} has {connected.Length} connected exclusive guests "
-                    + $"named '{name}' with this export name, instead of one; see 'cairn volume status {path}'"
+                    + $"named '{name}' with this export name, instead of one. Use the source's export name, "
+                    + $"and see 'cairn volume status {path}'"
             );
         }
 
@@ -413,7 +414,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
         return source;
     }
 
-    /// <summary>If the volume's name has passed to another volume, a running guest must not get that one.</summary>
+    /// <summary>A device does not name its source, so no device that has lost the lock may still be running.</summary>
     private void RequireMigrationSource(Attachment[] running)
     {
         if (!running.Any(static a => a.Guest is not null))

@@ -181,7 +181,7 @@ internal static class NbdCommandLine
     private static ExportName ParseVolume(string text)
     {
         ExportName? name = ExportName.Parse(text);
-        if (name is null || name.Value.IsIncoming)
+        if (name is null || name.Value.IsIncoming || name.Value.Serial is not null)
         {
             throw new FormatException($"invalid volume name '{text}': expected POOL/NAME or POOL/NAME:shared");
         }

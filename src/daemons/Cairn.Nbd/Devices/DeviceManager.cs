@@ -81,7 +81,9 @@ internal sealed class DeviceManager(
     )
     {
         DeviceVolumeProvider volumes = await cluster.WaitAsync(cancellationToken).ConfigureAwait(false);
-        ExportRequest request = await volumes.FindAsync(volume, isReadOnly, cancellationToken).ConfigureAwait(false);
+        ExportRequest request = await volumes
+            .FindAsync(volume, isReadOnly, guest, cancellationToken)
+            .ConfigureAwait(false);
         DeviceBackendId backend = CreateBackendId(volume, request, isForGuests: guest is not null);
         await RequireAttachableAsync(volume, backend, guest, cancellationToken).ConfigureAwait(false);
 
@@ -488,7 +490,7 @@ internal sealed class DeviceManager(
         CancellationToken cancellationToken
     )
     {
-        RequireValidAndExpectedVolume(volume, backend, guest);
+        RequireValidPath(volume, backend);
 
         // A device outlives a restart of this daemon, but FindServed sees it only once this process has resumed it.
         Task resuming = _resuming.GetValueOrDefault(backend.Key, Task.CompletedTask);
@@ -503,8 +505,7 @@ internal sealed class DeviceManager(
         RequireCompatible(existing, backend, guest);
     }
 
-    /// <summary>Throws unless the volume has a valid path, and is the one that the virtual machine expects.</summary>
-    private static void RequireValidAndExpectedVolume(string volume, DeviceBackendId backend, Guest? guest)
+    private static void RequireValidPath(string volume, DeviceBackendId backend)
     {
         if (!backend.HasSafeName)
         {
@@ -512,16 +513,6 @@ internal sealed class DeviceManager(
                 ErrorCode.InvalidName,
                 $"cannot attach {volume}: '{backend.Volume}' is not a valid path in /dev/cairn; "
                     + "rename the pool or the volume"
-            );
-        }
-
-        if (guest is not null && !backend.Id.StartsWith(guest.ExpectedId, StringComparison.Ordinal))
-        {
-            throw new AttachException(
-                ErrorCode.VolumeNotFound,
-                $"{volume} is not the volume that {guest.Name} was defined with; "
-                    + "its own may have been moved or renamed. To use this one, "
-                    + $"replace the disk with the output of 'cairn vm disk {backend.Volume}', and restart {guest.Name}"
             );
         }
     }
@@ -726,8 +717,3 @@ internal sealed record DeviceStatus(
     /// <summary>The volume's present ID.</summary>
     public string Id { get; init; } = "";
 }
-
-/// <summary>A virtual machine for which a volume is attached.</summary>
-/// <param name="IsIncoming">Whether it is migrating to this host.</param>
-/// <param name="ExpectedId">The start of the ID with which its volume was created.</param>
-internal sealed record Guest(string Name, bool IsIncoming = false, string ExpectedId = "");

@@ -10,19 +10,30 @@ namespace Cairn.Nbd.Devices;
 internal sealed class DeviceVolumeProvider(ExportResolver resolver, GuestTable guests, GuestId devices)
 {
     /// <summary>Finds a volume or snapshot by its export name.</summary>
-    public async Task<ExportRequest> FindAsync(string name, bool isReadOnly, CancellationToken cancellationToken)
+    /// <param name="guest">The virtual machine that will use the device, or null.</param>
+    public async Task<ExportRequest> FindAsync(
+        string name,
+        bool isReadOnly,
+        Guest? guest,
+        CancellationToken cancellationToken
+    )
     {
         if (resolver.ParseName(name).IsIncoming)
         {
             throw new VolumeException(
                 ErrorCode.InvalidArgument,
-                "':incoming' is only for NBD clients; attach a device with '--vm NAME --incoming'"
+                "':incoming' is only for NBD clients; attach a device with '--vm NAME --serial SERIAL --incoming'"
             );
         }
 
         ResolvedExport found = await resolver
             .FindAsync(name, caller: null, resumed: null, cancellationToken)
             .NoContext();
+        if (guest is not null)
+        {
+            SerialCheck.Require(found.Info, guest.Serial, guest.IsIncoming);
+        }
+
         VolumeMode mode = ExportRequest.GetMode(
             isReadOnly || resolver.IsReadOnly(found.Info, caller: null),
             found.IsShared

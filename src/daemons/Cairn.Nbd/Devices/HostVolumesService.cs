@@ -21,7 +21,8 @@ internal sealed partial class HostVolumesService(DeviceManager devices, TimeProv
 
     private async Task<AttachedVolume> AttachAsync(AttachRequest request, CancellationToken cancellationToken)
     {
-        Guest? guest = request.Vm.Length > 0 ? new Guest(request.Vm, request.Incoming, request.ExpectedId) : null;
+        string? serial = request.Serial.Length > 0 ? request.Serial : null;
+        Guest? guest = request.Vm.Length > 0 ? new Guest(request.Vm, request.Incoming, serial) : null;
         DeviceStatus status = await devices.AttachAsync(
             request.Volume,
             request.ReadOnly,

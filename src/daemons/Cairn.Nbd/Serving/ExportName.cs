@@ -1,19 +1,26 @@
+using Cairn.Volumes;
+
 namespace Cairn.Nbd.Serving;
 
 /// <summary>
 /// The name of an export: POOL/VOLUME, followed by ":shared" if other clients may also write to the volume, by
-/// ":guest=NAME" if the client names itself, and by ":incoming" if it is the destination of a live migration.
+/// ":serial=SERIAL" if it must be one particular volume, by ":guest=NAME" if the client names itself, and by ":incoming"
+/// if the client is the destination of a live migration.
 /// </summary>
 /// <param name="Guest">The name under which all of the client's connections count as one guest, or null.</param>
 internal readonly record struct ExportName(string Pool, string Volume, bool IsShared, string? Guest = null)
 {
     private const string SharedOption = "shared";
     private const string GuestOption = "guest=";
+    private const string SerialOption = "serial=";
     private const string IncomingOption = "incoming";
     private const int MaxGuestLength = 64;
 
     /// <summary>Whether the client succeeds the lock's owner, and brings that owner's cache.</summary>
     public bool IsIncoming { get; private init; }
+
+    /// <summary>The serial that the volume must have, or null. See <see cref="SerialCheck"/>.</summary>
+    public string? Serial { get; private init; }
 
     /// <returns>The parsed name, or null if the text is not an export name.</returns>
     public static ExportName? Parse(string name)
@@ -50,9 +57,11 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
     public override string ToString() => $"{Pool}/{Volume}";
 
     private static bool IsOption(string text) =>
-        text is SharedOption or IncomingOption || text.StartsWith(GuestOption, StringComparison.Ordinal);
+        text is SharedOption or IncomingOption
+        || text.StartsWith(GuestOption, StringComparison.Ordinal)
+        || text.StartsWith(SerialOption, StringComparison.Ordinal);
 
-    /// <returns>Null if the option is invalid, or is a second guest name.</returns>
+    /// <returns>Null if the option is invalid, or is a second guest name or serial.</returns>
     private ExportName? WithOption(string option)
     {
         if (option == SharedOption)
@@ -63,6 +72,12 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
         if (option == IncomingOption)
         {
             return this with { IsIncoming = true };
+        }
+
+        if (option.StartsWith(SerialOption, StringComparison.Ordinal))
+        {
+            string serial = option[SerialOption.Length..];
+            return Serial is null && VolumeInfo.IsSerial(serial) ? this with { Serial = serial } : null;
         }
 
         string guest = option[GuestOption.Length..];

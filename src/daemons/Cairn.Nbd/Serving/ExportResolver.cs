@@ -75,18 +75,11 @@ internal sealed class ExportResolver(
             throw CreateUnknownExportException(name);
         }
 
+        VolumePool pool;
+        VolumeInfo info;
         try
         {
-            (VolumePool pool, VolumeInfo info) = await ResolveAsync(wanted, resumed, cancellationToken).NoContext();
-            if (!Allows(caller, info, Access.Read))
-            {
-                throw CreateAccessDeniedException($"'{name}'", caller);
-            }
-
-            // Sharing can be enabled for the whole server, by the client's export name, or by the list of exports.
-            bool allowsOtherWriters =
-                isShared || wanted.IsShared || matchingExports.Any(static export => export.IsShared);
-            return new ResolvedExport(pool, info, allowsOtherWriters);
+            (pool, info) = await ResolveAsync(wanted, resumed, cancellationToken).NoContext();
         }
         catch (CairnException) when (!MayReadAllVolumes(caller, wanted.Pool))
         {
@@ -94,6 +87,17 @@ internal sealed class ExportResolver(
             // denial as for an existing volume that it may not read.
             throw CreateAccessDeniedException($"'{name}'", caller);
         }
+
+        if (!Allows(caller, info, Access.Read))
+        {
+            throw CreateAccessDeniedException($"'{name}'", caller);
+        }
+
+        SerialCheck.Require(info, wanted.Serial, wanted.IsIncoming);
+
+        // Sharing can be enabled for the whole server, by the client's export name, or by the list of exports.
+        bool allowsOtherWriters = isShared || wanted.IsShared || matchingExports.Any(static export => export.IsShared);
+        return new ResolvedExport(pool, info, allowsOtherWriters);
     }
 
     /// <summary>Returns the configured exports that cover this volume or snapshot.</summary>
@@ -187,7 +191,7 @@ internal sealed class ExportResolver(
     private static ExportException CreateUnknownExportException(string name) =>
         new(
             OptionReplyType.Unknown,
-            $"export '{name}' does not exist; export names have the form POOL/NAME[:shared][:guest=GUEST][:incoming]"
+            $"export '{name}' does not exist; export names have the form POOL/NAME[:shared][:serial=SERIAL][:guest=GUEST][:incoming]"
         );
 
     /// <param name="snapshot">The snapshot's name or ID.</param>

@@ -1,0 +1,146 @@
+using Cairn.Client;
+using Cairn.Nbd.Serving;
+using Cairn.Simulation.Randomness;
+using Cairn.Volumes;
+using ClientProcess = Cairn.Simulation.Clients.ClientProcess;
+
+namespace Cairn.Simulation.Attachments;
+
+/// <summary>
+/// Virtual machines that all have the same guest name and export name start, crash and migrate, while that export name
+/// passes from one volume to another. Any step may be refused, but no machine may arrive on another volume than its own.
+/// </summary>
+/// <remarks>These volumes are separate from the workload's disk, but use the same servers and suffer their faults.</remarks>
+internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random, ClientProcess process)
+{
+    private const string VolumeName = "twin";
+    private const string ExportName = $"{AttachmentWorld.FirstPool}/{VolumeName}:guest=twin";
+    private const int MaxSteps = 40;
+
+    private readonly List<Machine> _machines = [];
+    private readonly List<string> _otherNames = [];
+    private int _lastAddress;
+
+    public async Task RunAsync()
+    {
+        Func<Task>[] steps = [PassNameOnAsync, StartAsync, StartAsync, MigrateAsync, MigrateAsync, CrashAsync];
+        await TryAsync(PassNameOnAsync);
+        for (int step = 0; step < MaxSteps && !world.IsOver; step++)
+        {
+            await TryAsync(random.Pick(steps));
+            await process.DelayAsync(random.NextInRange(0, 1_000_000));
+        }
+
+        foreach (Machine machine in _machines)
+        {
+            await TryAsync(machine.StopAsync);
+        }
+    }
+
+    private async Task TryAsync(Func<Task> step)
+    {
+        try
+        {
+            await step();
+        }
+        catch (CairnException e)
+        {
+            world.RecordFailure(process, "namesake", e);
+        }
+        catch (ConnectionBrokenException)
+        {
+            world.Record(process, "namesake lost its server");
+        }
+    }
+
+    /// <summary>Gives the name to a new volume, or back to one that has had it before.</summary>
+    private async Task PassNameOnAsync()
+    {
+        VolumePool pool = await VolumePool.OpenAsync(process.Client, AttachmentWorld.FirstPool);
+        string? heir = _otherNames.Count > 0 && random.NextBool(0.5) ? random.Pick(_otherNames) : null;
+        if (world.AllVolumes.Any(static volume => volume.Record.Name == VolumeName))
+        {
+            string otherName = $"{VolumeName}-{world.NowUs}";
+            await pool.RenameAsync(VolumeName, otherName);
+            _otherNames.Add(otherName);
+        }
+
+        if (heir is null)
+        {
+            await pool.CreateAsync(VolumeName, AttachmentWorld.InitialSize);
+            return;
+        }
+
+        _otherNames.Remove(heir);
+        await pool.RenameAsync(heir, VolumeName);
+    }
+
+    private async Task StartAsync()
+    {
+        Machine machine = await ConnectAsync(ExportName);
+        _machines.Add(machine);
+        if (random.NextBool(0.7))
+        {
+            await machine.Server.CallAsync(async () => await machine.Export.AdmitWriterAsync());
+        }
+    }
+
+    private async Task MigrateAsync()
+    {
+        if (_machines.Count == 0)
+        {
+            return;
+        }
+
+        Machine source = random.Pick(_machines);
+        string serialOption = random.NextBool(0.7) ? $":serial={source.Serial}" : "";
+        Machine destination = await ConnectAsync($"{ExportName}{serialOption}:incoming");
+        world.Record(process, "namesake migrated");
+        if (destination.Serial != source.Serial)
+        {
+            world.Report(
+                "a migrating guest keeps its volume",
+                $"one left {source.Serial} and arrived on {destination.Serial} at {world.NowUs} us"
+            );
+        }
+
+        _machines.Remove(source);
+        _machines.Add(destination);
+        await source.StopAsync();
+    }
+
+    /// <summary>The server awaits a crashed machine, so its attachment looks like that of a running one for a while.</summary>
+    private async Task CrashAsync()
+    {
+        if (_machines.Count == 0)
+        {
+            return;
+        }
+
+        Machine machine = random.Pick(_machines);
+        _machines.Remove(machine);
+        await machine.Server.CallAsync(() => machine.Server.Exports.Guests.InterruptAsync(machine.Export));
+    }
+
+    private async Task<Machine> ConnectAsync(string exportName)
+    {
+        _lastAddress++;
+        NbdHost host = random.Pick(world.Hosts);
+        NbdPeer peer = new(host.Name, Address: $"twin{_lastAddress}") { IsRemote = true };
+
+        SimNbdServer server = host.Server;
+        Export export = null!;
+        await server.CallAsync(async () =>
+        {
+            export = await server.Exports.OpenAsync(exportName, peer, CancellationToken.None);
+        });
+        return new Machine(server, export);
+    }
+
+    private sealed record Machine(SimNbdServer Server, Export Export)
+    {
+        public string Serial => Export.Volume.Info.Serial;
+
+        public Task StopAsync() => Server.CallAsync(() => Server.Exports.Guests.DisconnectAsync(Export));
+    }
+}
