@@ -145,7 +145,7 @@ public sealed class OperationAdminTests(ClusterFixture fixture)
             owner.Operations.ResumeAndWaitAsync(id, new(), new TransferFile(file, FileAccess.Read))
         );
         Assert.Equal(ErrorCode.InvalidArgument, refusal.Reason);
-        Assert.Contains("is not a regular file", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains("a regular file", refusal.Message, StringComparison.Ordinal);
 
         File.Move(saved, file, overwrite: true);
     }

@@ -458,7 +458,10 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     public async Task A_guest_starts_only_if_no_other_host_runs_it_and_arrives_only_if_one_does()
     {
         DeviceManager devices = Start();
-        await FailsAsync(ErrorCode.Refused, AttachAsync(devices, new Guest("a", IsIncoming: true, _volume.Serial)));
+        await FailsAsync(
+            ErrorCode.Refused,
+            AttachAsync(devices, new Guest("a", IsIncoming: true, Serial: _volume.Serial))
+        );
 
         await LockOnOtherHostAsync();
         await FailsAsync(ErrorCode.VolumeInUse, AttachAsync(devices, new Guest("a")), "hv2");
@@ -479,7 +482,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     {
         Export source = await LockOnOtherHostAsync();
         DeviceManager devices = Start();
-        await AttachAsync(devices, new Guest("a", IsIncoming: true, _volume.Serial));
+        await AttachAsync(devices, new Guest("a", IsIncoming: true, Serial: _volume.Serial));
         if (areServersRestarted)
         {
             await StopAsync(devices);
@@ -507,7 +510,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
     {
         Export source = await LockOnOtherHostAsync();
         DeviceManager devices = Start();
-        await AttachAsync(devices, new Guest("a", IsIncoming: true, _volume.Serial));
+        await AttachAsync(devices, new Guest("a", IsIncoming: true, Serial: _volume.Serial));
         CairnClient stopped = _server.Client;
         await StopAsync(devices);
         if (hasExpired)

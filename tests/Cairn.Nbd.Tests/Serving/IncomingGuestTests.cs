@@ -96,9 +96,9 @@ public sealed class IncomingGuestTests : IAsyncLifetime
     {
         await _world.Pool.RenameAsync("v", "old");
         await _world.Pool.CreateAsync("v", 128 << 10);
-        await _server.OpenAndWriteAsync(Name, Host(3) with { Caller = null });
+        await _server.OpenAndWriteAsync(Name, SeparateHost(3));
 
-        NbdPeer destination = Host(2) with { Caller = null };
+        NbdPeer destination = SeparateHost(2);
         await FailsAsync(ErrorCode.VolumeNotFound, _server.OpenAsync(Incoming, destination), "serial");
         await FailsAsync(ErrorCode.InvalidArgument, _server.OpenAsync(Name + ":incoming", destination), "serial");
     }
@@ -142,6 +142,44 @@ public sealed class IncomingGuestTests : IAsyncLifetime
         await _server.Guests.DisconnectAsync(restarted);
         await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Incoming, Host(2)), "0 connected");
     }
+
+    [Fact]
+    public async Task A_shared_disk_migrates_and_reconnects_but_does_not_escape_its_fence()
+    {
+        const string Shared = Name + ":shared";
+        await _server.Guests.DisconnectAsync(_source);
+        Export source = await _server.OpenAndWriteAsync(Shared, SeparateHost(1));
+        await _server.OpenAndWriteAsync(Shared + IncomingOptions, SeparateHost(2));
+        await _server.Guests.DisconnectAsync(source);
+        await _server.RestartAsync();
+        await _server.OpenAndWriteAsync(Shared + IncomingOptions, SeparateHost(2));
+
+        Export waiting = await _server.OpenAsync(Shared + IncomingOptions, SeparateHost(3));
+        await _world.Pool.BreakLockAsync("v");
+
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Shared + IncomingOptions, SeparateHost(4)), "fenced");
+        await FailsAsync(ErrorCode.VolumeFenced, waiting.Volume.ExclusiveLock.ExpectHandoverAsync());
+    }
+
+    [Fact]
+    public async Task A_snapshot_migrates_and_reconnects_but_not_to_a_newer_one_of_the_same_name()
+    {
+        const string Snapshot = "data/v@s:guest=vm";
+        await _world.Pool.Snapshots.CreateAsync("v", "s");
+        Export source = await _server.OpenAsync(Snapshot, SeparateHost(1));
+        await _server.OpenAsync(Snapshot + IncomingOptions, SeparateHost(2));
+        await _server.Guests.DisconnectAsync(source);
+        await _server.RestartAsync();
+        await _server.OpenAsync(Snapshot + IncomingOptions, SeparateHost(2));
+
+        await _world.Pool.Snapshots.RemoveAsync("v", ["s"], force: true);
+        await _world.Pool.Snapshots.CreateAsync("v", "s");
+
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Snapshot + IncomingOptions, SeparateHost(3)));
+    }
+
+    /// <summary>Without a certificate, nothing relates this host's guests to those of another.</summary>
+    private static NbdPeer SeparateHost(int number) => Host(number) with { Caller = null };
 
     /// <summary>All hosts share one certificate, as they do if it belongs to the virtual machine.</summary>
     private static NbdPeer Host(int number) =>

@@ -8,22 +8,33 @@ namespace Cairn.Simulation.Attachments;
 
 /// <summary>
 /// Virtual machines that all have the same guest name and export name start, crash and migrate, while that export name
-/// passes from one volume to another. Any step may be refused, but no machine may arrive on another volume than its own.
+/// passes from one volume to another. Any step may be refused, but no machine may arrive on another volume than its own,
+/// or after its lock has been broken.
 /// </summary>
 /// <remarks>These volumes are separate from the workload's disk, but use the same servers and suffer their faults.</remarks>
 internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random, ClientProcess process)
 {
-    private const string VolumeName = "twin";
-    private const string ExportName = $"{AttachmentWorld.FirstPool}/{VolumeName}:guest=twin";
+    private const string VolumeName = "namesake";
+    private const string CommonName = $"{AttachmentWorld.FirstPool}/{VolumeName}:guest=namesake";
     private const int MaxSteps = 40;
 
     private readonly List<Machine> _machines = [];
     private readonly List<string> _otherNames = [];
+    private readonly string _exportName = random.Pick([CommonName, $"{CommonName}:shared"]);
     private int _lastAddress;
 
     public async Task RunAsync()
     {
-        Func<Task>[] steps = [PassNameOnAsync, StartAsync, StartAsync, MigrateAsync, MigrateAsync, CrashAsync];
+        Func<Task>[] steps =
+        [
+            PassNameOnAsync,
+            StartAsync,
+            StartAsync,
+            MigrateAsync,
+            MigrateAsync,
+            CrashAsync,
+            BreakLockAsync,
+        ];
         await TryAsync(PassNameOnAsync);
         for (int step = 0; step < MaxSteps && !world.IsOver; step++)
         {
@@ -57,7 +68,7 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
     private async Task PassNameOnAsync()
     {
         VolumePool pool = await VolumePool.OpenAsync(process.Client, AttachmentWorld.FirstPool);
-        string? heir = _otherNames.Count > 0 && random.NextBool(0.5) ? random.Pick(_otherNames) : null;
+        string? formerOwner = _otherNames.Count > 0 && random.NextBool(0.5) ? random.Pick(_otherNames) : null;
         if (world.AllVolumes.Any(static volume => volume.Record.Name == VolumeName))
         {
             string otherName = $"{VolumeName}-{world.NowUs}";
@@ -65,19 +76,25 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
             _otherNames.Add(otherName);
         }
 
-        if (heir is null)
+        if (formerOwner is null)
         {
             await pool.CreateAsync(VolumeName, AttachmentWorld.InitialSize);
             return;
         }
 
-        _otherNames.Remove(heir);
-        await pool.RenameAsync(heir, VolumeName);
+        _otherNames.Remove(formerOwner);
+        await pool.RenameAsync(formerOwner, VolumeName);
+    }
+
+    private async Task BreakLockAsync()
+    {
+        VolumePool pool = await VolumePool.OpenAsync(process.Client, AttachmentWorld.FirstPool);
+        await pool.BreakLockAsync(VolumeName);
     }
 
     private async Task StartAsync()
     {
-        Machine machine = await ConnectAsync(ExportName);
+        Machine machine = await ConnectAsync(_exportName);
         _machines.Add(machine);
         if (random.NextBool(0.7))
         {
@@ -93,15 +110,21 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
         }
 
         Machine source = random.Pick(_machines);
+        bool wasFenced = source.Export.Volume.Lost.IsCompleted;
         string serialOption = random.NextBool(0.7) ? $":serial={source.Serial}" : "";
-        Machine destination = await ConnectAsync($"{ExportName}{serialOption}:incoming");
+        Machine destination = await ConnectAsync($"{_exportName}{serialOption}:incoming");
         world.Record(process, "namesake migrated");
-        if (destination.Serial != source.Serial)
+        if (destination.Export.Volume.Info.OriginalId != source.Export.Volume.Info.OriginalId)
         {
             world.Report(
                 "a migrating guest keeps its volume",
                 $"one left {source.Serial} and arrived on {destination.Serial} at {world.NowUs} us"
             );
+        }
+
+        if (wasFenced)
+        {
+            world.Report("a fenced guest cannot migrate", $"one arrived on {destination.Serial} at {world.NowUs} us");
         }
 
         _machines.Remove(source);
@@ -126,7 +149,7 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
     {
         _lastAddress++;
         NbdHost host = random.Pick(world.Hosts);
-        NbdPeer peer = new(host.Name, Address: $"twin{_lastAddress}") { IsRemote = true };
+        NbdPeer peer = new(host.Name, Address: $"namesake{_lastAddress}") { IsRemote = true };
 
         SimNbdServer server = host.Server;
         Export export = null!;

@@ -65,8 +65,8 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
         {
             throw new AdminException(
                 ErrorCode.InvalidArgument,
-                $"cannot resume operation {operation.Id}: '{file.Path}' is not a regular file or a block device; "
-                    + $"correct that, or run 'cairn operation cancel {operation.Id}'"
+                $"cannot resume operation {operation.Id}: '{file.Path}' is not the permanent path of a regular file "
+                    + "or a block device; name the file of the original command, or cancel the operation"
             );
         }
 

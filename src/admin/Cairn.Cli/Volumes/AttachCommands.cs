@@ -40,7 +40,8 @@ internal static class AttachCommands
             );
             var serial = Text(
                 "--serial SERIAL",
-                "Refuse the virtual machine any volume but the one with this serial, which 'cairn volume info' shows."
+                "Attach the volume only if it has this serial. Copy it from 'cairn volume info' when you define "
+                    + "the virtual machine, and use the same one on every host."
             );
             var incoming = Flag(
                 "--incoming",
@@ -231,7 +232,8 @@ internal static class AttachCommands
             "serve",
             "Run an NBD server that exports volumes, for example to QEMU. "
                 + "A client that writes through several processes or TCP connections "
-                + "must use the export name POOL/NAME:guest=GUEST.",
+                + "must use the export name POOL/NAME:guest=GUEST. "
+                + "With POOL/NAME:serial=SERIAL, it gets the volume only if that has this serial.",
             Texts("volume", "Volumes to export, as POOL/NAME or POOL/NAME:shared. Default: all volumes in all pools.")
                 .Optional(),
             Texts(

@@ -191,7 +191,7 @@ internal sealed class ExclusiveLock
 
     /// <summary>
     /// Makes this handle the successor of the lock's owner in a live migration. The lock is handed over at the first
-    /// write, or when the owner closes the volume.
+    /// write, or when the owner closes the volume. A shared handle joins the owners at once.
     /// </summary>
     /// <exception cref="VolumeException">No running guest owns the lock.</exception>
     public Task ExpectHandoverAsync() => RequestAsync(LockIntent.Succeed);

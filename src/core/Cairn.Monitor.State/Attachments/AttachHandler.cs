@@ -261,6 +261,11 @@ internal static class AttachHandler
         {
             throw new VolumeRefusedException(ErrorCode.VolumeNotAttached, "the guest has closed the volume");
         }
+        else if (command.Open.Incoming && !attachment.Writable)
+        {
+            // The source of a writable disk is checked later, in the command that asks for the lock.
+            MigrationSource.Find(volume.Attachments, attachment, editor.GetPath(volume));
+        }
 
         Replace(editor, command, volume, earlier, attachment);
     }

@@ -24,7 +24,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
     private IEnumerable<Publication> Publications =>
         attachments.Select(static a => a.Publication).OfType<Publication>();
 
-    /// <summary>Makes the requester a writer or, for <see cref="LockIntent.Succeed"/>, the incoming holder.</summary>
+    /// <summary>Makes the requester a writer or, for <see cref="LockIntent.Succeed"/>, a migration's destination.</summary>
     /// <param name="requester">One of the attachments.</param>
     /// <param name="generation">The epoch in which the grant takes effect.</param>
     public List<Attachment> Acquire(Attachment requester, LockIntent intent, uint generation, long nowUnixMs)
@@ -40,7 +40,7 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
 
         if (intent == LockIntent.Succeed)
         {
-            return AppointSuccessor(requester, nowUnixMs);
+            return requester.Shared ? JoinSource(requester, nowUnixMs) : AppointSuccessor(requester, nowUnixMs);
         }
 
         Attachment writer = requester.AsWriter(generation, nowUnixMs);
@@ -181,6 +181,21 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
         granted[oldestUnattended] = granted[oldestUnattended].AsFenced();
     }
 
+    /// <summary>
+    /// The destination of a shared disk becomes a writer at once, so that whatever fences its source also fences it.
+    /// </summary>
+    private List<Attachment> JoinSource(Attachment requester, long nowUnixMs)
+    {
+        MigrationSource.Find(attachments, requester, path);
+        if (requester.IsWriter)
+        {
+            return [.. attachments];
+        }
+
+        RequireNoOwner(attachments.FirstOrDefault(a => IsRival(a, requester)));
+        return Acquire(requester, LockIntent.IfFree, Attachment.SuspendedGeneration, nowUnixMs);
+    }
+
     /// <summary>A volume has one successor, so that of an earlier, abandoned migration is fenced.</summary>
     private List<Attachment> AppointSuccessor(Attachment requester, long nowUnixMs)
     {
@@ -191,9 +206,11 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
         }
 
         ImmutableArray<Attachment> withSource = attachments;
-        Attachment? source = NamesItsSource(requester) ? FindNamedSource(requester) : null;
-        if (source is { IsWriter: false })
+        Attachment source = MigrationSource.Find(attachments, requester, path);
+        if (!source.IsWriter)
         {
+            RequireNoOwner(attachments.FirstOrDefault(static a => a.IsWriter));
+
             // The source gets the free lock now, or its first write would fence the successor as any new writer's does.
             RequireNotPublishedToOthers(source, LockIntent.Succeed);
             withSource = attachments.Replace(source, source.AsWriter(Attachment.SuspendedGeneration, nowUnixMs));
@@ -287,9 +304,6 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             case LockIntent.Borrow:
                 RequireNotOpenForWriting(running);
                 break;
-            case LockIntent.Succeed when !NamesItsSource(requester):
-                RequireMigrationSource(running);
-                break;
         }
     }
 
@@ -366,76 +380,6 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             throw InUse(
                 $"volume {path} is open for writing on {CatalogView.FormatUsers(users)}; stop its user there. "
                     + $"If that host has failed, wait a minute, or run 'cairn volume break-lock {path}'"
-            );
-        }
-    }
-
-    /// <summary>The destination of an NBD client's migration has the guest name of its source. A device has none.</summary>
-    private static bool NamesItsSource(Attachment successor) => successor.Guest?.ChosenName.Length > 0;
-
-    /// <summary>
-    /// Finds the guest whose cache a successor brings. The source is never guessed, because a refusal only leaves the
-    /// virtual machine where it is. It must be the only connected guest with the successor's names, and have no rival.
-    /// </summary>
-    private Attachment FindNamedSource(Attachment successor)
-    {
-        string name = successor.Guest.ChosenName;
-        Attachment[] candidates = [.. attachments.Remove(successor).Where(a => a.Guest?.ChosenName == name)];
-        Attachment? stale = candidates.FirstOrDefault(static a => a.Fenced || a.IsRevoked);
-        if (stale is not null)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.Refused,
-                $"cannot receive the virtual machine: it may be '{stale.Guest.Name}', which has been fenced from "
-                    + $"volume {path}; stop that client, and run 'cairn volume readmit {path}'"
-            );
-        }
-
-        Attachment[] connected = candidates
-            .Where(static a => !a.Unattended && !a.IsIncoming && a.Writable && !a.Shared)
-            .Where(a => a.MayHaveSameExportName(successor))
-            .ToArray();
-        if (connected.Length != 1)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.Refused,
-                $"cannot receive the virtual machine: volume {path} has {connected.Length} connected exclusive guests "
-                    + $"named '{name}' with this export name, instead of one. Use the source's export name, "
-                    + $"and see 'cairn volume status {path}'"
-            );
-        }
-
-        Attachment source = connected[0];
-        if (!source.IsWriter)
-        {
-            RequireNoOwner(attachments.FirstOrDefault(static a => a.IsWriter));
-        }
-
-        return source;
-    }
-
-    /// <summary>A device does not name its source, so no device that has lost the lock may still be running.</summary>
-    private void RequireMigrationSource(Attachment[] running)
-    {
-        if (!running.Any(static a => a.Guest is not null))
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.Refused,
-                $"cannot receive the virtual machine: no other host has locked volume {path}; was it renamed?"
-            );
-        }
-
-        // The virtual machine may be the one that has lost the lock, and would then bring a stale cache.
-        Attachment[] displaced =
-        [
-            .. attachments.Where(static a => a.IsDevice && a.Fenced && !a.Unattended && a.LockedUnixMs != 0),
-        ];
-        if (displaced.Length > 0)
-        {
-            throw new VolumeRefusedException(
-                ErrorCode.Refused,
-                $"cannot receive the virtual machine: volume {path} is still attached on {CatalogView.FormatUsers(displaced)}, "
-                    + "which has lost its lock; detach it there first"
             );
         }
     }

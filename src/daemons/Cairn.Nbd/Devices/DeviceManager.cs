@@ -93,7 +93,10 @@ internal sealed class DeviceManager(
         try
         {
             bool isServed = FindServed(backend)?.Export == export;
-            if (!backend.IsReadOnly && !isServed)
+
+            // The source of a migration is checked even if this host already has the shared device.
+            bool joinsSharedDevice = request.IsIncoming && backend.IsShared;
+            if (!backend.IsReadOnly && (!isServed || joinsSharedDevice))
             {
                 await LockAsync(export.Volume, guest, takeOver).WaitAsync(cancellationToken).ConfigureAwait(false);
             }
@@ -298,15 +301,18 @@ internal sealed class DeviceManager(
             return volume.AcquireLockAsync(LockIntent.TakeOver);
         }
 
+        if (guest is { IsIncoming: true })
+        {
+            return volume.ExclusiveLock.ExpectHandoverAsync();
+        }
+
         if (guest is null || volume.IsShared)
         {
             return volume.AcquireLockAsync(LockIntent.IfFree);
         }
 
         // A virtual machine may be started on another host after its own has failed, without an administrator.
-        return guest.IsIncoming
-            ? volume.ExclusiveLock.ExpectHandoverAsync()
-            : volume.AcquireLockAsync(LockIntent.IfUnused);
+        return volume.AcquireLockAsync(LockIntent.IfUnused);
     }
 
     /// <summary>Writes a device's list of virtual machines, with this one added if there is one.</summary>

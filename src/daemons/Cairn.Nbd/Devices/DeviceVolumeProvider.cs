@@ -18,11 +18,12 @@ internal sealed class DeviceVolumeProvider(ExportResolver resolver, GuestTable g
         CancellationToken cancellationToken
     )
     {
-        if (resolver.ParseName(name).IsIncoming)
+        ExportName wanted = resolver.ParseName(name);
+        if (wanted.IsIncoming || wanted.Serial is not null)
         {
             throw new VolumeException(
                 ErrorCode.InvalidArgument,
-                "':incoming' is only for NBD clients; attach a device with '--vm NAME --serial SERIAL --incoming'"
+                "':serial=' and ':incoming' are only for NBD clients; for a device, use --vm, --serial and --incoming"
             );
         }
 
@@ -38,7 +39,7 @@ internal sealed class DeviceVolumeProvider(ExportResolver resolver, GuestTable g
             isReadOnly || resolver.IsReadOnly(found.Info, caller: null),
             found.IsShared
         );
-        return new ExportRequest(devices, found.Pool, found.Info, mode);
+        return new ExportRequest(devices, found.Pool, found.Info, mode) { IsIncoming = guest is { IsIncoming: true } };
     }
 
     /// <summary>Opens a volume for a new device. Pass the result to <see cref="CloseAsync"/> when done.</summary>

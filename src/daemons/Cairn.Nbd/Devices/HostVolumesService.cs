@@ -22,6 +22,14 @@ internal sealed partial class HostVolumesService(DeviceManager devices, TimeProv
     private async Task<AttachedVolume> AttachAsync(AttachRequest request, CancellationToken cancellationToken)
     {
         string? serial = request.Serial.Length > 0 ? request.Serial : null;
+        if (request.Vm.Length == 0 && (serial is not null || request.Incoming))
+        {
+            throw new AttachException(
+                ErrorCode.InvalidArgument,
+                $"cannot attach {request.Volume}: a serial or a migration requires the name of a virtual machine"
+            );
+        }
+
         Guest? guest = request.Vm.Length > 0 ? new Guest(request.Vm, request.Incoming, serial) : null;
         DeviceStatus status = await devices.AttachAsync(
             request.Volume,

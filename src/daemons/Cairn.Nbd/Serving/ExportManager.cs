@@ -82,7 +82,7 @@ internal sealed class ExportManager(ExportResolver resolver, GuestTable guests, 
 
         // A guest that reconnects during or after its migration still has the option in its export name. One that is
         // fenced must be refused now, while its source can still continue.
-        if (request.IsIncoming && !export.Volume.ExclusiveLock.HasRightToLock)
+        if (request.IsIncoming && !export.Volume.IsReadOnly && !export.Volume.ExclusiveLock.HasRightToLock)
         {
             await ExpectHandoverAsync(export, cancellationToken).NoContext();
         }
@@ -127,22 +127,15 @@ internal sealed class ExportManager(ExportResolver resolver, GuestTable guests, 
         };
     }
 
-    /// <summary>A successor needs a guest name, by which the monitors find its source.</summary>
-    private static void RequireCanSucceed(string name, GuestId guest, VolumeMode mode)
+    /// <summary>The monitors find the source of a migration by its guest name.</summary>
+    private static void RequireGuestName(string name, GuestId guest)
     {
-        if (mode != VolumeMode.Write)
-        {
-            throw new ExportException(
-                OptionReplyType.Policy,
-                $"'{name}' is read-only or shared, so there is no lock to hand over; omit ':incoming'"
-            );
-        }
-
         if (guest.Kind != GuestKind.Named)
         {
             throw new ExportException(
                 OptionReplyType.Policy,
-                $"'{name}' needs the guest name of its source; add ':guest=NAME'"
+                $"'{name}' needs the guest name of its source; add ':guest=NAME'. If the source has none, "
+                    + "restart it with one"
             );
         }
     }
@@ -173,7 +166,7 @@ internal sealed class ExportManager(ExportResolver resolver, GuestTable guests, 
         VolumeMode mode = ExportRequest.GetMode(resolver.IsReadOnly(found.Info, peer.Caller), found.IsShared);
         if (wanted.IsIncoming)
         {
-            RequireCanSucceed(name, guest, mode);
+            RequireGuestName(name, guest);
         }
 
         return new ExportRequest(guest, found.Pool, found.Info, mode)

@@ -16,7 +16,7 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
     private const string IncomingOption = "incoming";
     private const int MaxGuestLength = 64;
 
-    /// <summary>Whether the client succeeds the lock's owner, and brings that owner's cache.</summary>
+    /// <summary>Whether the client is the destination of a live migration, and brings its source's cache.</summary>
     public bool IsIncoming { get; private init; }
 
     /// <summary>The serial that the volume must have, or null. See <see cref="SerialCheck"/>.</summary>

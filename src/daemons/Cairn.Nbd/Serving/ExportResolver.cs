@@ -60,6 +60,7 @@ internal sealed class ExportResolver(
     /// <exception cref="ExportException">
     /// The volume is not exported, or the caller is not allowed to read it.
     /// </exception>
+    /// <exception cref="VolumeException">The volume does not exist, or fails the <see cref="SerialCheck"/>.</exception>
     public async Task<ResolvedExport> FindAsync(
         string name,
         ClientPermissions? caller,
@@ -191,7 +192,9 @@ internal sealed class ExportResolver(
     private static ExportException CreateUnknownExportException(string name) =>
         new(
             OptionReplyType.Unknown,
-            $"export '{name}' does not exist; export names have the form POOL/NAME[:shared][:serial=SERIAL][:guest=GUEST][:incoming]"
+            $"export '{name}' does not exist; "
+                + "export names have the form POOL/NAME[:shared][:serial=SERIAL][:guest=GUEST][:incoming], "
+                + "where SERIAL has 20 lowercase hexadecimal digits"
         );
 
     /// <param name="snapshot">The snapshot's name or ID.</param>
@@ -225,7 +228,7 @@ internal sealed class ExportResolver(
 
     /// <summary>
     /// Finds the volume or snapshot with this name. A client that reconnects follows its volume through a rename. If
-    /// another volume has taken the name, that client is refused, because it is unknown which of the two it means.
+    /// another volume has taken the name, that client is refused, because the name may now mean either of the two.
     /// </summary>
     /// <param name="resumed">What the client had open under this name, or null if it is not reconnecting.</param>
     private async Task<(VolumePool Pool, VolumeInfo Info)> ResolveAsync(

@@ -315,6 +315,7 @@ internal sealed class GuestTable(CairnClient client, Func<GuestId, bool> isRunni
             Guest = isRemembered ? request.Guest : null,
             ExportName = request.ExportName,
             Resuming = request.IsResuming,
+            Incoming = request.IsIncoming,
         };
         string snapshot = isSnapshot ? $"{request.Info.SnapshotId}" : "";
         Volume volume = await request

@@ -17,8 +17,8 @@ internal static class SerialCheck
         {
             throw new VolumeException(
                 ErrorCode.InvalidArgument,
-                $"cannot receive the virtual machine: its disk {found} needs the serial of the volume that it uses, "
-                    + "in libvirt's <serial>, in --serial, or as ':serial=SERIAL' in the export name"
+                $"cannot receive the virtual machine: its disk {found} has no Cairn serial (<serial>, --serial or "
+                    + "':serial='). Use the serial with which the source was started, or restart the source with one"
             );
         }
 
@@ -26,8 +26,9 @@ internal static class SerialCheck
         if (serial is not null && serial != found.Serial)
         {
             throw new VolumeNotFoundException(
-                $"{found} is not the volume with the serial {serial}, which may have been renamed or replaced. "
-                    + $"To use this one, stop the virtual machine, and define its disk again; see 'cairn vm disk {found}'",
+                $"volume {found} does not have the serial {serial}. If the expected volume has been renamed, "
+                    + $"restore its name. To use {found} instead, stop the virtual machine, "
+                    + $"and give it the serial from 'cairn volume info {found}'",
                 ErrorCode.VolumeNotFound
             );
         }
