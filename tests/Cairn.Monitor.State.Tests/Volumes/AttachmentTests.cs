@@ -472,6 +472,20 @@ public sealed class AttachmentTests
     }
 
     [Fact]
+    public void A_fenced_device_of_a_silent_host_prevents_migrations_until_it_is_confirmed_as_stopped()
+    {
+        Ok(Serve(CreateOpen("silent", GuestKind.Device)));
+        Ok(Acquire("silent"));
+        BreakLock();
+        StartWriter("source");
+        Ok(Serve("target"));
+        ResultAssert.Is(ErrorCode.Refused, Acquire("target", LockIntent.Succeed), "volume readmit");
+
+        Ok(Readmit());
+        Ok(Acquire("target", LockIntent.Succeed));
+    }
+
+    [Fact]
     public void The_map_lists_only_the_newest_eight_fenced_guests_and_no_absent_device()
     {
         string[] guests = [.. Enumerable.Range(0, 9).Select(static i => $"{i}")];

@@ -178,6 +178,16 @@ public sealed class IncomingGuestTests : IAsyncLifetime
         await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Snapshot + IncomingOptions, SeparateHost(3)));
     }
 
+    [Fact]
+    public async Task A_migrated_reader_can_reconnect_although_the_monitors_have_no_record_of_it()
+    {
+        await _world.Pool.Snapshots.CreateAsync("v", "s");
+
+        Export reader = await _server.OpenAsync("data/v@s:guest=vm" + IncomingOptions, SeparateHost(2));
+
+        Assert.True(reader.Volume.IsReadOnly);
+    }
+
     /// <summary>Without a certificate, nothing relates this host's guests to those of another.</summary>
     private static NbdPeer SeparateHost(int number) => Host(number) with { Caller = null };
 

@@ -82,6 +82,7 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
         World.LongOperations.Start();
         World.Restores = new RestoreLog(World);
         World.Restores.Start();
+        simCluster.Monitor.Recovered += () => World.HaveMonitorsRecovered = true;
         new AttachmentChecker(World).Start();
         for (int i = 0; i < Servers; i++)
         {

@@ -56,6 +56,8 @@ internal sealed record AttachmentWorld(SimCluster Cluster, DiskHistory History, 
 
     public bool MayHaveBeenPublished { get; set; }
 
+    public bool HaveMonitorsRecovered { get; set; }
+
     public bool MayHaveBeenDemoted { get; set; }
 
     /// <summary>Whether a restore or a shrink may have undone increments.</summary>

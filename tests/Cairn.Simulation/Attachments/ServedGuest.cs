@@ -158,8 +158,8 @@ internal sealed class ServedGuest(
         IServedDisk unused = destination;
         try
         {
-            // A device does not name its source, so only this write shows that the lock was still this guest's.
-            if (kind == GuestKind.Device)
+            // Recovered monitors may have forgotten a fenced device, so only this write shows that it still had the lock.
+            if (kind == GuestKind.Device && (world.HaveMonitorsRecovered || random.NextBool(0.5)))
             {
                 await WriteAsync(Superblock);
             }

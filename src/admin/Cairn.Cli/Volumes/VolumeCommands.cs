@@ -406,7 +406,8 @@ internal static class VolumeCommands
         Define(
             "readmit",
             "Readmit remote or named NBD clients that are refused even after their restart, because they had lost "
-                + "the lock or the volume had been replaced. Stop them first: a stale cache would corrupt the volume.",
+                + "the lock or the volume had been replaced. Stop them first: a stale cache would corrupt the volume. "
+                + "This also forgets the fenced devices of crashed hosts, which prevent live migrations.",
             Volume,
             Confirm("Confirm that these clients have been stopped. Without this option, the command names them."),
             ReadmitAsync

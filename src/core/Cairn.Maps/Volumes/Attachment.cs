@@ -24,6 +24,9 @@ public sealed partial class Attachment
 
     public bool IsDevice => Guest?.Kind == GuestKind.Device;
 
+    /// <summary>Whether this is a device whose user may have cached data that is no longer on the volume.</summary>
+    public bool IsStaleDevice => IsDevice && (IsRevoked || (Fenced && LockedUnixMs != 0));
+
     public bool IsNbdClient => Guest is not null && !IsDevice;
 
     /// <summary>Whether the holder is a guest that looks the same to its server after it has been restarted.</summary>

@@ -264,7 +264,7 @@ internal static class AttachHandler
         else if (command.Open.Incoming && !attachment.Writable)
         {
             // The source of a writable disk is checked later, in the command that asks for the lock.
-            MigrationSource.Find(volume.Attachments, attachment, editor.GetPath(volume));
+            MigrationSource.RequireCurrentReader(volume.Attachments, attachment, editor.GetPath(volume));
         }
 
         Replace(editor, command, volume, earlier, attachment);

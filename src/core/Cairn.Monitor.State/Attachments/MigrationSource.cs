@@ -5,8 +5,8 @@ using Cairn.Monitor.State.Volumes;
 namespace Cairn.Monitor.State.Attachments;
 
 /// <summary>
-/// Finds the guest whose cache the destination of a live migration brings. Exclusive, shared and read-only disks all
-/// need one, or a guest that has been fenced could pass for a new one by migrating. In case of doubt the migration is
+/// Finds the guest whose cache the destination of a live migration brings. Exclusive, shared and read-only disks are
+/// all checked, or a guest that has been fenced could pass for a new one by migrating. In case of doubt the migration is
 /// refused, which only leaves the virtual machine where it is.
 /// </summary>
 internal static class MigrationSource
@@ -17,7 +17,37 @@ internal static class MigrationSource
     {
         Attachment[] others = [.. attachments.Remove(destination).Where(a => a.Snapshot == destination.Snapshot)];
         bool hasGuestName = destination.Guest?.ChosenName.Length > 0;
-        return hasGuestName ? FindByName(others, destination, path) : FindForDevice(others, destination, path);
+        if (hasGuestName)
+        {
+            return FindByName(others, destination, path);
+        }
+
+        RequireNoStaleDevice(attachments, destination, path);
+        return FindForDevice(others, destination, path);
+    }
+
+    /// <summary>Checks the source of a read-only disk, which has no lock to hand over.</summary>
+    /// <inheritdoc cref="Find"/>
+    public static void RequireCurrentReader(ImmutableArray<Attachment> attachments, Attachment destination, string path)
+    {
+        if (!destination.IsNbdClient)
+        {
+            Find(attachments, destination, path);
+            return;
+        }
+
+        // An NBD reader needs no running source. Its record may have been dropped since its migration, and its
+        // reconnect then looks like another migration.
+        Attachment? stale = attachments
+            .Where(a => a.Guest?.ChosenName == destination.Guest.ChosenName && a.ExportName == destination.ExportName)
+            .FirstOrDefault(a => a.IsRevoked || a.Snapshot != destination.Snapshot);
+        if (stale is not null)
+        {
+            throw Refuse(
+                $"it may be '{stale.Guest.Name}', whose disk {destination.ExportName} has been replaced or revoked; "
+                    + "restart it with another guest name"
+            );
+        }
     }
 
     /// <summary>The source of an NBD client is the only connected guest with the same guest name and export name.</summary>
@@ -49,7 +79,26 @@ internal static class MigrationSource
         return connected[0];
     }
 
-    /// <summary>A device has no guest name, so none of the devices that may be its source can have lost the lock.</summary>
+    /// <summary>
+    /// A device has no guest name, so any other device may be its source. That includes those of a silent host, which may
+    /// be cut off only from the monitors.
+    /// </summary>
+    private static void RequireNoStaleDevice(
+        ImmutableArray<Attachment> attachments,
+        Attachment destination,
+        string path
+    )
+    {
+        Attachment[] stale = [.. attachments.Where(a => a.IsStaleDevice && a.Writable == destination.Writable)];
+        if (stale.Length > 0)
+        {
+            throw Refuse(
+                $"volume {path} may still be attached on {CatalogView.FormatUsers(stale)}, which has lost its lock "
+                    + $"or its access. Detach it there or, if that host has crashed, run 'cairn volume readmit {path}'"
+            );
+        }
+    }
+
     private static Attachment FindForDevice(Attachment[] others, Attachment destination, string path)
     {
         Attachment? source = others.FirstOrDefault(a => CanBeSource(a, destination) && a.IsWriter == a.Writable);
@@ -57,18 +106,6 @@ internal static class MigrationSource
         {
             string use = destination.Writable ? "locked" : "attached";
             throw Refuse($"no other host has {use} volume {path}; is the source running?");
-        }
-
-        Attachment[] displaced =
-        [
-            .. others.Where(static a => a.IsDevice && a.Fenced && !a.Unattended && a.LockedUnixMs != 0),
-        ];
-        if (destination.Writable && displaced.Length > 0)
-        {
-            throw Refuse(
-                $"volume {path} is still attached on {CatalogView.FormatUsers(displaced)}, "
-                    + "which has lost its lock; detach it there first"
-            );
         }
 
         return source;

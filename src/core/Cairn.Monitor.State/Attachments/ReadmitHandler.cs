@@ -6,7 +6,8 @@ namespace Cairn.Monitor.State.Attachments;
 
 /// <summary>
 /// Deletes the records for which remote or named NBD clients are refused a volume. Such a client looks the same after a
-/// restart, so only a person can state that it has been stopped.
+/// restart, so only a person can state that it has been stopped. The same applies to the fenced device of a silent host,
+/// whose record prevents migrations.
 /// </summary>
 internal static class ReadmitHandler
 {
@@ -18,16 +19,16 @@ internal static class ReadmitHandler
 
         // Just after a monitor recovery, all guests look as if they were not connected.
         editor.RequireKnownUsers(volume.Pool);
-        List<Attachment> guests = [.. Forget(editor, volume, static a => a.HidesRestarts && (a.Fenced || a.IsRevoked))];
+        List<Attachment> guests = [.. Forget(editor, volume, NeedsConfirmedStop)];
 
         string path = editor.GetPath(volume);
         guests.AddRange(ReleaseExportName(editor, volume, path));
         if (guests.Count > 0 && !command.Readmit.Confirm)
         {
-            string names = string.Join(", ", guests.Select(static a => $"'{a.Guest.Name}'"));
+            string names = string.Join(", ", guests.Select(DescribeGuest));
             throw new VolumeRefusedException(
                 ErrorCode.ConfirmationRequired,
-                $"an NBD client that is still running would corrupt volume '{path}' with its stale cache; "
+                $"a client that is still running would corrupt volume '{path}' with its stale cache; "
                     + $"add --yes-i-really-mean-it once you have stopped the following {guests.Count} client(s): {names}"
             );
         }
@@ -35,6 +36,19 @@ internal static class ReadmitHandler
         editor.Reply.Readmitted = (uint)guests.Count;
         return $"readmitted {guests.Count} NBD client(s) of volume '{path}'";
     }
+
+    private static bool NeedsConfirmedStop(Attachment attachment)
+    {
+        if (attachment.IsStaleDevice)
+        {
+            return attachment.Unattended;
+        }
+
+        return attachment.HidesRestarts && (attachment.Fenced || attachment.IsRevoked);
+    }
+
+    private static string DescribeGuest(Attachment attachment) =>
+        attachment.IsDevice ? $"the device on {attachment.Client.Host}" : $"'{attachment.Guest.Name}'";
 
     /// <summary>Forgets the guests that had another volume open under the name that this volume has now.</summary>
     /// <returns>The deleted records.</returns>
