@@ -1,5 +1,6 @@
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Volumes;
+using Publication = Cairn.Maps.Wire.Publication;
 
 namespace Cairn.Simulation.Attachments;
 
@@ -40,6 +41,7 @@ internal sealed class AttachmentChecker(AttachmentWorld world)
             {
                 CheckMove(command, before, after);
                 CheckFencing(command, before, after);
+                CheckSharing(command, after);
             }
         }
     }
@@ -71,6 +73,20 @@ internal sealed class AttachmentChecker(AttachmentWorld world)
         if (command.BreakLock is not null && CountFencedClients(after) < CountFencedClients(before))
         {
             Report("breaking a lock readmits nobody", command, after);
+        }
+    }
+
+    private void CheckSharing(VolumeCommand command, CatalogVolume volume)
+    {
+        Publication[] publications = [.. volume.Attachments.Select(static a => a.Publication).OfType<Publication>()];
+        if (publications.Length > 1 && publications.Any(static p => !p.Shared))
+        {
+            Report("an exclusive publication is the only one", command, volume);
+        }
+
+        if (publications.Any(static p => p.ExcludesWriters) && publications.Any(static p => !p.ReadOnly))
+        {
+            Report("nobody can write beneath a read-only file system", command, volume);
         }
     }
 

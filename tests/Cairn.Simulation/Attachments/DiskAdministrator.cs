@@ -250,7 +250,7 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
         await next.Mirrors.PromoteAsync(Disk);
     }
 
-    /// <summary>Gives the disk to a node, as an orchestrator does when it has moved a pod.</summary>
+    /// <summary>Gives the disk to a node, as an orchestrator does when it has moved or added a pod.</summary>
     private async Task PublishAsync(VolumePool pool)
     {
         world.MayHaveBeenPublished = true;
@@ -260,7 +260,14 @@ internal sealed class DiskAdministrator(AttachmentWorld world, SeededRandom rand
         }
 
         string node = random.Pick(Nodes);
-        await pool.Provisioning.PublishAsync(Disk, new VolumePublication(node, IsReadOnly: node == ReadOnlyNode));
+        bool isReadOnly = node == ReadOnlyNode;
+        bool isShared = random.NextBool(0.5);
+        bool mountsFileSystem = isReadOnly && random.NextBool(0.5);
+        VolumePublication publication = new(node, isReadOnly, isShared)
+        {
+            ExcludesWriters = isShared && mountsFileSystem,
+        };
+        await pool.Provisioning.PublishAsync(Disk, publication);
     }
 
     private async Task CreateSnapshotAsync(VolumePool pool)

@@ -104,14 +104,14 @@ internal sealed class DiskGuest(AttachmentWorld world, SeededRandom random, Clie
         world.History.CheckRead(process.Number, block, tags[0], read);
     }
 
-    /// <summary>Checks that the map does not let this guest write a disk that is published to another host.</summary>
+    /// <summary>Checks that the map does not let this guest write a disk that is published only to other hosts.</summary>
     private void CheckRightToWrite(Volume disk)
     {
         NamespaceId id = new(disk.Info.PoolId, VolumeNamespace.GetName(disk.Info.Id));
         NamespaceState state = world.Cluster.Monitor.Map.Namespaces.GetValueOrDefault(id) ?? new NamespaceState(id);
         bool isWriter = state.FindWriter(process.Entity, process.Client.Id) is not null;
-        bool isPublishedToOther = state.Publications.Any(publication => publication.Entity != process.Entity);
-        if (isWriter && isPublishedToOther)
+        bool isPublishedHere = state.Publications.Any(publication => publication.Entity == process.Entity);
+        if (isWriter && !state.Publications.IsEmpty && !isPublishedHere)
         {
             world.Report(
                 "a published volume is written only as published",
