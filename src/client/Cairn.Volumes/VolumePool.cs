@@ -323,6 +323,7 @@ public sealed class VolumePool
     /// <summary>
     /// Lets remote or named NBD clients use a volume again after they have lost its lock, or after its content or its
     /// name has been replaced. Stop them first, because one that is still running would continue with a stale cache.
+    /// This also forgets revoked devices and the fenced devices of silent hosts, which prevent live migrations.
     /// </summary>
     /// <param name="volume">The volume.</param>
     /// <param name="confirm">Whether they have all been stopped. If not, the error's message names them.</param>

@@ -486,6 +486,44 @@ public sealed class AttachmentTests
     }
 
     [Fact]
+    public void A_device_that_was_fenced_before_its_handover_prevents_the_next_migration()
+    {
+        StartWriter("source");
+        Ok(Serve(CreateOpen("first target", GuestKind.Device)));
+        Ok(Acquire("first target", LockIntent.Succeed));
+        StartWriter("rival");
+        Close("source");
+
+        Ok(Serve("second target"));
+        ResultAssert.Is(ErrorCode.Refused, Acquire("second target", LockIntent.Succeed), "has lost its lock");
+    }
+
+    [Fact]
+    public void A_fenced_source_cannot_migrate_again_to_the_device_that_has_taken_its_lock()
+    {
+        Ok(Serve(CreateOpen("source", GuestKind.Device)));
+        Ok(Acquire("source"));
+        Ok(Serve("target"));
+        Ok(Acquire("target", LockIntent.Succeed));
+        Ok(Acquire("target", LockIntent.Claim));
+
+        ResultAssert.Is(ErrorCode.Refused, Acquire("target", LockIntent.Succeed), "has lost its lock");
+    }
+
+    [Fact]
+    public void The_fenced_device_of_a_silent_host_still_prevents_migrations_after_a_monitor_recovery()
+    {
+        Ok(Serve(CreateOpen("silent", GuestKind.Device)));
+        Ok(Acquire("silent"));
+        BreakLock();
+        Recover();
+
+        StartWriter("source");
+        Ok(Serve("target"));
+        ResultAssert.Is(ErrorCode.Refused, Acquire("target", LockIntent.Succeed), "volume readmit");
+    }
+
+    [Fact]
     public void The_map_lists_only_the_newest_eight_fenced_guests_and_no_absent_device()
     {
         string[] guests = [.. Enumerable.Range(0, 9).Select(static i => $"{i}")];

@@ -442,6 +442,46 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         await FailsAsync(ErrorCode.InvalidArgument, AttachAsync(Start(), new Guest("a", IsIncoming: true)), "serial");
     }
 
+    [Theory]
+    [InlineData(Name, true)]
+    [InlineData(Name + ":shared", false)]
+    public async Task A_stale_guest_cannot_migrate_to_a_device_that_another_guest_already_uses(
+        string name,
+        bool isReadOnly
+    )
+    {
+        DeviceManager devices = Start();
+        Task AttachHereAsync(Guest guest) =>
+            devices.AttachAsync(name, isReadOnly, takeOver: false, CancellationToken.None, guest).WaitAsync(Limit);
+
+        DeviceVolumeProvider otherHost = _otherHost.CreateDeviceVolumes();
+        ExportRequest request = await otherHost.FindAsync(name, isReadOnly, guest: null, default).WaitAsync(Limit);
+        Export source = await otherHost.OpenAsync(request, default).WaitAsync(Limit);
+        if (!isReadOnly)
+        {
+            await source.AdmitWriterAsync().WaitAsync(Limit);
+        }
+
+        await AttachHereAsync(new Guest("resident"));
+        await AttachHereAsync(new Guest("current", IsIncoming: true, _volume.Serial));
+        await _world.Pool.FenceAsync("v", "hv2").WaitAsync(Limit);
+
+        Task arriving = AttachHereAsync(new Guest("stale", IsIncoming: true, _volume.Serial));
+        await FailsAsync(ErrorCode.Refused, arriving, "hv2");
+    }
+
+    [Fact]
+    public async Task An_arriving_guest_cannot_break_the_lock()
+    {
+        await LockOnOtherHostAsync();
+        Guest guest = new("a", IsIncoming: true, _volume.Serial);
+
+        Task arriving = Start().AttachAsync(Name, isReadOnly: false, takeOver: true, CancellationToken.None, guest);
+
+        await FailsAsync(ErrorCode.InvalidArgument, arriving.WaitAsync(Limit), "--break-lock");
+        Assert.Equal("hv2", Assert.Single(await _world.GetLockOwnersAsync()).Host);
+    }
+
     [Fact]
     public async Task A_read_only_device_stays_until_its_last_guest_has_stopped()
     {

@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 
@@ -14,7 +15,7 @@ public sealed class IncomingGuestTests : IAsyncLifetime
     private TestServer _server = null!;
     private Export _source = null!;
 
-    private string IncomingOptions => $":serial={_source.Volume.Info.Serial}:incoming";
+    private string IncomingOptions => $":serial={_source.Volume.Info.Serial}:incoming=1";
 
     private string Incoming => Name + IncomingOptions;
 
@@ -100,7 +101,7 @@ public sealed class IncomingGuestTests : IAsyncLifetime
 
         NbdPeer destination = SeparateHost(2);
         await FailsAsync(ErrorCode.VolumeNotFound, _server.OpenAsync(Incoming, destination), "serial");
-        await FailsAsync(ErrorCode.InvalidArgument, _server.OpenAsync(Name + ":incoming", destination), "serial");
+        await FailsAsync(ErrorCode.InvalidArgument, _server.OpenAsync(Name + ":incoming=1", destination), "serial");
     }
 
     [Theory]
@@ -140,7 +141,7 @@ public sealed class IncomingGuestTests : IAsyncLifetime
         await FailsAsync(ErrorCode.VolumeInUse, _server.OpenAsync(Incoming, Host(2)), "break-lock data/v");
 
         await _server.Guests.DisconnectAsync(restarted);
-        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Incoming, Host(2)), "0 connected");
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Incoming, Host(2)), "no connected guest");
     }
 
     [Fact]
@@ -157,7 +158,11 @@ public sealed class IncomingGuestTests : IAsyncLifetime
         Export waiting = await _server.OpenAsync(Shared + IncomingOptions, SeparateHost(3));
         await _world.Pool.BreakLockAsync("v");
 
-        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Shared + IncomingOptions, SeparateHost(4)), "fenced");
+        await FailsAsync(
+            ErrorCode.Refused,
+            _server.OpenAsync(Shared + IncomingOptions, SeparateHost(4)),
+            "lost its lock"
+        );
         await FailsAsync(ErrorCode.VolumeFenced, waiting.Volume.ExclusiveLock.ExpectHandoverAsync());
     }
 
@@ -179,13 +184,52 @@ public sealed class IncomingGuestTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_migrated_reader_can_reconnect_although_the_monitors_have_no_record_of_it()
+    public async Task A_reader_without_a_guest_name_cannot_migrate_to_a_newer_snapshot_by_adding_one()
     {
         await _world.Pool.Snapshots.CreateAsync("v", "s");
+        await _server.OpenAsync("data/v@s", SeparateHost(1));
+        await _world.Pool.Snapshots.RemoveAsync("v", ["s"], force: true);
+        await _world.Pool.Snapshots.CreateAsync("v", "s");
 
-        Export reader = await _server.OpenAsync("data/v@s:guest=vm" + IncomingOptions, SeparateHost(2));
+        Task arriving = _server.OpenAsync("data/v@s:guest=vm" + IncomingOptions, SeparateHost(2));
 
-        Assert.True(reader.Volume.IsReadOnly);
+        await FailsAsync(ErrorCode.Refused, arriving, "no connected guest");
+    }
+
+    [Fact]
+    public async Task The_reader_of_a_removed_snapshot_does_not_prevent_the_migration_of_another_export()
+    {
+        await _world.Pool.Snapshots.CreateAsync("v", "s");
+        await _server.OpenAsync("data/v@s:guest=vm", Host(1));
+        await _world.Pool.Snapshots.RemoveAsync("v", ["s"], force: true);
+
+        await _server.OpenAndWriteAsync(Incoming, Host(2));
+    }
+
+    [Fact]
+    public async Task A_fenced_source_does_not_inherit_the_lock_of_a_destination_that_has_crashed()
+    {
+        await _server.OpenAndWriteAsync(Incoming, SeparateHost(2));
+        await _server.RestartAsync();
+
+        string secondMigration = $"{Name}:serial={_source.Volume.Info.Serial}:incoming=2";
+
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(secondMigration, SeparateHost(2)), "lost its lock");
+    }
+
+    [Fact]
+    public async Task A_writable_disk_does_not_migrate_to_a_host_that_may_only_read_it()
+    {
+        AuthAdd add = new()
+        {
+            Entity = "client.reader",
+            Caps = new Capabilities { Osd = "profile volumes-read-only pool=data" },
+        };
+        Assert.Equal(CommandStatus.Ok, _world.Execute(new Command { AuthAdd = add }).Status);
+        NbdPeer reader = Host(2) with { Caller = new ClientPermissions(add.Entity) };
+
+        await FailsAsync(ErrorCode.Refused, _server.OpenAsync(Incoming, reader), "read-only access");
+        Assert.Single(await _world.GetUsersAsync());
     }
 
     /// <summary>Without a certificate, nothing relates this host's guests to those of another.</summary>

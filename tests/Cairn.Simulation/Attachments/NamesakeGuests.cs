@@ -8,20 +8,23 @@ namespace Cairn.Simulation.Attachments;
 
 /// <summary>
 /// Virtual machines that all have the same guest name and export name start, crash and migrate, while that export name
-/// passes from one volume to another. Any step may be refused, but no machine may arrive on another volume than its own,
-/// or after its lock has been broken.
+/// passes from one volume to another. Any step may be refused, but no machine may arrive on another volume or snapshot
+/// than its own, or after its lock has been broken.
 /// </summary>
 /// <remarks>These volumes are separate from the workload's disk, but use the same servers and suffer their faults.</remarks>
 internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random, ClientProcess process)
 {
     private const string VolumeName = "namesake";
     private const string CommonName = $"{AttachmentWorld.FirstPool}/{VolumeName}:guest=namesake";
+    private const string SnapshotName = "s";
+    private const string ReadOnlyName = $"{AttachmentWorld.FirstPool}/{VolumeName}@{SnapshotName}:guest=namesake";
     private const int MaxSteps = 40;
 
     private readonly List<Machine> _machines = [];
     private readonly List<string> _otherNames = [];
-    private readonly string _exportName = random.Pick([CommonName, $"{CommonName}:shared"]);
-    private int _lastAddress;
+    private readonly string _exportName = random.Pick([CommonName, $"{CommonName}:shared", ReadOnlyName]);
+    private int _starts;
+    private int _migrations;
 
     public async Task RunAsync()
     {
@@ -33,7 +36,7 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
             MigrateAsync,
             MigrateAsync,
             CrashAsync,
-            BreakLockAsync,
+            _exportName == ReadOnlyName ? ReplaceSnapshotAsync : BreakLockAsync,
         ];
         await TryAsync(PassNameOnAsync);
         for (int step = 0; step < MaxSteps && !world.IsOver; step++)
@@ -79,6 +82,7 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
         if (formerOwner is null)
         {
             await pool.CreateAsync(VolumeName, AttachmentWorld.InitialSize);
+            await pool.Snapshots.CreateAsync(VolumeName, SnapshotName);
             return;
         }
 
@@ -92,11 +96,19 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
         await pool.BreakLockAsync(VolumeName);
     }
 
+    private async Task ReplaceSnapshotAsync()
+    {
+        VolumePool pool = await VolumePool.OpenAsync(process.Client, AttachmentWorld.FirstPool);
+        await pool.Snapshots.RemoveAsync(VolumeName, [SnapshotName], force: true);
+        await pool.Snapshots.CreateAsync(VolumeName, SnapshotName);
+    }
+
     private async Task StartAsync()
     {
-        Machine machine = await ConnectAsync(_exportName);
+        _starts++;
+        Machine machine = await ConnectAsync(_exportName, address: $"namesake{_starts}");
         _machines.Add(machine);
-        if (random.NextBool(0.7))
+        if (!machine.Export.Volume.IsReadOnly && random.NextBool(0.7))
         {
             await machine.Server.CallAsync(async () => await machine.Export.AdmitWriterAsync());
         }
@@ -112,19 +124,30 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
         Machine source = random.Pick(_machines);
         bool wasFenced = source.Export.Volume.Lost.IsCompleted;
         string serialOption = random.NextBool(0.7) ? $":serial={source.Serial}" : "";
-        Machine destination = await ConnectAsync($"{_exportName}{serialOption}:incoming");
+
+        // All destinations on one server have the same address, so only the migration's ID distinguishes them.
+        _migrations++;
+        string exportName = $"{_exportName}{serialOption}:incoming={_migrations}";
+        Machine destination = await ConnectAsync(exportName, address: "namesake-destination");
         world.Record(process, "namesake migrated");
-        if (destination.Export.Volume.Info.OriginalId != source.Export.Volume.Info.OriginalId)
+        if (destination.Content != source.Content)
         {
             world.Report(
                 "a migrating guest keeps its volume",
-                $"one left {source.Serial} and arrived on {destination.Serial} at {world.NowUs} us"
+                $"one left {source.Content} and arrived on {destination.Content} at {world.NowUs} us"
             );
         }
 
         if (wasFenced)
         {
             world.Report("a fenced guest cannot migrate", $"one arrived on {destination.Serial} at {world.NowUs} us");
+        }
+
+        bool hasDestinationCrashed = random.NextBool(0.3);
+        if (hasDestinationCrashed)
+        {
+            await destination.CrashAsync();
+            return;
         }
 
         _machines.Remove(source);
@@ -142,14 +165,13 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
 
         Machine machine = random.Pick(_machines);
         _machines.Remove(machine);
-        await machine.Server.CallAsync(() => machine.Server.Exports.Guests.InterruptAsync(machine.Export));
+        await machine.CrashAsync();
     }
 
-    private async Task<Machine> ConnectAsync(string exportName)
+    private async Task<Machine> ConnectAsync(string exportName, string address)
     {
-        _lastAddress++;
         NbdHost host = random.Pick(world.Hosts);
-        NbdPeer peer = new(host.Name, Address: $"namesake{_lastAddress}") { IsRemote = true };
+        NbdPeer peer = new(host.Name, address) { IsRemote = true };
 
         SimNbdServer server = host.Server;
         Export export = null!;
@@ -163,6 +185,10 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
     private sealed record Machine(SimNbdServer Server, Export Export)
     {
         public string Serial => Export.Volume.Info.Serial;
+
+        public string Content => $"{Export.Volume.Info.OriginalId}@{Export.Volume.Info.SnapshotId}";
+
+        public Task CrashAsync() => Server.CallAsync(() => Server.Exports.Guests.InterruptAsync(Export));
 
         public Task StopAsync() => Server.CallAsync(() => Server.Exports.Guests.DisconnectAsync(Export));
     }

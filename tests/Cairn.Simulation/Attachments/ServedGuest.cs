@@ -1,6 +1,6 @@
 using Cairn.Client;
-using Cairn.Maps.Volumes;
 using Cairn.Maps.Wire;
+using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Volumes;
@@ -26,6 +26,8 @@ internal sealed class ServedGuest(
     /// <summary>This block is written only for mounts and migrations, so it does not run out of tags.</summary>
     private const int Superblock = 2;
 
+    private const string MachineName = "vm";
+
     private readonly string _path = $"{world.ActivePool}/{AttachmentWorld.Disk}";
     private readonly long _startUs = world.NowUs;
     private readonly long _pauseMaxUs = random.Pick([500_000L, 2_000_000L, 10_000_000L]);
@@ -35,6 +37,7 @@ internal sealed class ServedGuest(
     private bool _hasBeenServed;
     private bool _hasWritten;
     private bool _isAwaitingHandover;
+    private bool _hasBeenRefused;
     private int _migrations;
 
     public async Task RunAsync()
@@ -70,12 +73,12 @@ internal sealed class ServedGuest(
             return new SimNbdClient(world, random, process, kind, _path, instance: 0);
         }
 
-        LockIntent intent = random.Pick([LockIntent.TakeOver, LockIntent.IfFree, LockIntent.IfUnused]);
-        return await TryAttachAsync(volume => volume.AcquireLockAsync(intent));
+        Guest? guest = random.NextBool(0.5) ? new Guest(MachineName) : null;
+        return await TryAttachAsync(guest, takeOver: random.NextBool(0.35));
     }
 
     /// <summary>Attaches the disk on a host that has no device yet. Returns null if that fails.</summary>
-    private async Task<SimDevice?> TryAttachAsync(Func<Volume, Task> lockAsync)
+    private async Task<SimDevice?> TryAttachAsync(Guest? guest, bool takeOver)
     {
         List<NbdHost> freeHosts = world.Hosts.FindAll(static host => host.Device is null);
         if (freeHosts.Count == 0)
@@ -86,11 +89,7 @@ internal sealed class ServedGuest(
         SimDevice device = new(random.Pick(freeHosts));
         try
         {
-            await device.AttachAsync(_path, volume =>
-            {
-                world.Takeovers.Register(volume, process);
-                return lockAsync(volume);
-            });
+            await device.AttachAsync(_path, guest, takeOver, volume => world.Takeovers.Register(volume, process));
             _hasBeenServed = true;
             return device;
         }
@@ -115,6 +114,7 @@ internal sealed class ServedGuest(
         }
         catch (CairnException e)
         {
+            _hasBeenRefused = true;
             world.RecordFailure(process, $"{kind} guest", e);
             if (!IsJustified(e))
             {
@@ -136,7 +136,9 @@ internal sealed class ServedGuest(
             return WriteAsync(Superblock);
         }
 
-        bool canMigrate = kind is GuestKind.Device or GuestKind.Named && _hasBeenServed && !_isAwaitingHandover;
+        // A second migration before the handover would fence the guest, so only one that is failing anyway tries that.
+        bool isSettled = !_isAwaitingHandover || _hasBeenRefused;
+        bool canMigrate = kind is GuestKind.Device or GuestKind.Named && _hasBeenServed && isSettled;
         if (canMigrate && random.NextBool(0.3))
         {
             return MigrateAsync();
@@ -158,7 +160,8 @@ internal sealed class ServedGuest(
         IServedDisk unused = destination;
         try
         {
-            // Recovered monitors may have forgotten a fenced device, so only this write shows that it still had the lock.
+            // The catalog's backup may lack a device that was fenced just before a monitor recovery. Only this write
+            // then shows that the device still had the lock.
             if (kind == GuestKind.Device && (world.HaveMonitorsRecovered || random.NextBool(0.5)))
             {
                 await WriteAsync(Superblock);
@@ -183,13 +186,13 @@ internal sealed class ServedGuest(
     {
         if (kind == GuestKind.Device)
         {
-            return await TryAttachAsync(static volume => volume.ExclusiveLock.ExpectHandoverAsync());
+            return await TryAttachAsync(new Guest(MachineName, IsIncoming: true, _serial), takeOver: false);
         }
 
         _migrations++;
         SimNbdClient destination = new(world, random, process, kind, _path, _migrations)
         {
-            Options = $":serial={_serial}:incoming",
+            Options = $":serial={_serial}:incoming={_migrations}",
         };
         try
         {

@@ -16,14 +16,14 @@ internal sealed class SimDevice(NbdHost host) : IServedDisk
     /// <summary>The device's volume in the host's newest server.</summary>
     private Task<Export> _export = null!;
 
-    /// <param name="lockAsync">Asks for the lock of the volume that the server has opened.</param>
-    public async Task AttachAsync(string name, Func<Volume, Task> lockAsync)
+    /// <param name="onOpened">Is told of the volume that the server has opened, before that asks for the lock.</param>
+    public async Task AttachAsync(string name, Guest? guest, bool takeOver, Action<Volume> onOpened)
     {
         SimNbdServer server = host.Server;
         host.Device = this;
         try
         {
-            await server.CallAsync(() => OpenAndLockAsync(server.Devices, name, lockAsync));
+            await server.CallAsync(() => OpenAndLockAsync(server.Devices, name, guest, takeOver, onOpened));
         }
         catch
         {
@@ -84,13 +84,20 @@ internal sealed class SimDevice(NbdHost host) : IServedDisk
         }
     }
 
-    private async Task OpenAndLockAsync(DeviceVolumeProvider volumes, string name, Func<Volume, Task> lockAsync)
+    private async Task OpenAndLockAsync(
+        DeviceVolumeProvider volumes,
+        string name,
+        Guest? guest,
+        bool takeOver,
+        Action<Volume> onOpened
+    )
     {
-        ExportRequest request = await volumes.FindAsync(name, isReadOnly: false, guest: null, CancellationToken.None);
+        ExportRequest request = await volumes.FindAsync(name, isReadOnly: false, guest, CancellationToken.None);
         Export export = await volumes.OpenAsync(request, CancellationToken.None);
+        onOpened(export.Volume);
         try
         {
-            await lockAsync(export.Volume);
+            await DeviceAdmission.AdmitAsync(export.Volume, guest, takeOver, isNewDevice: true);
         }
         catch (CairnException)
         {

@@ -407,7 +407,7 @@ internal static class VolumeCommands
             "readmit",
             "Readmit remote or named NBD clients that are refused even after their restart, because they had lost "
                 + "the lock or the volume had been replaced. Stop them first: a stale cache would corrupt the volume. "
-                + "This also forgets the fenced devices of crashed hosts, which prevent live migrations.",
+                + "This also forgets revoked devices and the fenced devices of silent hosts, which prevent migrations.",
             Volume,
             Confirm("Confirm that these clients have been stopped. Without this option, the command names them."),
             ReadmitAsync
@@ -417,7 +417,7 @@ internal static class VolumeCommands
     {
         (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
         int clients = await pool.ReadmitAsync(volume, confirm, cli.Token);
-        await Show(cli, volume, $"readmitted {Pluralize(clients, "NBD client")} of volume {volume}");
+        await Show(cli, volume, $"readmitted {Pluralize(clients, "client")} of volume {volume}");
     }
 
     private static Command DefinePublish() =>

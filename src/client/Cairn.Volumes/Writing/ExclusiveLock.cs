@@ -191,9 +191,10 @@ internal sealed class ExclusiveLock
 
     /// <summary>
     /// Makes this handle the successor of the lock's owner in a live migration. The lock is handed over at the first
-    /// write, or when the owner closes the volume. A shared handle joins the owners at once.
+    /// write, or when the owner closes the volume. A shared handle joins the owners at once, and for a read-only one
+    /// the monitors only check the source.
     /// </summary>
-    /// <exception cref="VolumeException">No running guest owns the lock.</exception>
+    /// <exception cref="VolumeException">The migration has no running source, or that may be stale.</exception>
     public Task ExpectHandoverAsync() => RequestAsync(LockIntent.Succeed);
 
     /// <summary>
@@ -501,6 +502,12 @@ internal sealed class ExclusiveLock
             }
 
             throw error;
+        }
+
+        // The destination of a read-only disk has been accepted, but has no right to the lock.
+        if (_volume.IsReadOnly)
+        {
+            return result.Epoch;
         }
 
         // The readers of a clone may rely on their caches until their leases have expired.

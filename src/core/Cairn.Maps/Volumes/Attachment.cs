@@ -25,7 +25,7 @@ public sealed partial class Attachment
     public bool IsDevice => Guest?.Kind == GuestKind.Device;
 
     /// <summary>Whether this is a device whose user may have cached data that is no longer on the volume.</summary>
-    public bool IsStaleDevice => IsDevice && (IsRevoked || (Fenced && LockedUnixMs != 0));
+    public bool IsStaleDevice => IsDevice && (IsRevoked || Fenced);
 
     public bool IsNbdClient => Guest is not null && !IsDevice;
 

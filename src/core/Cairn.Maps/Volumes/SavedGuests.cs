@@ -3,8 +3,9 @@ using Google.Protobuf;
 namespace Cairn.Maps.Volumes;
 
 /// <summary>
-/// The entries of a <see cref="VolumeDirectory"/> for NBD clients. Those reconnect by name, and no process registers an
-/// absent one again, so recovered monitors need these entries to know what it had open.
+/// The entries of a <see cref="VolumeDirectory"/> for NBD clients and stale devices. No process registers an absent
+/// guest again, so recovered monitors need these entries to know what an NBD client had open when it reconnects, and to
+/// refuse the migration of a virtual machine whose device is stale.
 /// </summary>
 public static class SavedGuests
 {
@@ -13,9 +14,9 @@ public static class SavedGuests
 
     private const string KeyPrefix = "guest/";
 
-    /// <summary>Returns the NBD clients as absent readers. Only the map says who has the lock.</summary>
+    /// <summary>Returns the guests to save, as absent readers. Only the map says who has the lock.</summary>
     public static IEnumerable<Attachment> From(IEnumerable<Attachment> attachments) =>
-        attachments.Where(static a => a.IsNbdClient).Select(ToAbsentReader);
+        attachments.Where(IsSaved).Select(ToAbsentReader);
 
     public static IEnumerable<KeyValuePair<string, byte[]>> Encode(string volumeId, IEnumerable<Attachment> attachments)
     {
@@ -34,7 +35,7 @@ public static class SavedGuests
         foreach ((string key, byte[] value) in entries.Where(static e => IsGuestKey(e.Key)))
         {
             Attachment? stored = VolumeDirectory.TryParse(Attachment.Parser, value);
-            if (stored is { IsNbdClient: true, Client: not null })
+            if (stored?.Client is not null && IsSaved(stored))
             {
                 guests.Add(new Entry(VolumeId: key.Split('/')[1], ToAbsentReader(stored)));
             }
@@ -42,6 +43,8 @@ public static class SavedGuests
 
         return guests.OrderBy(static e => e.Guest.SinceUnixMs).ToLookup(static e => e.VolumeId, static e => e.Guest);
     }
+
+    private static bool IsSaved(Attachment attachment) => attachment.IsNbdClient || attachment.IsStaleDevice;
 
     private static bool IsGuestKey(string key) => key.StartsWith(KeyPrefix, StringComparison.Ordinal);
 

@@ -263,8 +263,8 @@ internal static class AttachHandler
         }
         else if (command.Open.Incoming && !attachment.Writable)
         {
-            // The source of a writable disk is checked later, in the command that asks for the lock.
-            MigrationSource.RequireCurrentReader(volume.Attachments, attachment, editor.GetPath(volume));
+            // The record is created only after this check, so a reader that has one is reconnecting, and needs no source.
+            MigrationSource.Require(volume.Attachments, attachment, editor.GetPath(volume));
         }
 
         Replace(editor, command, volume, earlier, attachment);

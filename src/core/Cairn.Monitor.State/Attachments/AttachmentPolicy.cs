@@ -29,20 +29,12 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
     /// <param name="generation">The epoch in which the grant takes effect.</param>
     public List<Attachment> Acquire(Attachment requester, LockIntent intent, uint generation, long nowUnixMs)
     {
-        if (!requester.IsWriter)
-        {
-            RequireNotFenced(requester, intent);
-            RequireNotFencedElsewhere(requester);
-            RequireNoNewerConnection(requester);
-            RequireNotPublishedToOthers(requester, intent);
-            RequireRivalsYield(requester, intent);
-        }
-
         if (intent == LockIntent.Succeed)
         {
-            return requester.Shared ? JoinSource(requester, nowUnixMs) : AppointSuccessor(requester, nowUnixMs);
+            return ReceiveMigration(requester, nowUnixMs);
         }
 
+        RequireMayLock(requester, intent);
         Attachment writer = requester.AsWriter(generation, nowUnixMs);
         List<Attachment> granted =
         [
@@ -181,12 +173,27 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
         granted[oldestUnattended] = granted[oldestUnattended].AsFenced();
     }
 
+    private List<Attachment> ReceiveMigration(Attachment destination, long nowUnixMs)
+    {
+        // Even a destination that has the lock is checked, because it may be the device of a crashed virtual machine.
+        // One that is fenced itself is refused for that reason in the next step.
+        if (!destination.Fenced)
+        {
+            MigrationSource.RequireNoneStale(attachments, destination, path);
+        }
+
+        RequireMayLock(destination, LockIntent.Succeed);
+        return destination.Shared ? JoinSource(destination, nowUnixMs) : AppointSuccessor(destination, nowUnixMs);
+    }
+
     /// <summary>
-    /// The destination of a shared disk becomes a writer at once, so that whatever fences its source also fences it.
+    /// The destination of a shared disk becomes a writer at once, so that losing the lock fences both ends.
     /// </summary>
     private List<Attachment> JoinSource(Attachment requester, long nowUnixMs)
     {
-        MigrationSource.Find(attachments, requester, path);
+        MigrationSource.Require(attachments, requester, path);
+
+        // The request may be a repetition, or another virtual machine may already use the same device.
         if (requester.IsWriter)
         {
             return [.. attachments];
@@ -220,6 +227,19 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
             .Remove(requester)
             .Select(a => a.IsIncoming ? Displace(a, requester) : a);
         return [.. others, new Attachment(requester) { Mode = AttachmentMode.Incoming }];
+    }
+
+    /// <summary>A writer only renews its generation, which is never refused.</summary>
+    private void RequireMayLock(Attachment requester, LockIntent intent)
+    {
+        if (!requester.IsWriter)
+        {
+            RequireNotFenced(requester, intent);
+            RequireNotFencedElsewhere(requester);
+            RequireNoNewerConnection(requester);
+            RequireNotPublishedToOthers(requester, intent);
+            RequireRivalsYield(requester, intent);
+        }
     }
 
     private void RequireNotFenced(Attachment requester, LockIntent intent)

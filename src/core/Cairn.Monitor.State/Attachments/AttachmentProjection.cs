@@ -157,7 +157,10 @@ internal static class AttachmentProjection
     private static ImmutableArray<NamespaceWriter> GetWriters(CatalogVolume volume) =>
         [.. volume.Attachments.Where(static a => a.IsWriter).Select(ToWriter)];
 
-    /// <summary>An absent device needs no entry, because a device that resumes without the lock counts as fenced.</summary>
+    /// <summary>
+    /// An absent device takes no room in the map, because one that resumes without the lock counts as fenced. Its record
+    /// is kept in <see cref="SavedGuests"/> instead, where it prevents migrations.
+    /// </summary>
     private static ImmutableArray<NamespaceWriter> GetFencedGuests(CatalogVolume volume)
     {
         IEnumerable<Attachment> fenced = volume.Attachments.Where(static a => a.Fenced && a.Guest is not null);

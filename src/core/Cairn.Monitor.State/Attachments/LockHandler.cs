@@ -16,6 +16,13 @@ internal static class LockHandler
     {
         LockIntent intent = command.Acquire.Intent;
         (CatalogVolume volume, Attachment requester) = FindRequester(editor, command);
+        string path = editor.GetPath(volume);
+        if (intent == LockIntent.Succeed && !requester.Writable)
+        {
+            MigrationSource.Require(volume.Attachments, requester, path);
+            return DescribeGrant(intent, path);
+        }
+
         RequireValidRequest(requester, intent);
         RequireWriteAccess(editor, volume);
         if (DependsOnAttendance(volume, requester, intent))
@@ -23,7 +30,6 @@ internal static class LockHandler
             editor.RequireKnownOwners(volume);
         }
 
-        string path = editor.GetPath(volume);
         AttachmentPolicy policy = new(volume.Attachments, volume.Record.StrictLock, path);
         List<Attachment> granted = policy.Acquire(
             requester,
@@ -47,9 +53,7 @@ internal static class LockHandler
             );
         }
 
-        return intent == LockIntent.Succeed
-            ? $"the lock on volume '{path}' will be handed over"
-            : $"acquired the lock on volume '{path}'";
+        return DescribeGrant(intent, path);
     }
 
     /// <summary>Fences the writers of a volume, or revokes the attachments of the host that the command names.</summary>
@@ -97,6 +101,11 @@ internal static class LockHandler
 
         return (volume, requester);
     }
+
+    private static string DescribeGrant(LockIntent intent, string path) =>
+        intent == LockIntent.Succeed
+            ? $"the virtual machine can migrate with volume '{path}'"
+            : $"acquired the lock on volume '{path}'";
 
     private static void RequireValidRequest(Attachment requester, LockIntent intent)
     {

@@ -5,83 +5,70 @@ using Cairn.Monitor.State.Volumes;
 namespace Cairn.Monitor.State.Attachments;
 
 /// <summary>
-/// Finds the guest whose cache the destination of a live migration brings. Exclusive, shared and read-only disks are
-/// all checked, or a guest that has been fenced could pass for a new one by migrating. In case of doubt the migration is
-/// refused, which only leaves the virtual machine where it is.
+/// Finds the guest whose cache the destination of a live migration brings, or a guest that has been fenced could pass
+/// for a new one by migrating. One rule applies to exclusive, shared and read-only disks: the source must be running,
+/// and no guest that could be the source may be fenced or revoked. A refusal only leaves the virtual machine where it is.
 /// </summary>
 internal static class MigrationSource
 {
     /// <param name="path">The volume's POOL/NAME, for messages.</param>
-    /// <exception cref="VolumeRefusedException">There is no source, or it may have been fenced.</exception>
+    /// <exception cref="VolumeRefusedException">There is no source, or it may be stale.</exception>
     public static Attachment Find(ImmutableArray<Attachment> attachments, Attachment destination, string path)
     {
-        Attachment[] others = [.. attachments.Remove(destination).Where(a => a.Snapshot == destination.Snapshot)];
-        bool hasGuestName = destination.Guest?.ChosenName.Length > 0;
-        if (hasGuestName)
-        {
-            return FindByName(others, destination, path);
-        }
+        RequireNoneStale(attachments, destination, path);
 
-        RequireNoStaleDevice(attachments, destination, path);
-        return FindForDevice(others, destination, path);
+        Attachment[] candidates = [.. attachments.Remove(destination).Where(a => CanBeSource(a, destination))];
+        return HasGuestName(destination)
+            ? FindByName(candidates, destination, path)
+            : FindForDevice(candidates, destination, path);
     }
 
-    /// <summary>Checks the source of a read-only disk, which has no lock to hand over.</summary>
+    /// <summary>Checks the source of a shared or read-only disk, which has no lock to hand over.</summary>
     /// <inheritdoc cref="Find"/>
-    public static void RequireCurrentReader(ImmutableArray<Attachment> attachments, Attachment destination, string path)
-    {
-        if (!destination.IsNbdClient)
-        {
-            Find(attachments, destination, path);
-            return;
-        }
+    public static void Require(ImmutableArray<Attachment> attachments, Attachment destination, string path) =>
+        Find(attachments, destination, path);
 
-        // An NBD reader needs no running source. Its record may have been dropped since its migration, and its
-        // reconnect then looks like another migration.
-        Attachment? stale = attachments
-            .Where(a => a.Guest?.ChosenName == destination.Guest.ChosenName && a.ExportName == destination.ExportName)
-            .FirstOrDefault(a => a.IsRevoked || a.Snapshot != destination.Snapshot);
-        if (stale is not null)
+    /// <summary>
+    /// Requires that no possible source has lost its lock or its access. Guests of other snapshots can count too, because
+    /// a removed snapshot may have had the name that the destination's has now.
+    /// </summary>
+    /// <inheritdoc cref="Find"/>
+    public static void RequireNoneStale(ImmutableArray<Attachment> attachments, Attachment destination, string path)
+    {
+        if (HasGuestName(destination))
         {
-            throw Refuse(
-                $"it may be '{stale.Guest.Name}', whose disk {destination.ExportName} has been replaced or revoked; "
-                    + "restart it with another guest name"
-            );
+            RequireNoStaleNamesake(attachments, destination, path);
+        }
+        else
+        {
+            RequireNoStaleDevice(attachments, destination, path);
         }
     }
 
-    /// <summary>The source of an NBD client is the only connected guest with the same guest name and export name.</summary>
-    private static Attachment FindByName(Attachment[] others, Attachment destination, string path)
+    private static bool HasGuestName(Attachment destination) => destination.Guest?.ChosenName.Length > 0;
+
+    private static void RequireNoStaleNamesake(
+        ImmutableArray<Attachment> attachments,
+        Attachment destination,
+        string path
+    )
     {
-        string name = destination.Guest.ChosenName;
-        Attachment[] namesakes = [.. others.Where(a => a.Guest?.ChosenName == name)];
-        Attachment? stale = namesakes.FirstOrDefault(static a => a.Fenced || a.IsRevoked);
+        Attachment? stale = attachments
+            .Where(a => a.Guest?.ChosenName == destination.Guest.ChosenName)
+            .Where(a => a.Snapshot == destination.Snapshot || a.ExportName == destination.ExportName)
+            .FirstOrDefault(static a => a.Fenced || a.IsRevoked);
         if (stale is not null)
         {
             throw Refuse(
-                $"it may be '{stale.Guest.Name}', which has been fenced from volume {path}; "
-                    + $"stop that client, and run 'cairn volume readmit {path}'"
+                $"its source may be '{stale.Guest.Name}', which has lost its lock or its access to volume {path}, "
+                    + $"and therefore cannot migrate; stop that client, and run 'cairn volume readmit {path}'"
             );
         }
-
-        Attachment[] connected = namesakes
-            .Where(a => CanBeSource(a, destination) && a.MayHaveSameExportName(destination))
-            .ToArray();
-        if (connected.Length != 1)
-        {
-            throw Refuse(
-                $"volume {path} has {connected.Length} connected guests named '{name}' with this export name, "
-                    + "instead of one. The source must be running, and must have been started with the same "
-                    + $"export name, apart from ':incoming'; see 'cairn volume status {path}'"
-            );
-        }
-
-        return connected[0];
     }
 
     /// <summary>
-    /// A device has no guest name, so any other device may be its source. That includes those of a silent host, which may
-    /// be cut off only from the monitors.
+    /// A device has no guest name, so any other device with the same access may be its source. A silent host may be cut
+    /// off only from the monitors, and a destination that was fenced may have received its virtual machine anyway.
     /// </summary>
     private static void RequireNoStaleDevice(
         ImmutableArray<Attachment> attachments,
@@ -94,14 +81,43 @@ internal static class MigrationSource
         {
             throw Refuse(
                 $"volume {path} may still be attached on {CatalogView.FormatUsers(stale)}, which has lost its lock "
-                    + $"or its access. Detach it there or, if that host has crashed, run 'cairn volume readmit {path}'"
+                    + "or its access. Stop the virtual machine that uses it there, and detach it. If that host has "
+                    + $"crashed, run 'cairn volume readmit {path}'"
             );
         }
     }
 
-    private static Attachment FindForDevice(Attachment[] others, Attachment destination, string path)
+    /// <summary>The source of an NBD client is the only connected guest with the same guest name and export name.</summary>
+    private static Attachment FindByName(Attachment[] candidates, Attachment destination, string path)
     {
-        Attachment? source = others.FirstOrDefault(a => CanBeSource(a, destination) && a.IsWriter == a.Writable);
+        string name = destination.Guest.ChosenName;
+        Attachment[] connected = candidates
+            .Where(a => a.Guest.ChosenName == name && a.MayHaveSameExportName(destination))
+            .ToArray();
+        if (connected.Length > 1)
+        {
+            throw Refuse(
+                $"volume {path} has {connected.Length} connected guests named '{name}', so its source is ambiguous. "
+                    + $"Stop all but the source, and wait a minute; see 'cairn volume status {path}'"
+            );
+        }
+
+        if (connected.Length == 0)
+        {
+            string access = destination.Writable ? "write access" : "read-only access";
+            throw Refuse(
+                $"volume {path} has no connected guest named '{name}' with this export name and {access}. "
+                    + "The source must be running, and must have been started with the same export name, "
+                    + $"apart from ':incoming='; see 'cairn volume status {path}'"
+            );
+        }
+
+        return connected[0];
+    }
+
+    private static Attachment FindForDevice(Attachment[] candidates, Attachment destination, string path)
+    {
+        Attachment? source = candidates.FirstOrDefault(static a => a.IsWriter || !a.Writable);
         if (source is null)
         {
             string use = destination.Writable ? "locked" : "attached";
@@ -115,7 +131,7 @@ internal static class MigrationSource
     {
         bool isRunningGuest = other.Guest is not null && !other.Unattended && !other.IsRevoked;
         bool hasSameAccess = other.Writable == destination.Writable && other.Shared == destination.Shared;
-        return isRunningGuest && hasSameAccess && !other.IsIncoming;
+        return isRunningGuest && hasSameAccess && other.Snapshot == destination.Snapshot && !other.IsIncoming;
     }
 
     private static VolumeRefusedException Refuse(string reason) =>

@@ -6,8 +6,8 @@ namespace Cairn.Monitor.State.Attachments;
 
 /// <summary>
 /// Deletes the records for which remote or named NBD clients are refused a volume. Such a client looks the same after a
-/// restart, so only a person can state that it has been stopped. The same applies to the fenced device of a silent host,
-/// whose record prevents migrations.
+/// restart, so only a person can state that it has been stopped. The same applies to a revoked device, and to the
+/// fenced device of a silent host, whose records prevent migrations.
 /// </summary>
 internal static class ReadmitHandler
 {
@@ -34,7 +34,7 @@ internal static class ReadmitHandler
         }
 
         editor.Reply.Readmitted = (uint)guests.Count;
-        return $"readmitted {guests.Count} NBD client(s) of volume '{path}'";
+        return $"readmitted {guests.Count} client(s) of volume '{path}'";
     }
 
     private static bool NeedsConfirmedStop(Attachment attachment)

@@ -118,8 +118,9 @@ public static class VolumeCommandFormatter
 
     private static string FormatAcquire(string path, VolumeCommand command)
     {
-        string text = $"lock {path} on {command.Client?.Host}";
-        return command.Acquire.Intent == LockIntent.Succeed ? $"{text} (incoming)" : text;
+        string? host = command.Client?.Host;
+        bool isMigration = command.Acquire.Intent == LockIntent.Succeed;
+        return isMigration ? $"attach {path} on {host} (incoming)" : $"lock {path} on {host}";
     }
 
     private static bool ReleasesLock(CatalogView view, VolumeCommand close)

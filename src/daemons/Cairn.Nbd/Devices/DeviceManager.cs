@@ -92,14 +92,11 @@ internal sealed class DeviceManager(
         bool deviceOwnsExport = false;
         try
         {
-            bool isServed = FindServed(backend)?.Export == export;
-
-            // The source of a migration is checked even if this host already has the shared device.
-            bool joinsSharedDevice = request.IsIncoming && backend.IsShared;
-            if (!backend.IsReadOnly && (!isServed || joinsSharedDevice))
-            {
-                await LockAsync(export.Volume, guest, takeOver).WaitAsync(cancellationToken).ConfigureAwait(false);
-            }
+            bool isNewDevice = FindServed(backend)?.Export != export;
+            await DeviceAdmission
+                .AdmitAsync(export.Volume, guest, takeOver, isNewDevice)
+                .WaitAsync(cancellationToken)
+                .ConfigureAwait(false);
 
             // Another call may have attached the volume meanwhile, so the check for a conflicting device is repeated
             // inside the gate, which admits one call at a time.
@@ -290,31 +287,6 @@ internal sealed class DeviceManager(
         return requestedName?.ToString() ?? info.ToString();
     }
 
-    /// <summary>
-    /// Acquires the volume's lock for a new, writable device. If the device's guest (virtual machine) is migrating to
-    /// this host, the old host keeps the lock for now, and hands it over later.
-    /// </summary>
-    private static Task LockAsync(Volume volume, Guest? guest, bool takeOver)
-    {
-        if (takeOver)
-        {
-            return volume.AcquireLockAsync(LockIntent.TakeOver);
-        }
-
-        if (guest is { IsIncoming: true })
-        {
-            return volume.ExclusiveLock.ExpectHandoverAsync();
-        }
-
-        if (guest is null || volume.IsShared)
-        {
-            return volume.AcquireLockAsync(LockIntent.IfFree);
-        }
-
-        // A virtual machine may be started on another host after its own has failed, without an administrator.
-        return volume.AcquireLockAsync(LockIntent.IfUnused);
-    }
-
     /// <summary>Writes a device's list of virtual machines, with this one added if there is one.</summary>
     private void AddGuest(int number, Guest? guest)
     {
@@ -486,8 +458,8 @@ internal sealed class DeviceManager(
         _served.GetValueOrDefault(number)?.Export.Volume.Info.Id ?? backend.Id;
 
     /// <summary>
-    /// Throws unless the volume has a valid path, is the one that the guest (virtual machine) expects, and has no
-    /// conflicting device. The backend identifies the volume and the mode of the requested device.
+    /// Throws unless the volume has a valid path, and no conflicting device. The backend identifies the volume and the
+    /// mode of the requested device.
     /// </summary>
     private async Task RequireAttachableAsync(
         string volume,

@@ -23,7 +23,7 @@ internal sealed class DeviceVolumeProvider(ExportResolver resolver, GuestTable g
         {
             throw new VolumeException(
                 ErrorCode.InvalidArgument,
-                "':serial=' and ':incoming' are only for NBD clients; for a device, use --vm, --serial and --incoming"
+                "':serial=' and ':incoming=' are only for NBD clients; for a device, use --vm, --serial and --incoming"
             );
         }
 
@@ -39,7 +39,7 @@ internal sealed class DeviceVolumeProvider(ExportResolver resolver, GuestTable g
             isReadOnly || resolver.IsReadOnly(found.Info, caller: null),
             found.IsShared
         );
-        return new ExportRequest(devices, found.Pool, found.Info, mode) { IsIncoming = guest is { IsIncoming: true } };
+        return new ExportRequest(devices, found.Pool, found.Info, mode);
     }
 
     /// <summary>Opens a volume for a new device. Pass the result to <see cref="CloseAsync"/> when done.</summary>

@@ -81,7 +81,7 @@ internal sealed class ExportManager(ExportResolver resolver, GuestTable guests, 
         }
 
         // A guest that reconnects during or after its migration still has the option in its export name. One that is
-        // fenced must be refused now, while its source can still continue.
+        // fenced must be refused now, while its source can still continue. A reader was checked when it was opened.
         if (request.IsIncoming && !export.Volume.IsReadOnly && !export.Volume.ExclusiveLock.HasRightToLock)
         {
             await ExpectHandoverAsync(export, cancellationToken).NoContext();

@@ -4,8 +4,8 @@ namespace Cairn.Nbd.Serving;
 
 /// <summary>
 /// The name of an export: POOL/VOLUME, followed by ":shared" if other clients may also write to the volume, by
-/// ":serial=SERIAL" if it must be one particular volume, by ":guest=NAME" if the client names itself, and by ":incoming"
-/// if the client is the destination of a live migration.
+/// ":serial=SERIAL" if it must be one particular volume, by ":guest=NAME" if the client names itself, and by
+/// ":incoming=ID" if the client is the destination of a live migration.
 /// </summary>
 /// <param name="Guest">The name under which all of the client's connections count as one guest, or null.</param>
 internal readonly record struct ExportName(string Pool, string Volume, bool IsShared, string? Guest = null)
@@ -13,11 +13,14 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
     private const string SharedOption = "shared";
     private const string GuestOption = "guest=";
     private const string SerialOption = "serial=";
-    private const string IncomingOption = "incoming";
-    private const int MaxGuestLength = 64;
+    private const string IncomingOption = "incoming=";
+    private const int MaxIdentifierLength = 64;
 
     /// <summary>Whether the client is the destination of a live migration, and brings its source's cache.</summary>
-    public bool IsIncoming { get; private init; }
+    public bool IsIncoming => Migration is not null;
+
+    /// <summary>The ID that the user has chosen for the migration by which the client arrives, or null.</summary>
+    public string? Migration { get; private init; }
 
     /// <summary>The serial that the volume must have, or null. See <see cref="SerialCheck"/>.</summary>
     public string? Serial { get; private init; }
@@ -57,11 +60,16 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
     public override string ToString() => $"{Pool}/{Volume}";
 
     private static bool IsOption(string text) =>
-        text is SharedOption or IncomingOption
+        text == SharedOption
+        || text.StartsWith(IncomingOption, StringComparison.Ordinal)
         || text.StartsWith(GuestOption, StringComparison.Ordinal)
         || text.StartsWith(SerialOption, StringComparison.Ordinal);
 
-    /// <returns>Null if the option is invalid, or is a second guest name or serial.</returns>
+    private static bool IsIdentifier(string text) =>
+        text.Length is > 0 and <= MaxIdentifierLength
+        && text.All(static c => char.IsAsciiLetterOrDigit(c) || "-_.".Contains(c));
+
+    /// <returns>Null if the option is invalid, or is a second guest name, serial or migration.</returns>
     private ExportName? WithOption(string option)
     {
         if (option == SharedOption)
@@ -69,9 +77,10 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
             return this with { IsShared = true };
         }
 
-        if (option == IncomingOption)
+        if (option.StartsWith(IncomingOption, StringComparison.Ordinal))
         {
-            return this with { IsIncoming = true };
+            string migration = option[IncomingOption.Length..];
+            return Migration is null && IsIdentifier(migration) ? this with { Migration = migration } : null;
         }
 
         if (option.StartsWith(SerialOption, StringComparison.Ordinal))
@@ -81,10 +90,6 @@ internal readonly record struct ExportName(string Pool, string Volume, bool IsSh
         }
 
         string guest = option[GuestOption.Length..];
-        bool isValid =
-            Guest is null
-            && guest.Length is > 0 and <= MaxGuestLength
-            && guest.All(static c => char.IsAsciiLetterOrDigit(c) || "-_.".Contains(c));
-        return isValid ? this with { Guest = guest } : null;
+        return Guest is null && IsIdentifier(guest) ? this with { Guest = guest } : null;
     }
 }

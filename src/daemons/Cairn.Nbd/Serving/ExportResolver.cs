@@ -193,8 +193,8 @@ internal sealed class ExportResolver(
         new(
             OptionReplyType.Unknown,
             $"export '{name}' does not exist; "
-                + "export names have the form POOL/NAME[:shared][:serial=SERIAL][:guest=GUEST][:incoming], "
-                + "where SERIAL has 20 lowercase hexadecimal digits"
+                + "export names have the form POOL/NAME[:shared][:serial=SERIAL][:guest=GUEST][:incoming=ID], "
+                + "where SERIAL has 20 lowercase hexadecimal digits, and ID is new for each migration"
         );
 
     /// <param name="snapshot">The snapshot's name or ID.</param>

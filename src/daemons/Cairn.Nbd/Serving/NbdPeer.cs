@@ -66,15 +66,16 @@ internal sealed record NbdPeer(string Endpoint, string Address)
     }
 
     /// <summary>
-    /// Identifies the guest that asks for an export. One that arrives by a migration differs from one that was started on
-    /// the same host, or it would be taken for that guest's reconnect, and get its lock without a check of its source.
+    /// Identifies the guest that asks for an export. The destination of each migration is a new guest. It would
+    /// otherwise be taken for the reconnect of an earlier one on the same host, and get that one's lock without a check
+    /// of its source.
     /// </summary>
     public GuestId IdentifyFor(ExportName export)
     {
         GuestId guest = Identify(export.Guest);
         if (export.IsIncoming)
         {
-            guest.Name = $"migrated {guest.Name}";
+            guest.Name = $"{guest.Name} after migration {export.Migration}";
         }
 
         return guest;
