@@ -37,7 +37,7 @@ internal sealed class ServedGuest(
     private bool _hasBeenServed;
     private bool _hasWritten;
     private bool _isAwaitingHandover;
-    private bool _hasBeenRefused;
+    private bool _isFenced;
     private int _migrations;
 
     public async Task RunAsync()
@@ -114,7 +114,7 @@ internal sealed class ServedGuest(
         }
         catch (CairnException e)
         {
-            _hasBeenRefused = true;
+            _isFenced |= e is VolumeException { Reason: ErrorCode.VolumeFenced };
             world.RecordFailure(process, $"{kind} guest", e);
             if (!IsJustified(e))
             {
@@ -136,8 +136,8 @@ internal sealed class ServedGuest(
             return WriteAsync(Superblock);
         }
 
-        // A second migration before the handover would fence the guest, so only one that is failing anyway tries that.
-        bool isSettled = !_isAwaitingHandover || _hasBeenRefused;
+        // A second migration before the handover would fence the guest, so only one that is fenced anyway tries that.
+        bool isSettled = !_isAwaitingHandover || _isFenced;
         bool canMigrate = kind is GuestKind.Device or GuestKind.Named && _hasBeenServed && isSettled;
         if (canMigrate && random.NextBool(0.3))
         {
