@@ -96,7 +96,7 @@ public sealed class AttachmentWorkload(IReadOnlyList<DiskCommand> commands, int 
             StartGuest();
         }
 
-        if (Servers > 0 && commands.Contains(DiskCommand.Rename))
+        if (Servers > 0)
         {
             ClientProcess process = simCluster.AddClient();
             RunAndExit(process, new NamesakeGuests(World, random.Fork(), process).RunAsync);

@@ -32,13 +32,16 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
         [
             PassNameOnAsync,
             StartAsync,
-            StartAsync,
+            MigrateAsync,
+            MigrateAsync,
             MigrateAsync,
             MigrateAsync,
             CrashAsync,
-            _exportName == ReadOnlyName ? ReplaceSnapshotAsync : BreakLockAsync,
+            DisplaceAsync,
         ];
         await TryAsync(PassNameOnAsync);
+        await TryAsync(StartAsync);
+        await TryAsync(MigrateAsync);
         for (int step = 0; step < MaxSteps && !world.IsOver; step++)
         {
             await TryAsync(random.Pick(steps));
@@ -90,6 +93,9 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
         await pool.RenameAsync(formerOwner, VolumeName);
     }
 
+    /// <summary>Makes the machines that use the volume of this name stale.</summary>
+    private Task DisplaceAsync() => _exportName == ReadOnlyName ? ReplaceSnapshotAsync() : BreakLockAsync();
+
     private async Task BreakLockAsync()
     {
         VolumePool pool = await VolumePool.OpenAsync(process.Client, AttachmentWorld.FirstPool);
@@ -121,9 +127,10 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
             return;
         }
 
-        Machine source = random.Pick(_machines);
+        // Most of the older machines are refused, because their volume has lost its name.
+        Machine source = random.NextBool(0.7) ? _machines[^1] : random.Pick(_machines);
         bool wasFenced = source.Export.Volume.Lost.IsCompleted;
-        string serialOption = random.NextBool(0.7) ? $":serial={source.Serial}" : "";
+        string serialOption = random.NextBool(0.85) ? $":serial={source.Serial}" : "";
 
         // All destinations on one server have the same address, so only the migration's ID distinguishes them.
         _migrations++;
@@ -143,10 +150,15 @@ internal sealed class NamesakeGuests(AttachmentWorld world, SeededRandom random,
             world.Report("a fenced guest cannot migrate", $"one arrived on {destination.Serial} at {world.NowUs} us");
         }
 
-        bool hasDestinationCrashed = random.NextBool(0.3);
+        bool hasDestinationCrashed = random.NextBool(0.4);
         if (hasDestinationCrashed)
         {
             await destination.CrashAsync();
+            if (random.NextBool(0.5))
+            {
+                await DisplaceAsync();
+            }
+
             return;
         }
 
