@@ -16,7 +16,7 @@ internal sealed class SimDevice(NbdHost host) : IServedDisk
     /// <summary>The device's volume in the host's newest server.</summary>
     private Task<Export> _export = null!;
 
-    /// <param name="onOpened">Is told of the volume that the server has opened, before that asks for the lock.</param>
+    /// <param name="onOpened">Receives the volume that the server has opened, before that asks for the lock.</param>
     public async Task AttachAsync(string name, Guest? guest, bool takeOver, Action<Volume> onOpened)
     {
         SimNbdServer server = host.Server;
