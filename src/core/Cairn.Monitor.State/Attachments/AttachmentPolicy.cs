@@ -232,14 +232,16 @@ internal sealed class AttachmentPolicy(ImmutableArray<Attachment> attachments, b
     /// <summary>A writer only renews its generation, which is never refused.</summary>
     private void RequireMayLock(Attachment requester, LockIntent intent)
     {
-        if (!requester.IsWriter)
+        if (requester.IsWriter)
         {
-            RequireNotFenced(requester, intent);
-            RequireNotFencedElsewhere(requester);
-            RequireNoNewerConnection(requester);
-            RequireNotPublishedToOthers(requester, intent);
-            RequireRivalsYield(requester, intent);
+            return;
         }
+
+        RequireNotFenced(requester, intent);
+        RequireNotFencedElsewhere(requester);
+        RequireNoNewerConnection(requester);
+        RequireNotPublishedToOthers(requester, intent);
+        RequireRivalsYield(requester, intent);
     }
 
     private void RequireNotFenced(Attachment requester, LockIntent intent)

@@ -5,10 +5,14 @@ using Cairn.Monitor.State.Volumes;
 namespace Cairn.Monitor.State.Attachments;
 
 /// <summary>
-/// Finds the guest whose cache the destination of a live migration brings, or a guest that has been fenced could pass
-/// for a new one by migrating. One rule applies to exclusive, shared and read-only disks: the source must be running,
-/// and no guest that could be the source may be fenced or revoked. A refusal only leaves the virtual machine where it is.
+/// Finds the source of a live migration. The destination brings the source's cache, so without this check a fenced guest
+/// could pass for a new one by migrating.
 /// </summary>
+/// <remarks>
+/// One rule applies to exclusive, shared and read-only disks: no guest that could be the source may be fenced or revoked,
+/// and the source must be running, unless the destination already has or expects the exclusive lock. A refusal only
+/// leaves the virtual machine where it is.
+/// </remarks>
 internal static class MigrationSource
 {
     /// <param name="path">The volume's POOL/NAME, for messages.</param>
