@@ -40,6 +40,9 @@ internal sealed class ServedGuest(
     private bool _isFenced;
     private int _migrations;
 
+    /// <summary>This state is rare, so the guest then does its best to regain the lock by migrating again.</summary>
+    private bool IsFencedDestination => kind == GuestKind.Device && _isFenced && _isAwaitingHandover;
+
     public async Task RunAsync()
     {
         IServedDisk? disk = await TryOpenAsync();
@@ -139,7 +142,7 @@ internal sealed class ServedGuest(
         // A second migration before the handover would fence the guest, so only one that is fenced anyway tries that.
         bool isSettled = !_isAwaitingHandover || _isFenced;
         bool canMigrate = kind is GuestKind.Device or GuestKind.Named && _hasBeenServed && isSettled;
-        if (canMigrate && random.NextBool(0.3))
+        if (canMigrate && random.NextBool(IsFencedDestination ? 0.9 : 0.3))
         {
             return MigrateAsync();
         }
@@ -162,7 +165,8 @@ internal sealed class ServedGuest(
         {
             // The catalog's backup may lack a device that was fenced just before a monitor recovery. Only this write
             // then shows that the device still had the lock.
-            if (kind == GuestKind.Device && (world.HaveMonitorsRecovered || random.NextBool(0.5)))
+            double writeProbability = IsFencedDestination ? 0 : 0.5;
+            if (kind == GuestKind.Device && (world.HaveMonitorsRecovered || random.NextBool(writeProbability)))
             {
                 await WriteAsync(Superblock);
             }
