@@ -110,6 +110,9 @@ internal abstract class PgContext
 
     public PeerTable Peers { get; } = new();
 
+    /// <summary>The last updates of lost copies that <see cref="VerifyLostCopies"/> has found in the PG's log.</summary>
+    public IReadOnlyList<Eversion> VerifiedLastUpdates { get; set; } = [];
+
     /// <summary>The other OSDs that get writes: the acting set, then the backfill targets.</summary>
     public ImmutableArray<PeerId> Replicas { get; protected set; } = [];
 
@@ -291,17 +294,29 @@ internal abstract class PgContext
     /// </summary>
     public ActingChoice? ChooseActing()
     {
-        List<(PeerId, PgInfo)> copies = [(Whoami, MarkIncompleteIfLost(Whoami, BuildInfo()))];
-        foreach (Peer peer in Peers.All)
+        List<(PeerId, PgInfo)> copies = [];
+        foreach ((PeerId osd, PgInfo info) in ListCopies())
         {
-            copies.Add((peer.Id, MarkIncompleteIfLost(peer.Id, peer.Info)));
+            copies.Add((osd, MarkIncompleteIfLost(osd, info)));
         }
 
         return Backend.ChooseActing(copies);
     }
 
+    /// <summary>Lists this copy of the PG, and those of the peers that have reported.</summary>
+    public List<(PeerId Osd, PgInfo Info)> ListCopies()
+    {
+        List<(PeerId, PgInfo)> copies = [(Whoami, BuildInfo())];
+        foreach (Peer peer in Peers.All)
+        {
+            copies.Add((peer.Id, peer.Info));
+        }
+
+        return copies;
+    }
+
     private PgInfo MarkIncompleteIfLost(PeerId osd, PgInfo info) =>
-        WasMarkedLost(osd, info) ? info with { LastBackfill = BackfillCursor.Start } : info;
+        MayHaveAbandonedWrites(osd, info) ? info with { LastBackfill = BackfillCursor.Start } : info;
 
     public void MergeHistory(PgHistory history, PastIntervals past)
     {
@@ -333,14 +348,21 @@ internal abstract class PgContext
     }
 
     /// <summary>Whether the peer can catch up from our log, without a backfill.</summary>
-    public bool CanRecoverFromLog(Peer peer) =>
-        peer.Info.IsContiguousWith(Log.Tail) && peer.Info.LogTail <= Log.Head && !WasMarkedLost(peer.Id, peer.Info);
+    public bool CanRecoverFromLog(Peer peer)
+    {
+        bool logsOverlap = peer.Info.IsContiguousWith(Log.Tail) && peer.Info.LogTail <= Log.Head;
+        return logsOverlap && !MayHaveAbandonedWrites(peer.Id, peer.Info);
+    }
 
     /// <summary>
-    /// Whether the OSD was marked lost, the PG continued without the writes that only it had, and it has now returned
-    /// with them. Its log may appear to match by version numbers alone, so it must be backfilled from the start.
+    /// Whether a copy may have writes that were given up when its OSD was marked lost. Its log may appear to match by
+    /// version numbers alone, so it must be backfilled from the start.
     /// </summary>
-    private bool WasMarkedLost(PeerId osd, PgInfo info)
+    private bool MayHaveAbandonedWrites(PeerId osd, PgInfo info) =>
+        HasContinuedWithoutLostCopy(osd, info) && !VerifiedLastUpdates.Contains(info.LastUpdate);
+
+    /// <summary>Whether a copy's OSD was marked lost, and the PG has since become active without that copy.</summary>
+    public bool HasContinuedWithoutLostCopy(PeerId osd, PgInfo info)
     {
         bool missedLastActivation = info.LastEpochStarted < History.LastEpochStarted;
         if (!missedLastActivation)
@@ -457,6 +479,7 @@ internal abstract class PgContext
     protected void ClearPeers()
     {
         Peers.Clear();
+        VerifiedLastUpdates = [];
         _backfillTargets = [];
         Replicas = [];
     }

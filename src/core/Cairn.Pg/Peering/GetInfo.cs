@@ -73,7 +73,7 @@ internal sealed class GetInfo(PgCore pg) : PrimaryPeeringState(pg, pg.BuildPrior
     {
         if (!GetPendingPeers().Any())
         {
-            Pg.TransitionTo(new GetLog(Pg, Prior));
+            Pg.TransitionTo(new VerifyLostCopies(Pg, Prior));
         }
     }
 }

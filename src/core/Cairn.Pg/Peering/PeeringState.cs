@@ -9,9 +9,9 @@ namespace Cairn.Pg.Peering;
 /// </summary>
 /// <remarks>
 /// Source: Ceph documentation, "Peering". A new interval starts again from <see cref="GetInfo"/> or
-/// <see cref="Stray"/>. The primary normally passes through <see cref="GetInfo"/>, <see cref="GetLog"/>,
-/// <see cref="GetMissing"/>, <see cref="WaitUpThru"/> if necessary, and <see cref="Activating"/> to
-/// <see cref="Active"/>. A replica goes from <see cref="Stray"/> to <see cref="ReplicaActive"/>.
+/// <see cref="Stray"/>. The primary normally passes through <see cref="GetInfo"/>, <see cref="VerifyLostCopies"/>,
+/// <see cref="GetLog"/>, <see cref="GetMissing"/>, <see cref="WaitUpThru"/> if necessary, and <see cref="Activating"/>
+/// to <see cref="Active"/>. A replica goes from <see cref="Stray"/> to <see cref="ReplicaActive"/>.
 /// </remarks>
 internal abstract class PeeringState(PgCore pg)
 {

@@ -86,7 +86,7 @@ internal static class PgStateFormatter
         interval.Primary.IsValid && !interval.Up.AsSpan().SequenceEqual(interval.Acting.AsSpan());
 
     private static bool IsPeering(PeeringState state) =>
-        state is GetInfo or GetLog or GetMissing or WaitUpThru or WaitActingChange or Reset;
+        state is GetInfo or VerifyLostCopies or GetLog or GetMissing or WaitUpThru or WaitActingChange or Reset;
 
     private static void AppendIf(StringBuilder text, bool condition, string word)
     {
