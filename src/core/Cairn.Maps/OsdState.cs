@@ -38,6 +38,9 @@ public sealed record OsdState
 
     public Epoch LostAt { get; init; }
 
+    /// <summary>Whether an administrator has given up the OSD's data, and the OSD has not started again since.</summary>
+    public bool IsMarkedLost => LostAt > UpFrom;
+
     /// <summary>
     /// The epoch in which the OSD's current disk was added. Data that the same ID stored on an earlier disk no longer
     /// exists.

@@ -351,6 +351,53 @@ public sealed class OperationTests
     }
 
     [Fact]
+    public void With_two_dead_disks_a_replacement_waits_only_until_its_OSD_is_marked_lost()
+    {
+        OperationWorld cluster = new(3);
+        cluster.World.MarkDown(1);
+        cluster.World.MarkDown(2);
+        cluster.Submit(Start(Replace, 1), Start(Replace, 2));
+        cluster.Settle();
+        ErrorAssert.Mentions(GetBlocker(cluster, 1), "start osd.1", "cairn osd lost 1 --yes-i-really-mean-it");
+
+        cluster.Submit(MarkLost(1));
+        cluster.Settle();
+
+        Assert.True(cluster.World.Osd(1).Destroyed);
+        Assert.False(cluster.World.Osd(2).Destroyed);
+    }
+
+    [Fact]
+    public void A_lost_mark_does_not_release_an_OSD_that_has_run_again_since()
+    {
+        OperationWorld cluster = new(3);
+        cluster.World.MarkDown(1);
+        cluster.Submit(MarkLost(1));
+        cluster.World.Reboot(1);
+        cluster.World.MarkDown(1);
+        cluster.World.MarkDown(2);
+
+        cluster.Submit(Start(Replace, 1));
+        cluster.Settle();
+
+        ErrorAssert.Mentions(GetBlocker(cluster, 1), "may still depend on osd.1");
+        Assert.False(cluster.World.Osd(1).Destroyed);
+    }
+
+    private static Command MarkLost(int osd) =>
+        new()
+        {
+            OsdLost = new() { Osd = osd, Confirm = true },
+        };
+
+    private static string GetBlocker(OperationWorld cluster, ulong operation)
+    {
+        MonitorState state = cluster.World.State;
+        OperationRecord record = state.Operations.Records[operation];
+        return OsdOperationPolicy.Plan(state, record, cluster.Observe(), static _ => false).Blocker;
+    }
+
+    [Fact]
     public void A_backup_does_not_revive_a_canceled_operation()
     {
         OperationWorld cluster = new(4);

@@ -340,7 +340,21 @@ public static class OsdOperationPolicy
             return null;
         }
 
-        return DrainChecker.CheckDiscard(map, osds[0], seen.Pgs);
+        // The administrator has given up this disk's data. Its PGs may be unable to become active without a new disk.
+        OsdId osd = osds[0];
+        if (map.GetOsd(osd)!.IsMarkedLost)
+        {
+            return null;
+        }
+
+        string? dependency = DrainChecker.CheckDiscard(map, osd, seen.Pgs);
+        if (dependency is null)
+        {
+            return null;
+        }
+
+        return $"{dependency}; if this persists, start {osd} or the other OSDs that are down, or, if its disk is "
+            + $"permanently lost, give up its data with 'cairn osd lost {osd.Value} --yes-i-really-mean-it'";
     }
 
     /// <summary>

@@ -96,16 +96,12 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
                 }
 
                 var osd = new OsdId(i);
-
-                // An administrator marks an OSD lost to give up its data. The mark is void if the OSD has started again
-                // since.
-                bool wasMarkedLostSinceUp = state.LostAt > state.UpFrom;
                 if (state.Up)
                 {
                     // In an erasure-coded pool the OSD may have held any shard, so it is asked about each one.
                     _probe.UnionWith(ListPossibleCopies(osd));
                 }
-                else if (!wasMarkedLostSinceUp)
+                else if (!state.IsMarkedLost)
                 {
                     _blockedBy.Add(osd);
                 }
