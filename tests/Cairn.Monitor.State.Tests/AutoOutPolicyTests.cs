@@ -1,5 +1,8 @@
+using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Liveness;
+using Cairn.Monitor.State.Tests.Operations;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Tests;
@@ -92,6 +95,83 @@ public sealed class AutoOutPolicyTests
         world.MarkDown(1);
         world.Apply(new Change { OsdMarkOut = decision });
         Assert.True(world.Osd(1).In);
+    }
+
+    [Fact]
+    public void The_forecast_says_when_each_OSD_is_marked_out_and_why_the_last_one_is_not()
+    {
+        const long MinuteMs = 60_000;
+        World world = World.WithOsds(8);
+        foreach (int osd in new[] { 5, 3, 1 })
+        {
+            world.MarkDown(osd);
+            world.NowMs += MinuteMs;
+        }
+
+        IReadOnlyList<MarkOutForecast> forecasts = AutoOutPolicy.Forecast(
+            world.State,
+            Options,
+            world.NowMs,
+            long.MaxValue
+        );
+
+        Assert.Equal(new MarkOutForecast(new OsdId(5), 2 * MinuteMs, Obstacle: null), forecasts[0]);
+        Assert.Equal(new MarkOutForecast(new OsdId(3), 3 * MinuteMs, Obstacle: null), forecasts[1]);
+        ErrorAssert.Mentions(forecasts[2].Obstacle!, "mon_osd_min_in_ratio");
+    }
+
+    [Theory]
+    [InlineData(50, false)]
+    [InlineData(80, true)]
+    public void The_OSDs_of_a_failed_host_stay_in_if_their_data_would_fill_another_one(ulong usedPercent, bool isKeptIn)
+    {
+        OperationWorld cluster = new(8, perHost: 2)
+        {
+            Report = osd => new OsdStat
+            {
+                Osd = osd,
+                UsedBytes = usedPercent,
+                CapacityBytes = 100,
+            },
+        };
+
+        IReadOnlyDictionary<OsdId, string> obstacles = FailAndFindObstacles(cluster, 0, 1);
+
+        int[] expected = isKeptIn ? [0, 1] : [];
+        Assert.Equal(expected, obstacles.Keys.Select(static osd => osd.Value).Order());
+        Assert.All(obstacles.Values, static obstacle => Assert.Matches(@"^osd\.\d would be \d+% full", obstacle));
+    }
+
+    [Fact]
+    public void Of_two_failed_hosts_one_is_marked_out_if_there_is_room_for_only_one()
+    {
+        OperationWorld cluster = new(8)
+        {
+            Report = static osd => new OsdStat
+            {
+                Osd = osd,
+                UsedBytes = 66,
+                CapacityBytes = 100,
+            },
+        };
+
+        IReadOnlyDictionary<OsdId, string> obstacles = FailAndFindObstacles(cluster, 0, 1);
+
+        Assert.Equal(new OsdId(1), Assert.Single(obstacles).Key);
+    }
+
+    private static IReadOnlyDictionary<OsdId, string> FailAndFindObstacles(OperationWorld cluster, params int[] osds)
+    {
+        World world = cluster.World;
+        foreach (int osd in osds)
+        {
+            world.MarkDown(osd);
+        }
+
+        world.NowMs += Options.DownOutIntervalMs;
+        IReadOnlyList<OsdMarkOut> due = AutoOutPolicy.Evaluate(world.State, Options, world.NowMs, long.MaxValue);
+        Assert.Equal(osds.Length, due.Count);
+        return MarkOutCapacityPolicy.FindObstacles(world.Map, due, cluster.Observe());
     }
 
     private static IEnumerable<int> GetOsdsToMarkOut(World world, long leaderForMs = long.MaxValue) =>

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Balancing;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Tests;
@@ -48,7 +49,9 @@ public sealed class BalancerPolicyTests
 
     [Fact]
     public void Nothing_moves_when_the_balancer_is_off() =>
-        Assert.True(BalancerPolicy.CreatePlan(_world.Map, GetViews(), _options with { Enabled = false }).IsEmpty);
+        Assert.True(
+            BalancerPolicy.CreatePlan(_world.Map, Observe(GetViews()), _options with { Enabled = false }).IsEmpty
+        );
 
     [Theory]
     [InlineData("norebalance")]
@@ -100,7 +103,60 @@ public sealed class BalancerPolicyTests
         Assert.InRange(CreatePlan(views).Moves, 0, maxMoves);
     }
 
-    private BalancerPlan CreatePlan(PgView[] views) => BalancerPolicy.CreatePlan(_world.Map, views, _options);
+    [Fact]
+    public void No_replica_is_moved_to_an_OSD_that_it_would_fill()
+    {
+        OsdId emptiest = GetReceivers(CreatePlan(GetViews())).First();
+
+        BalancerPlan plan = BalancerPolicy.CreatePlan(_world.Map, ObserveNearlyFull(emptiest), _options);
+
+        Assert.NotEmpty(GetReceivers(plan));
+        Assert.DoesNotContain(emptiest, GetReceivers(plan));
+    }
+
+    [Fact]
+    public void A_plan_from_the_command_line_is_refused_if_it_would_fill_an_OSD()
+    {
+        BalancerPlan plan = CreatePlan(GetViews());
+        OsdId emptiest = GetReceivers(plan).First();
+        Wire.Change change = _world.Change(new Command { UpmapPlan = plan.ToCommand(_world.Map) });
+
+        Applying.ChangeResult? refusal = SafetyPolicy.Check(_world.State, change, ObserveNearlyFull(emptiest));
+
+        Assert.NotNull(refusal);
+        ResultAssert.Is(ErrorCode.InsufficientCapacity, refusal, $"{emptiest} would be");
+    }
+
+    private static IEnumerable<OsdId> GetReceivers(BalancerPlan plan) =>
+        plan.Items.Values.SelectMany(static pairs => pairs).Select(static pair => pair.To);
+
+    private static ClusterObservation Observe(PgView[] views) => new(views, Osds: [], Monitors: []);
+
+    /// <summary>All replicas have the same size. One OSD is 89.9% full, and the others are 10% full.</summary>
+    private ClusterObservation ObserveNearlyFull(OsdId nearlyFull)
+    {
+        const ulong ReplicaBytes = 1000;
+        PgView[] views = GetViews();
+        List<OsdStat> reports = [];
+        for (int id = 0; id < _world.Map.Osds.Length; id++)
+        {
+            OsdId osd = new(id);
+            ulong usedBytes = ReplicaBytes * (ulong)views.Count(view => view.Mapping.Acting.Contains(osd));
+            double usedRatio = osd == nearlyFull ? 0.899 : 0.1;
+            reports.Add(
+                new OsdStat
+                {
+                    Osd = id,
+                    UsedBytes = usedBytes,
+                    CapacityBytes = (ulong)(usedBytes / usedRatio),
+                }
+            );
+        }
+
+        return new ClusterObservation(views, reports, Monitors: []);
+    }
+
+    private BalancerPlan CreatePlan(PgView[] views) => BalancerPolicy.CreatePlan(_world.Map, Observe(views), _options);
 
     private PgView[] GetViews(ulong misplacedPercent = 0) =>
         [

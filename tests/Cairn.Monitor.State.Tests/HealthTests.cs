@@ -42,6 +42,25 @@ public sealed class HealthTests
         Assert.All(check.Subjects, static subject => Assert.Equal(HealthSubjectKind.Osd, subject.Kind));
     }
 
+    [Theory]
+    [InlineData(61_000, null, "It will be marked out within 2 minute(s)")]
+    [InlineData(0, null, "It is about to be marked out")]
+    [InlineData(61_000, "noout is set", "It will not be marked out automatically, because noout is set")]
+    public void A_down_OSD_is_reported_with_what_the_cluster_will_do(
+        long remainingMs,
+        string? obstacle,
+        string expected
+    )
+    {
+        World world = CreateHealthyCluster();
+        world.MarkDown(0);
+        HealthInput input = Input(world) with { MarkOutForecasts = [new(new OsdId(0), remainingMs, obstacle)] };
+
+        HealthCheck check = Assert.Single(HealthEvaluator.Evaluate(input).Checks, static c => c.Code == "OSD_DOWN");
+
+        Assert.EndsWith(expected, Assert.Single(check.Detail), StringComparison.Ordinal);
+    }
+
     [Fact]
     public void Clock_skew_is_reported_with_the_host_name_and_a_suggested_command()
     {

@@ -9,6 +9,7 @@ using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Metrics;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
@@ -142,7 +143,12 @@ internal sealed class BenchLeader
     }
 
     /// <summary>Computes a plan without executing it, because the simulated OSDs move no data.</summary>
-    private BalancerPlan Balance() => BalancerPolicy.CreatePlan(Map, GetPgs(), new BalancerOptions());
+    private BalancerPlan Balance() =>
+        BalancerPolicy.CreatePlan(
+            Map,
+            new ClusterObservation(GetPgs(), [.. _stats.Osds], Monitors: []),
+            new BalancerOptions()
+        );
 
     private HealthInput BuildHealthInput() =>
         new(_state, Map, GetPgs(), _stats, ["a"], ["a"], DefaultPoolSize: 3, LeaderForMs: NowMs);

@@ -25,7 +25,7 @@ public sealed class LostShardTests
 
         Assert.Equal(Original, cluster.Read("a"));
 
-        // The later writes reached only two shards, and one of those is gone.
+        // The later writes reached only two shards, and one of those has been lost.
         Assert.Equal(writesWhileAway, cluster.Primary.LastStats!.Unfound);
     }
 

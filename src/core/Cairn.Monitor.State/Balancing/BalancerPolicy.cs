@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Balancing;
@@ -27,21 +28,52 @@ public static class BalancerPolicy
 
     /// <summary>Plans the next moves. The plan is empty if none are needed or allowed.</summary>
     /// <param name="map">The newest map.</param>
-    /// <param name="pgs">Every PG of the map, as the leader sees it.</param>
-    public static BalancerPlan CreatePlan(OsdMap map, IReadOnlyCollection<PgView> pgs, BalancerOptions options)
+    /// <param name="seen">Every PG of the map and the report of every OSD, as the leader sees them.</param>
+    public static BalancerPlan CreatePlan(OsdMap map, ClusterObservation seen, BalancerOptions options)
     {
-        if (GetIdleReason(map, pgs, options) is not null)
+        if (GetIdleReason(map, seen.Pgs, options) is not null)
         {
             return BalancerPlan.Empty;
         }
 
-        int maxMoves = GetMaxMoves(map, pgs, options.MaxMisplacedRatio);
+        int maxMoves = GetMaxMoves(map, seen.Pgs, options.MaxMisplacedRatio);
         if (maxMoves == 0)
         {
             return BalancerPlan.Empty;
         }
 
-        return UpmapBalancer.ComputePlan(map, map.Pools.Keys, maxMoves, options.MaxDeviation);
+        return CreatePlanThatFits(map, seen, maxMoves, options.MaxDeviation);
+    }
+
+    /// <summary>
+    /// Plans moves that fill no OSD. The balancer counts PGs and not bytes, so it plans again without the OSDs that its
+    /// plan would fill. Every round excludes another OSD, or is the last.
+    /// </summary>
+    private static BalancerPlan CreatePlanThatFits(
+        OsdMap map,
+        ClusterObservation seen,
+        int maxMoves,
+        double maxDeviation
+    )
+    {
+        HashSet<OsdId> excluded = [];
+        while (true)
+        {
+            BalancerPlan plan = UpmapBalancer.ComputePlan(map, map.Pools.Keys, maxMoves, maxDeviation, excluded);
+            if (plan.IsEmpty)
+            {
+                return plan;
+            }
+
+            // An OSD that is excluded already gets no data from this plan, only from moves that began earlier.
+            OsdId[] overfull = [.. CapacityChecker.FindOverfullReceivers(plan.ApplyTo(map), seen).Except(excluded)];
+            if (overfull.Length == 0)
+            {
+                return plan;
+            }
+
+            excluded.UnionWith(overfull);
+        }
     }
 
     /// <summary>Returns the reason why no data can be moved now, or null.</summary>

@@ -16,6 +16,7 @@ internal sealed class PoolBalancer
     private readonly OsdMap _map;
     private readonly Pool _pool;
     private readonly RuleTopology _topology;
+    private readonly IReadOnlySet<OsdId> _excludedTargets;
 
     // The OSDs of all PGs are stored in one array, in which each PG has _maxSetSize slots. See GetMembers.
     private readonly int[] _members;
@@ -33,11 +34,12 @@ internal sealed class PoolBalancer
     // No replica can be moved from these OSDs, so they are skipped until another move is made.
     private readonly HashSet<int> _unmovableOsds = [];
 
-    public PoolBalancer(OsdMap map, Pool pool, RuleTopology topology)
+    public PoolBalancer(OsdMap map, Pool pool, RuleTopology topology, IReadOnlySet<OsdId> excludedTargets)
     {
         _map = map;
         _pool = pool;
         _topology = topology;
+        _excludedTargets = excludedTargets;
         _maxSetSize = map.GetMaxSetSize(pool);
         _members = new int[pool.PgNum * _maxSetSize];
         _memberCounts = new int[pool.PgNum];
@@ -278,7 +280,8 @@ internal sealed class PoolBalancer
     /// <summary>Whether a PG's replica is allowed to move from one OSD to another.</summary>
     private bool CanMove(uint seed, int from, int to)
     {
-        if (!_map.IsUp(new OsdId(to)))
+        OsdId target = new(to);
+        if (!_map.IsUp(target) || _excludedTargets.Contains(target))
         {
             return false;
         }

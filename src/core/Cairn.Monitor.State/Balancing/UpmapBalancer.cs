@@ -37,8 +37,16 @@ public static class UpmapBalancer
     /// <param name="pools">The pools to balance. Each is balanced independently.</param>
     /// <param name="maxMoves">The maximum number of replicas to move. This throttles the balancer.</param>
     /// <param name="maxDeviation">The maximum deviation of an OSD from its fair share of a pool, in PGs.</param>
-    public static BalancerPlan ComputePlan(OsdMap map, IEnumerable<long> pools, int maxMoves, double maxDeviation = 1)
+    /// <param name="excludedTargets">The OSDs to which no replica may be moved, or null if there are none.</param>
+    public static BalancerPlan ComputePlan(
+        OsdMap map,
+        IEnumerable<long> pools,
+        int maxMoves,
+        double maxDeviation = 1,
+        IReadOnlySet<OsdId>? excludedTargets = null
+    )
     {
+        excludedTargets ??= ImmutableHashSet<OsdId>.Empty;
         var items = ImmutableSortedDictionary.CreateBuilder<PgId, ImmutableArray<(OsdId From, OsdId To)>>();
         int moves = 0;
         double deviationBefore = 0;
@@ -51,7 +59,7 @@ public static class UpmapBalancer
                 continue;
             }
 
-            var balancer = new PoolBalancer(map, pool, new RuleTopology(map.Crush, rule, map));
+            var balancer = new PoolBalancer(map, pool, new RuleTopology(map.Crush, rule, map), excludedTargets);
             deviationBefore = Math.Max(deviationBefore, balancer.MaxDeviation);
 
             // All pools share one budget of moves. Once it is spent, the remaining pools are only measured and cleaned

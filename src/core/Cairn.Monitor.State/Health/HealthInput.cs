@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.History;
+using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Stats;
 
@@ -82,6 +83,9 @@ public sealed record HealthInput(
 
     /// <summary>The long operations that have made no progress for some time.</summary>
     public IReadOnlyList<(ulong Id, string Blocker)> StalledOperations { get; init; } = [];
+
+    /// <summary>When each OSD that is down but in will be marked out, or why it will not.</summary>
+    public IReadOnlyList<MarkOutForecast> MarkOutForecasts { get; init; } = [];
 
     /// <summary>The maps that OSDs have but the monitors have lost, or null if there are none.</summary>
     public LostHistory? LostHistory { get; init; }

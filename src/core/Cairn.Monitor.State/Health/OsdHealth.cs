@@ -1,6 +1,7 @@
 using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.State.Health;
@@ -34,7 +35,7 @@ internal static class OsdHealth
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        CheckDownOsds(input.Map, checks);
+        CheckDownOsds(input, checks);
         CheckSilence(input, checks);
         CheckPlacement(input.Map, checks);
         CheckFullOsds(input, checks);
@@ -52,8 +53,10 @@ internal static class OsdHealth
     }
 
     // As in Ceph, an OSD that is out is not reported, because the cluster no longer depends on it.
-    private static void CheckDownOsds(OsdMap map, HealthCheckCollector checks)
+    private static void CheckDownOsds(HealthInput input, HealthCheckCollector checks)
     {
+        OsdMap map = input.Map;
+        Dictionary<OsdId, MarkOutForecast> forecasts = input.MarkOutForecasts.ToDictionary(static f => f.Osd);
         List<Finding> findings = [];
         for (int id = 0; id < map.Osds.Length; id++)
         {
@@ -61,7 +64,13 @@ internal static class OsdHealth
             if (osd is { Up: false, In: true })
             {
                 HealthSubjectKind kind = osd.Destroyed ? HealthSubjectKind.DestroyedOsd : HealthSubjectKind.Osd;
-                findings.Add(new Finding(kind, $"osd.{id}", DescribeDownOsd(map, id, osd)));
+                string detail = DescribeDownOsd(map, id, osd);
+                if (forecasts.TryGetValue(new OsdId(id), out MarkOutForecast? forecast))
+                {
+                    detail += $". {DescribeForecast(forecast)}";
+                }
+
+                findings.Add(new Finding(kind, $"osd.{id}", detail));
             }
         }
 
@@ -114,6 +123,22 @@ internal static class OsdHealth
 
         string journalCommand = FailedDaemonHealth.GetJournalCommand($"osd.{id}");
         return $"osd.{id} ({location}) is down; check '{journalCommand}' on its host";
+    }
+
+    private static string DescribeForecast(MarkOutForecast forecast)
+    {
+        if (forecast.Obstacle is not null)
+        {
+            return $"It will not be marked out automatically, because {forecast.Obstacle}";
+        }
+
+        if (forecast.RemainingMs == 0)
+        {
+            return "It is about to be marked out";
+        }
+
+        long minutes = (long)Math.Ceiling(TimeSpan.FromMilliseconds(forecast.RemainingMs).TotalMinutes);
+        return $"It will be marked out within {minutes} minute(s)";
     }
 
     private static void CheckPlacement(OsdMap map, HealthCheckCollector checks)

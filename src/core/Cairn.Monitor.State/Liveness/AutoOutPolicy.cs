@@ -4,15 +4,14 @@ using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Liveness;
 
-/// <summary>Decides which OSDs have been down for so long that their data must be recovered elsewhere.</summary>
+/// <summary>
+/// Decides which OSDs have been down for so long that their data must be recovered elsewhere. Whether it fits there is
+/// up to <see cref="MarkOutCapacityPolicy"/>.
+/// </summary>
 public static class AutoOutPolicy
 {
-    /// <summary>Returns the OSDs to mark out now.</summary>
-    /// <param name="nowMs">The current cluster time.</param>
-    /// <param name="leaderForMs">
-    /// How long this monitor has been the leader. After a power failure the monitors start first, and the OSDs then get
-    /// the full interval.
-    /// </param>
+    /// <summary>Returns the OSDs that are due to be marked out now.</summary>
+    /// <inheritdoc cref="Forecast" path="/param"/>
     public static ImmutableArray<OsdMarkOut> Evaluate(
         MonitorState state,
         LivenessOptions options,
@@ -20,84 +19,137 @@ public static class AutoOutPolicy
         long leaderForMs
     )
     {
+        IEnumerable<MarkOutForecast> due = Forecast(state, options, nowMs, leaderForMs).Where(static f => f.IsDue);
+        return [.. due.Select(forecast => CreateMarkOut(state, forecast.Osd, nowMs))];
+    }
+
+    /// <summary>Determines for each OSD that is down but in when it will be marked out, or why it will not.</summary>
+    /// <param name="nowMs">The current cluster time.</param>
+    /// <param name="leaderForMs">
+    /// How long this monitor has been the leader. After a power failure the monitors start first, and the OSDs then get
+    /// the full interval.
+    /// </param>
+    public static IReadOnlyList<MarkOutForecast> Forecast(
+        MonitorState state,
+        LivenessOptions options,
+        long nowMs,
+        long leaderForMs
+    )
+    {
         OsdMap? map = state.Map;
-        if (map is null || IsDisabled(map, options) || leaderForMs < options.DownOutIntervalMs)
+        if (map is null)
         {
             return [];
         }
 
-        // If an entire subtree, such as a rack, is down, the outage is probably temporary.
+        HashSet<OsdId> inMaintenance = [.. state.InMaintenance];
         Dictionary<int, bool> cacheByHost = [];
-        IEnumerable<OsdMarkOut> candidates = FindOverdueOsds(state, map, options, nowMs)
-            .Where(candidate => !IsInDownSubtree(map, new OsdId(candidate.Osd), options, cacheByHost));
-        return LimitToMinInRatio(map, options, candidates);
+        List<MarkOutForecast> forecasts = [];
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            if (map.Osds[id] is not { Up: false, In: true })
+            {
+                continue;
+            }
+
+            OsdId osd = new(id);
+            long waitedMs = Math.Min(GetDownTimeMs(state.GetOsdRecord(osd), nowMs), leaderForMs);
+            long remainingMs = Math.Max(0, options.DownOutIntervalMs - waitedMs);
+            string? obstacle = FindObstacle(state, osd, options, inMaintenance, cacheByHost);
+            forecasts.Add(new MarkOutForecast(osd, remainingMs, obstacle));
+        }
+
+        return LimitToMinInRatio(map, options, forecasts);
+    }
+
+    /// <summary>Returns the CRUSH bucket that directly contains an OSD, or its own ID if there is none.</summary>
+    internal static int GetHost(OsdMap map, OsdId osd)
+    {
+        ImmutableArray<int> parents = map.Crush.Tree.GetParents(osd.Value);
+        return parents.IsEmpty ? osd.Value : parents[0];
+    }
+
+    private static string? FindObstacle(
+        MonitorState state,
+        OsdId osd,
+        LivenessOptions options,
+        HashSet<OsdId> inMaintenance,
+        Dictionary<int, bool> cacheByHost
+    )
+    {
+        OsdMap map = state.RequireMap();
+        if (options.DownOutIntervalMs == 0)
+        {
+            return "mon_osd_down_out_interval is 0";
+        }
+
+        if (inMaintenance.Contains(osd))
+        {
+            return "it is in maintenance";
+        }
+
+        if (map.Flags.HasFlag(OsdMapFlags.NoOut) || state.GetOsdRecord(osd).NoOut)
+        {
+            return "noout is set";
+        }
+
+        // An administrator has marked it in before its first start.
+        if (state.GetOsdRecord(osd).DownSinceUnixMs == 0)
+        {
+            return "it has never been up";
+        }
+
+        // If an entire subtree, such as a rack, is down, the outage is probably temporary.
+        if (IsInDownSubtree(map, osd, options, cacheByHost))
+        {
+            return $"its entire {options.DownOutSubtreeLimit} is down (mon_osd_down_out_subtree_limit)";
+        }
+
+        return null;
     }
 
     /// <summary>
-    /// Accepts candidates for as long as enough OSDs stay in. If too few did, the recovered data would overwhelm them.
+    /// Accepts OSDs in the order in which they become due, for as long as enough stay in. If too few did, the recovered
+    /// data would overwhelm them.
     /// </summary>
-    private static ImmutableArray<OsdMarkOut> LimitToMinInRatio(
+    private static List<MarkOutForecast> LimitToMinInRatio(
         OsdMap map,
         LivenessOptions options,
-        IEnumerable<OsdMarkOut> candidates
+        List<MarkOutForecast> forecasts
     )
     {
         int totalOsds = map.Osds.Count(osd => osd is { Destroyed: false });
         int remainingIn = map.Osds.Count(osd => osd is { In: true });
-        var changes = ImmutableArray.CreateBuilder<OsdMarkOut>();
-        foreach (OsdMarkOut candidate in candidates)
+        List<MarkOutForecast> limited = [];
+        foreach (MarkOutForecast forecast in forecasts.OrderBy(static f => f.RemainingMs))
         {
+            if (forecast.Obstacle is not null)
+            {
+                limited.Add(forecast);
+                continue;
+            }
+
             bool wouldLeaveTooFewIn = remainingIn - 1 < options.MinInRatio * totalOsds;
-            if (!wouldLeaveTooFewIn)
+            if (wouldLeaveTooFewIn)
             {
-                changes.Add(candidate);
-                remainingIn--;
+                limited.Add(forecast with { Obstacle = "too few OSDs would stay in (mon_osd_min_in_ratio)" });
+                continue;
             }
+
+            limited.Add(forecast);
+            remainingIn--;
         }
 
-        return changes.ToImmutable();
+        return limited;
     }
 
-    /// <summary>
-    /// Lists, in order of ID, the OSDs that are still in after being down for the interval, except for those that an
-    /// administrator keeps in.
-    /// </summary>
-    private static IEnumerable<OsdMarkOut> FindOverdueOsds(
-        MonitorState state,
-        OsdMap map,
-        LivenessOptions options,
-        long nowMs
-    )
-    {
-        HashSet<OsdId> inMaintenance = [.. state.InMaintenance];
-        for (int i = 0; i < map.Osds.Length; i++)
+    private static OsdMarkOut CreateMarkOut(MonitorState state, OsdId osd, long nowMs) =>
+        new()
         {
-            OsdState? osdState = map.Osds[i];
-            if (osdState is not { Up: false, In: true })
-            {
-                continue;
-            }
-
-            OsdId osd = new(i);
-            OsdRecord record = state.GetOsdRecord(osd);
-            long downForMs = GetDownTimeMs(record, nowMs);
-            bool isKeptIn = record.NoOut || inMaintenance.Contains(osd);
-            if (downForMs < options.DownOutIntervalMs || isKeptIn)
-            {
-                continue;
-            }
-
-            yield return new OsdMarkOut
-            {
-                Osd = i,
-                DownAt = osdState.DownAt.Value,
-                Reason = $"down for {downForMs / 1000} s",
-            };
-        }
-    }
-
-    private static bool IsDisabled(OsdMap map, LivenessOptions options) =>
-        options.DownOutIntervalMs == 0 || map.Flags.HasFlag(OsdMapFlags.NoOut);
+            Osd = osd.Value,
+            DownAt = state.RequireMap().GetOsd(osd)!.DownAt.Value,
+            Reason = $"down for {GetDownTimeMs(state.GetOsdRecord(osd), nowMs) / 1000} s",
+        };
 
     private static long GetDownTimeMs(OsdRecord record, long nowMs) =>
         record.DownSinceUnixMs > 0 ? nowMs - record.DownSinceUnixMs : 0;
@@ -114,8 +166,7 @@ public static class AutoOutPolicy
         Dictionary<int, bool> cacheByHost
     )
     {
-        ImmutableArray<int> parents = map.Crush.Tree.GetParents(osd.Value);
-        int host = parents.IsEmpty ? osd.Value : parents[0];
+        int host = GetHost(map, osd);
         if (!cacheByHost.TryGetValue(host, out bool isDown))
         {
             isDown = FailureDomainResolver.FindDownSubtree(map, osd, options.DownOutSubtreeLimit) is not null;

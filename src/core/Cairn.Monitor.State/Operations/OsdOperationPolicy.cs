@@ -418,7 +418,7 @@ public static class OsdOperationPolicy
             after,
             mustBecomeClean: kind != OperationKind.Drain
         );
-        reason ??= DrainChecker.CheckCapacity(after, seen);
+        reason ??= CapacityChecker.Check(after, seen);
         reason ??= SafetyPolicy.CheckTargets(state, after);
         if (reason is null)
         {

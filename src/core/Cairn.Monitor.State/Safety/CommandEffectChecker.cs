@@ -63,7 +63,7 @@ internal sealed class CommandEffectChecker
             return Refuse(ErrorCode.PlacementImpossible, targetProblem);
         }
 
-        string? capacityProblem = DrainChecker.CheckCapacity(_after, seen, before: _before);
+        string? capacityProblem = CapacityChecker.Check(_after, seen, before: _before);
         if (capacityProblem is not null)
         {
             return Refuse(ErrorCode.InsufficientCapacity, capacityProblem);

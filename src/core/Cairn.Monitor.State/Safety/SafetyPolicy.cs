@@ -126,7 +126,7 @@ public static class SafetyPolicy
 
         if (OnlyMovesPgs(command))
         {
-            return CheckMove(state, change);
+            return CheckMove(state, change) ?? CheckMoveFits(state, command, seen);
         }
 
         return command.ActionCase switch
@@ -339,6 +339,27 @@ public static class SafetyPolicy
                 or Action.UpmapItemsRemove
                 or Action.UpmapPlan
                 or Action.CrushWeightSetCreate;
+
+    /// <summary>Refuses to move PGs to an OSD that has no room for them, where their backfill would stall.</summary>
+    private static ChangeResult? CheckMoveFits(MonitorState state, Command command, ClusterObservation seen)
+    {
+        Draft? draft = TryApply(state, command);
+        if (draft is null)
+        {
+            return null;
+        }
+
+        string? reason = CapacityChecker.Check(draft.Map, seen, before: state.RequireMap());
+        if (reason is null)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.InsufficientCapacity,
+            $"{reason}. Nothing was changed; add OSDs or delete data first"
+        );
+    }
 
     private static ChangeResult? CheckEffect(MonitorState state, Command command, ClusterObservation seen)
     {

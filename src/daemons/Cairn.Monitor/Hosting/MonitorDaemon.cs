@@ -131,7 +131,7 @@ internal sealed class MonitorDaemon(
             core.Bootstrap,
             volumes,
             operations,
-            new OsdOperationRunner(leaderState, operations, identity, time),
+            new OsdOperationRunner(operations, identity, time),
             settingsProvider,
             core.Clock,
             _logger
@@ -140,9 +140,10 @@ internal sealed class MonitorDaemon(
         // A new leader reports no status until its tasks have started, so they are woken as soon as the leader changes.
         core.Node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake();
 
+        AutoOutTask autoOut = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, core.Clock, _logger);
         BalancerTask balancer = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, time, _logger);
         AutoscalerTask autoscaler = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, time, _logger);
-        return new LeaderComponents(directories, volumes, operations, leaderTasks, balancer, autoscaler);
+        return new LeaderComponents(directories, volumes, operations, leaderTasks, autoOut, balancer, autoscaler);
     }
 
     /// <summary>
@@ -264,6 +265,7 @@ internal sealed class MonitorDaemon(
             observers.History,
             leaderWork.Volumes,
             leaderWork.Operations,
+            leaderWork.AutoOut,
             time
         );
     }
@@ -360,6 +362,7 @@ internal sealed class MonitorDaemon(
             core.Proposer.RunAsync,
             leaderWork.LeaderTasks.RunAsync,
             _workers!.RunAsync,
+            leaderWork.AutoOut.RunAsync,
             leaderWork.Balancer.RunAsync,
             leaderWork.Autoscaler.RunAsync,
             observers.StatPoller.RunAsync,
@@ -653,6 +656,7 @@ internal sealed class MonitorDaemon(
         VolumeRpcHandler Volumes,
         OperationRpcHandler Operations,
         LeaderTaskRunner LeaderTasks,
+        AutoOutTask AutoOut,
         BalancerTask Balancer,
         AutoscalerTask Autoscaler
     );

@@ -7,7 +7,6 @@ using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Safety;
-using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using Microsoft.Extensions.Logging;
 
@@ -49,8 +48,8 @@ internal sealed class BalancerTask(
             return;
         }
 
-        PgView[] pgs = leaderState.GetPgViews(map, settings.PgStaleAfterMs);
-        BalancerPlan plan = await Task.Run(() => BalancerPolicy.CreatePlan(map, pgs, options), stop);
+        ClusterObservation seen = leaderState.ObserveStorage(map, settings.PgStaleAfterMs);
+        BalancerPlan plan = await Task.Run(() => BalancerPolicy.CreatePlan(map, seen, options), stop);
         if (plan.IsEmpty)
         {
             return;

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Liveness;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
@@ -165,6 +166,14 @@ internal sealed class LeaderState(TimeProvider time)
     {
         ClusterMapping cachedMapping = GetMapping(map);
         return ReadStats((stats, now) => stats.GetPgViews(cachedMapping, now, staleAfterMs));
+    }
+
+    /// <summary>Returns what is known about the map's PGs and OSDs. The monitors are left out.</summary>
+    public ClusterObservation ObserveStorage(OsdMap map, long staleAfterMs)
+    {
+        PgView[] pgs = GetPgViews(map, staleAfterMs);
+        OsdStat[] osds = ReadStats(static (stats, _) => stats.Osds.ToArray());
+        return new ClusterObservation(pgs, osds, Monitors: []);
     }
 
     public void PruneStats(OsdMap map)

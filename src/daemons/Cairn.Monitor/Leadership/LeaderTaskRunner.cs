@@ -14,6 +14,7 @@ using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Quotas;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
@@ -23,7 +24,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Monitor.Leadership;
 
 /// <summary>
-/// Runs the leader's background work: creating the cluster, marking OSDs down and out, and expiring timed state.
+/// Runs the leader's background work: creating the cluster, marking OSDs down, and expiring timed state.
 /// </summary>
 /// <remarks>
 /// Each iteration derives the changes that are needed from the current state and statistics, and proposes them. A
@@ -191,7 +192,7 @@ internal sealed class LeaderTaskRunner(
         leaderState.PruneStats(map);
 
         List<Change> changes = [];
-        AddLivenessChanges(changes, state, map, nowMs);
+        AddMarkDowns(changes, map);
         AddMonitorChanges(changes, state, map, nowMs);
         AddPgpNumChanges(changes, map);
         AddOsdFeatureLevelChanges(changes, state, map);
@@ -199,23 +200,17 @@ internal sealed class LeaderTaskRunner(
         changes.AddRange(leaderState.FindSilentServices(state.Services, map));
         changes.AddRange(volumes.Evaluate(state));
         changes.AddRange(operations.Evaluate());
-        changes.AddRange(osdOperations.Evaluate(state, () => GetPgViews(map)));
+        changes.AddRange(osdOperations.Evaluate(state, () => ObserveStorage(map)));
         AddDueSnapshots(changes, state, map, nowMs);
         AddMapTrim(changes, state, map);
         return changes;
     }
 
-    private void AddLivenessChanges(List<Change> changes, MonitorState state, OsdMap map, long nowMs)
+    private void AddMarkDowns(List<Change> changes, OsdMap map)
     {
         foreach (OsdMarkDown markDown in leaderState.EvaluateFailures(map, settings.Current.Liveness))
         {
             changes.Add(new Change { OsdMarkDown = markDown });
-        }
-
-        LivenessOptions options = settings.Current.Liveness;
-        foreach (OsdMarkOut markOut in AutoOutPolicy.Evaluate(state, options, nowMs, leaderState.LeaderForMs))
-        {
-            changes.Add(new Change { OsdMarkOut = markOut });
         }
     }
 
@@ -383,6 +378,9 @@ internal sealed class LeaderTaskRunner(
     }
 
     private PgView[] GetPgViews(OsdMap map) => leaderState.GetPgViews(map, settings.Current.PgStaleAfterMs);
+
+    private ClusterObservation ObserveStorage(OsdMap map) =>
+        leaderState.ObserveStorage(map, settings.Current.PgStaleAfterMs);
 
     private async Task ProposeAllAsync(List<Change> changes, CancellationToken stop)
     {

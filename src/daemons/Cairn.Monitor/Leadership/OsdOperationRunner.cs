@@ -4,14 +4,12 @@ using Cairn.Configuration;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Safety;
-using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using Cairn.Security;
 using Grpc.Core;
@@ -22,12 +20,7 @@ namespace Cairn.Monitor.Leadership;
 /// <summary>
 /// Carries out what <see cref="OsdOperationPolicy"/> decides, on the leader. All of its state can be lost at any time.
 /// </summary>
-internal sealed class OsdOperationRunner(
-    LeaderState leaderState,
-    OperationRpcHandler operations,
-    EntityIdentity identity,
-    TimeProvider time
-)
+internal sealed class OsdOperationRunner(OperationRpcHandler operations, EntityIdentity identity, TimeProvider time)
 {
     /// <summary>The value in <see cref="_stopRequests"/> of a request that has not failed.</summary>
     private const string? NoFailure = null;
@@ -44,13 +37,13 @@ internal sealed class OsdOperationRunner(
     private readonly ConcurrentDictionary<OsdId, string?> _stopRequests = [];
 
     /// <summary>Returns the steps that are due, and asks OSDs to stop.</summary>
-    public IEnumerable<Change> Evaluate(MonitorState state, Func<PgView[]> getPgs)
+    public IEnumerable<Change> Evaluate(MonitorState state, Func<ClusterObservation> observe)
     {
         List<Change> steps = [];
         ClusterObservation? cluster = null;
         foreach (OperationRecord operation in state.Operations.Active.Where(static o => o.IsRunByLeader))
         {
-            cluster ??= ObserveCluster(getPgs());
+            cluster ??= observe();
             Change? step = EvaluateOperation(state, operation, cluster);
             if (step is not null)
             {
@@ -59,12 +52,6 @@ internal sealed class OsdOperationRunner(
         }
 
         return steps;
-    }
-
-    private ClusterObservation ObserveCluster(PgView[] pgs)
-    {
-        OsdStat[] osds = leaderState.ReadStats(static (stats, _) => stats.Osds.ToArray());
-        return new ClusterObservation(pgs, osds, Monitors: []);
     }
 
     /// <summary>Starts stopping the OSDs that an operation needs stopped, and reports its progress.</summary>

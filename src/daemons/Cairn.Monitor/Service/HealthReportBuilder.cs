@@ -28,6 +28,7 @@ internal sealed class HealthReportBuilder(
     HealthHistory history,
     VolumeRpcHandler volumes,
     OperationRpcHandler operations,
+    AutoOutTask autoOut,
     TimeProvider time
 )
 {
@@ -117,6 +118,7 @@ internal sealed class HealthReportBuilder(
             BlockedVolumes = volumes.BlockedVolumes,
             StalledOperations = operations.GetStalled(),
             CatalogProblems = volumes.CatalogProblems,
+            MarkOutForecasts = autoOut.Forecast(state),
         };
     }
 }

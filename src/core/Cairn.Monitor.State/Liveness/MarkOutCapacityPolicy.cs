@@ -1,0 +1,59 @@
+using Cairn.Maps;
+using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Liveness;
+
+/// <summary>
+/// Keeps a down OSD in if the others have no room for its data. Its PGs then stay degraded, whereas a full OSD would
+/// block writes, and would not complete their recovery either.
+/// </summary>
+public static class MarkOutCapacityPolicy
+{
+    /// <summary>Finds the OSDs that must stay in, among those that are due to be marked out.</summary>
+    /// <returns>The reason for each, as a clause that can follow "because".</returns>
+    public static IReadOnlyDictionary<OsdId, string> FindObstacles(
+        OsdMap map,
+        IEnumerable<OsdMarkOut> due,
+        ClusterObservation seen
+    )
+    {
+        // The OSDs of a host are judged together. One at a time, each would count on the others to take its data.
+        IEnumerable<OsdId> dueOsds = due.Select(static markOut => new OsdId(markOut.Osd));
+        var hosts = dueOsds.GroupBy(osd => AutoOutPolicy.GetHost(map, osd));
+
+        Dictionary<OsdId, string> obstacles = [];
+        OsdMap accepted = map;
+        foreach (IGrouping<int, OsdId> osds in hosts)
+        {
+            OsdMap trial = MarkOut(accepted, osds);
+            string? problem = CapacityChecker.Check(trial, seen);
+            if (problem is null)
+            {
+                accepted = trial;
+                continue;
+            }
+
+            foreach (OsdId osd in osds)
+            {
+                obstacles.Add(osd, $"{problem}; replace its disk, add OSDs, or delete data");
+            }
+        }
+
+        return obstacles;
+    }
+
+    private static OsdMap MarkOut(OsdMap map, IEnumerable<OsdId> osds)
+    {
+        var states = map.Osds.ToBuilder();
+        foreach (OsdId osd in osds)
+        {
+            states[osd.Value] = states[osd.Value]! with { Weight = 0 };
+        }
+
+        return map with
+        {
+            Osds = states.ToImmutable(),
+        };
+    }
+}
