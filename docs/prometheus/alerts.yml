@@ -319,9 +319,18 @@ groups:
         annotations:
           summary: "Daemons are rejecting clients because another client is exhausting their resources"
           command: "cairn health detail"
+      - alert: CairnHostLossNotTolerated
+        expr: >-
+          (ceph_health_detail{name=~"LOW_RECOVERY_SPACE|MON_NO_REDUNDANCY|POOL_WEAK_FAILURE_DOMAIN"} == 1)
+          unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster would not survive the loss of a host, or not recover from it"
+          command: "cairn health detail"
       - alert: CairnPersistentWarning
         expr: >-
-          (ceph_health_detail{name=~"DAEMON_METRICS_UNAVAILABLE|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS"} == 1
+          (ceph_health_detail{name=~"DAEMON_METRICS_UNAVAILABLE|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS|OSD_NEVER_STARTED"} == 1
           or ceph_health_detail{name=~"POOL_NEAR_MAP_LIMIT|POOL_NO_REDUNDANCY|TOO_MANY_SNAPSHOTS|TOO_FEW_OSDS|OSD_NOT_IN_CRUSH_MAP"} == 1)
           unless on (cluster, name) cairn_health_muted
         for: 1d

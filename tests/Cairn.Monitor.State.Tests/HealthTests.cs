@@ -62,6 +62,21 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void An_OSD_that_was_created_is_reported_until_its_first_start()
+    {
+        World world = CreateHealthyCluster();
+        int osd = world.Map.Osds.Length;
+        world.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(osd)) } });
+
+        HealthCheck check = Assert.Single(Evaluate(world).Checks);
+        Assert.Equal("OSD_NEVER_STARTED", check.Code);
+        ErrorAssert.Mentions(Assert.Single(check.Detail), $"osd.{osd}", "--activate", $"cairn osd rm {osd}");
+
+        world.Apply(new Wire.Change { OsdBooted = World.CreateBoot(osd, host: "host9") });
+        Assert.DoesNotContain("OSD_NEVER_STARTED", Codes(Evaluate(world)));
+    }
+
+    [Fact]
     public void Clock_skew_is_reported_with_the_host_name_and_a_suggested_command()
     {
         World world = CreateHealthyCluster();

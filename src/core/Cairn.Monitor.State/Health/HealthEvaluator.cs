@@ -30,6 +30,7 @@ public static class HealthEvaluator
         RejectedClientHealth.Check(input, checks);
         MetricsHealth.Check(input, checks);
         PoolHealth.Check(input, checks);
+        HostLossHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);
         VolumeHealth.Check(input, checks);
         PgHealth.Check(input, checks);

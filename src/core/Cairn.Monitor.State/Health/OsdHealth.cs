@@ -36,6 +36,7 @@ internal static class OsdHealth
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         CheckDownOsds(input, checks);
+        CheckNeverStarted(input.Map, checks);
         CheckSilence(input, checks);
         CheckPlacement(input.Map, checks);
         CheckFullOsds(input, checks);
@@ -75,6 +76,26 @@ internal static class OsdHealth
         }
 
         checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, findings, count => $"{count} osds down");
+    }
+
+    /// <summary>Reports new OSDs, which are out until their first start, and therefore not reported as down.</summary>
+    private static void CheckNeverStarted(OsdMap map, HealthCheckCollector checks)
+    {
+        List<Finding> findings = [];
+        for (int id = 0; id < map.Osds.Length; id++)
+        {
+            if (map.Osds[id] is { New: true, In: false, Destroyed: false })
+            {
+                string detail =
+                    $"osd.{id} has been created, but has not started; run 'cairn-bootstrap-osd --activate' on its host, "
+                    + $"or remove it with 'cairn osd rm {id}'";
+                findings.Add(Finding.ForOsd(id, detail));
+            }
+        }
+
+        checks.AddIfAny("OSD_NEVER_STARTED", HealthSeverity.HealthWarn, findings, count =>
+            $"{count} OSD(s) have never started"
+        );
     }
 
     /// <summary>

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Liveness;
@@ -60,13 +61,6 @@ public static class AutoOutPolicy
         }
 
         return LimitToMinInRatio(map, options, forecasts);
-    }
-
-    /// <summary>Returns the CRUSH bucket that directly contains an OSD, or its own ID if there is none.</summary>
-    internal static int GetHost(OsdMap map, OsdId osd)
-    {
-        ImmutableArray<int> parents = map.Crush.Tree.GetParents(osd.Value);
-        return parents.IsEmpty ? osd.Value : parents[0];
     }
 
     private static string? FindObstacle(
@@ -166,7 +160,7 @@ public static class AutoOutPolicy
         Dictionary<int, bool> cacheByHost
     )
     {
-        int host = GetHost(map, osd);
+        int host = OsdHostResolver.GetCrushHostId(map, osd);
         if (!cacheByHost.TryGetValue(host, out bool isDown))
         {
             isDown = FailureDomainResolver.FindDownSubtree(map, osd, options.DownOutSubtreeLimit) is not null;

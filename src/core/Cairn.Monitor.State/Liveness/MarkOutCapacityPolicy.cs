@@ -20,7 +20,7 @@ public static class MarkOutCapacityPolicy
     {
         // The OSDs of a host are judged together. One at a time, each would count on the others to take its data.
         IEnumerable<OsdId> dueOsds = due.Select(static markOut => new OsdId(markOut.Osd));
-        var hosts = dueOsds.GroupBy(osd => AutoOutPolicy.GetHost(map, osd));
+        var hosts = dueOsds.GroupBy(osd => OsdHostResolver.GetCrushHostId(map, osd));
 
         Dictionary<OsdId, string> obstacles = [];
         OsdMap accepted = map;

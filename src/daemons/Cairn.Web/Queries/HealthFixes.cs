@@ -53,6 +53,7 @@ internal static class HealthFixes
             case "PG_BACKFILL_FULL":
             case "PG_RECOVERY_FULL":
             case "POOL_BACKFILLFULL":
+            case "LOW_RECOVERY_SPACE":
                 return [Create("osd-balance", "Balance the OSDs"), AddHost()];
             case "TOO_FEW_OSDS":
             case "TOO_MANY_PGS":
