@@ -33,6 +33,14 @@ internal static class FaultDevice
         return device;
     }
 
+    /// <summary>Flips a bit in one of the two copies of the file table.</summary>
+    public static void DamageFileTable(FaultStorage disk, int slot, string name = Name)
+    {
+        const int FileCountOffset = 16;
+        long offset = DeviceLayout.Create(Bytes).GetSlotOffset(slot) + FileCountOffset;
+        disk.Names[name].Flip((int)offset * 8);
+    }
+
     /// <summary>Erases a written block, as a power loss before its sync might.</summary>
     public static void EraseBlock(FaultStorage disk, ReadOnlySpan<byte> block)
     {

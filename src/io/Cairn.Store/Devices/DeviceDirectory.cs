@@ -6,9 +6,10 @@ using Cairn.Objects.Binary;
 namespace Cairn.Store.Devices;
 
 /// <summary>
-/// The file table of a raw device, which maps names to allocation units. It is rewritten in full, alternating between
-/// two slots, so that the previous version survives any crash. Slot format: CRC-32C u32 of the remainder, length u32,
-/// generation u64, file count, and then the name, length and runs of each file.
+/// The file table of a raw device, which maps names to allocation units. Each version is written in full to two slots,
+/// with a sync in between. A crash therefore leaves the old or the new version intact, and once a write has returned,
+/// either slot alone is sufficient. Slot format: CRC-32C u32 of the remainder, length u32, generation u64, file count,
+/// and then the name, length and runs of each file.
 /// </summary>
 internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
 {
@@ -21,10 +22,10 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     /// <summary>The generation of the newest intact slot.</summary>
     private ulong _generation;
 
-    /// <summary>
-    /// Reads the file table, which is stored in two slots that are written alternately. The intact one with the higher
-    /// generation wins, and the next write then goes to the other.
-    /// </summary>
+    /// <summary>An intact slot with that generation. The other slot may be torn or outdated.</summary>
+    private int _newestSlot;
+
+    /// <summary>Reads the file table from the intact slot with the higher generation.</summary>
     /// <exception cref="StoreFailedException">Neither slot is intact.</exception>
     public SortedDictionary<string, DeviceInode> Read()
     {
@@ -41,6 +42,7 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
             if (generation > _generation)
             {
                 _generation = generation;
+                _newestSlot = slot;
                 newest = Decode(content.AsSpan(HeaderBytes));
             }
         }
@@ -78,10 +80,7 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     /// <exception cref="DiskFullException">There is not enough space.</exception>
     public void PreallocateSlots() => device.Allocate(layout.GetSlotOffset(0), (long)SlotCount * layout.SlotBytes);
 
-    /// <summary>
-    /// Writes the directory durably. After a failure, the next write uses the same slot, because the other one holds
-    /// the only intact copy.
-    /// </summary>
+    /// <summary>Writes the directory durably to both slots.</summary>
     /// <exception cref="DiskFullException">There are too many files.</exception>
     public void Write(IReadOnlyDictionary<string, DeviceInode> files)
     {
@@ -103,12 +102,18 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
         uint checksum = Crc32C.Compute(buffer.Span[LengthOffset..length]);
         BinaryPrimitives.WriteUInt32LittleEndian(buffer.Span, checksum);
 
-        // The generations alternate between the slots, so a crash during this write leaves the previous one intact.
-        int slot = (int)(generation % SlotCount);
-        device.Write(layout.GetSlotOffset(slot), buffer.Span);
-        device.Sync();
-        _generation = generation;
+        // The newest slot is overwritten last, because after a crash or a failed write it is the only intact one.
+        int[] writeOrder = [GetOtherSlot(_newestSlot), _newestSlot];
+        foreach (int slot in writeOrder)
+        {
+            device.Write(layout.GetSlotOffset(slot), buffer.Span);
+            device.Sync();
+            _generation = generation;
+            _newestSlot = slot;
+        }
     }
+
+    private static int GetOtherSlot(int slot) => 1 - slot;
 
     /// <summary>
     /// Reads only the length of a slot. Slots are sized for the maximum number of files, so most of a slot is unused.

@@ -60,8 +60,8 @@ internal sealed class DeviceStorage : IBlockStorage
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read().ToImmutableSortedDictionary(StringComparer.Ordinal).ToBuilder();
 
-        // The file table (directory) has two copies, which are written alternately. A killed process may have left the
-        // newer one unsynced, and it must be durable before the next write replaces the older one.
+        // The two copies of the file table (directory) are written one after the other. A killed process may have left
+        // the newer one unsynced, and it must be durable before the next write replaces the older one.
         device.Sync();
         AllocateDirectory();
 
