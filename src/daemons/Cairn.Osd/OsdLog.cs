@@ -91,6 +91,16 @@ internal static partial class OsdLog
     [LoggerMessage(3030, LogLevel.Warning, "the store is {Percent}% full; writes are rejected until space is freed")]
     public static partial void StoreFull(this ILogger logger, int percent);
 
+    [LoggerMessage(3034, LogLevel.Warning, "{Problem}; it was rewritten from the other copy")]
+    public static partial void MetadataRepaired(this ILogger logger, string problem);
+
+    [LoggerMessage(
+        3035,
+        LogLevel.Warning,
+        "{Problem}; the file system has no space to rewrite it, so free some and restart the OSD"
+    )]
+    public static partial void MetadataNotRepaired(this ILogger logger, string problem);
+
     [LoggerMessage(3031, LogLevel.Warning, "{Count} slow ops, oldest blocked for {OldestMs} ms; see 'cairn osd ops'")]
     public static partial void SlowOps(this ILogger logger, int count, long oldestMs);
 

@@ -44,6 +44,8 @@ public sealed class ObjectStore : IObjectStore
 
     public StoreIdentity Identity => _engine.Superblock.Identity;
 
+    public IReadOnlyList<MetadataRepair> MetadataRepairs { get; private init; } = [];
+
     public Task<StoreFailedException> Failed => _engine.Failed;
 
     public StoreUsage Usage =>
@@ -343,10 +345,13 @@ public sealed class ObjectStore : IObjectStore
     internal static ObjectStore Open(IBlockStorage storage, StoreOptions options)
     {
         EngineContext engine;
+        List<MetadataRepair> repairs;
         try
         {
             // ReadSuperblock rejects an unsupported format. It comes before any write, so such a store stays unchanged.
             Superblock superblock = StoreLoader.ReadSuperblock(storage);
+            StoreConverter.ThrowIfFileTableIsUncertain(storage, superblock);
+            repairs = MetadataCopies.Repair(storage);
             if (storage is SplitStorage pair)
             {
                 // Both devices get a new shared token, so that an older copy of either is rejected from now on.
@@ -364,7 +369,7 @@ public sealed class ObjectStore : IObjectStore
             throw;
         }
 
-        return Start(engine);
+        return new ObjectStore(engine) { MetadataRepairs = repairs };
     }
 
     internal static ObjectStore Start(EngineContext engine) => new(engine);

@@ -138,6 +138,24 @@ public sealed class GoldenImageTests
         await ObjectStore.Open(storage, GoldenImage.Options).CloseWithoutCheckpointAsync();
     }
 
+    /// <summary>In that release, the readable copy of the file table may be the older one.</summary>
+    [Fact]
+    public void A_store_of_the_first_release_is_left_unchanged_if_a_copy_of_its_file_table_is_unreadable()
+    {
+        using Stream packed = OpenResource("v6.tar.gz");
+        FaultStorage disk = GoldenImage.Read(packed);
+        IBlockFile file = disk.Open(FaultDevice.Name, create: false);
+        var device = new BadSectorDevice(file, DeviceLayout.Create(file.Length).GetSlotOffset(0));
+        UInt128 before = disk.ComputeDigest();
+
+        StoreFailedException refused = Assert.Throws<StoreFailedException>(() =>
+            ObjectStore.Open(new DeviceStorage(device), GoldenImage.Options)
+        );
+
+        Assert.Contains("bad sector", refused.Message, StringComparison.Ordinal);
+        Assert.Equal(before, disk.ComputeDigest());
+    }
+
     private static FaultStorage CreateOnTwoDevices()
     {
         FaultStorage disks = new();

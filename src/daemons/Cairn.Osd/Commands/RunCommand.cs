@@ -52,7 +52,7 @@ internal static class RunCommand
             AdminAddress = HostPort.From(adminAddress),
         };
 
-        ObjectStore store = await OpenStoreAsync(options, stopping);
+        ObjectStore store = await OpenStoreAsync(options, host.Logger, stopping);
         using CrashReporter crashes = CrashReporter.Start(options.DataDirectory, identity.Name, identity.Time);
 
         // The server creates the daemon, so that the gRPC services receive it through dependency injection.
@@ -134,13 +134,33 @@ internal static class RunCommand
         );
 
     /// <summary>Applies the process-wide I/O settings, opens the store, and checks that it is this OSD's.</summary>
-    private static async Task<ObjectStore> OpenStoreAsync(OsdOptions options, CancellationToken stopping)
+    private static async Task<ObjectStore> OpenStoreAsync(
+        OsdOptions options,
+        ILogger logger,
+        CancellationToken stopping
+    )
     {
         PooledBuffer.MaxPooledBytes = options.MaxNetworkBytes;
         DiskRing.IsIoUringAllowed = options.UsesIoUring;
         ObjectStore store = await ObjectStore.OpenAsync(options.DataDirectory, options.ToStoreOptions(), stopping);
+        LogMetadataRepairs(store, logger);
         ValidateStoreIdentity(store.Identity, options);
         return store;
+    }
+
+    private static void LogMetadataRepairs(ObjectStore store, ILogger logger)
+    {
+        foreach (MetadataRepair repair in store.MetadataRepairs)
+        {
+            if (!repair.IsRewritten)
+            {
+                logger.MetadataNotRepaired(repair.Problem);
+            }
+            else if (repair.WasDamaged)
+            {
+                logger.MetadataRepaired(repair.Problem);
+            }
+        }
     }
 
     /// <summary>

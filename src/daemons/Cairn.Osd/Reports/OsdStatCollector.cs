@@ -37,6 +37,7 @@ internal sealed class OsdStatCollector(
 
         IReadOnlyList<Shard> shards = services.Shards.All;
         StoreUsage usage = services.Space.Usage;
+        int damagedMetadataCopies = services.Store.MetadataRepairs.Count(static repair => repair.WasDamaged);
         var stat = new OsdStat
         {
             Osd = services.Whoami.Value,
@@ -47,7 +48,7 @@ internal sealed class OsdStatCollector(
             StoredBytes = (ulong)usage.DataBytes,
             Full = services.Space.IsFull,
             Pgs = (uint)shards.Sum(static s => s.Stats.Pgs),
-            ReadErrors = (ulong)shards.Sum(static s => s.Stats.ReadErrors),
+            ReadErrors = (ulong)(shards.Sum(static s => s.Stats.ReadErrors) + damagedMetadataCopies),
             SlowOps = (uint)shards.Sum(static s => s.Stats.SlowOps),
             OldestOpMs = (ulong)shards.Max(static s => s.Stats.OldestOpMs),
             SlowestHeartbeatMs = (ulong)network.Heartbeats.GetAndResetMaxResponseMs(),

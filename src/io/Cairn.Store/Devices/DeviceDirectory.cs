@@ -19,58 +19,86 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     private const int HeaderBytes = 16;
     private const int MaxFiles = 1 << 24;
 
+    /// <summary>Stands for a slot that is unreadable, torn or corrupt. Generations start at 1.</summary>
+    private const ulong NoGeneration = 0;
+
     /// <summary>The generation of the newest intact slot.</summary>
     private ulong _generation;
 
     /// <summary>An intact slot with that generation. The other slot may be torn or outdated.</summary>
     private int _newestSlot;
 
+    /// <summary>The slot that <see cref="Read"/> did not use, if it did not have the same version.</summary>
+    public IReadOnlyList<BadCopy> BadCopies { get; private set; } = [];
+
     /// <summary>Reads the file table from the intact slot with the higher generation.</summary>
     /// <exception cref="StoreFailedException">Neither slot is intact.</exception>
     public SortedDictionary<string, DeviceInode> Read()
     {
-        SortedDictionary<string, DeviceInode>? newest = null;
-        for (int slot = 0; slot < SlotCount; slot++)
+        RecordCopy[] copies = [ReadSlot(0), ReadSlot(1)];
+        ulong[] generations = Array.ConvertAll(copies, GetGeneration);
+        _newestSlot = generations[1] > generations[0] ? 1 : 0;
+        _generation = generations[_newestSlot];
+        if (_generation == NoGeneration)
         {
-            byte[]? content = ReadSlotIfIntact(slot);
-            if (content is null)
-            {
-                continue;
-            }
-
-            ulong generation = BinaryPrimitives.ReadUInt64LittleEndian(content.AsSpan(GenerationOffset));
-            if (generation > _generation)
-            {
-                _generation = generation;
-                _newestSlot = slot;
-                newest = Decode(content.AsSpan(HeaderBytes));
-            }
+            IOException? readError = copies[0].ReadError ?? copies[1].ReadError;
+            string problem = readError is null ? "corrupt" : $"corrupt or unreadable ({readError.Message})";
+            throw new StoreFailedException(
+                $"{device.Name}: both copies of the store's file table are {problem}",
+                readError
+            );
         }
 
-        return newest
-            ?? throw new StoreFailedException($"{device.Name}: both copies of the store's file table are corrupt");
+        RecordCopy newest = copies[_newestSlot];
+        int otherSlot = GetOtherSlot(_newestSlot);
+        if (generations[otherSlot] != _generation)
+        {
+            CopyDefect defect = generations[otherSlot] == NoGeneration ? CopyDefect.TornOrDamaged : CopyDefect.Outdated;
+            string name = $"the file table of {device.Name}";
+            void Rewrite() => newest.WriteDurably(device, layout.GetSlotOffset(otherSlot));
+            BadCopies = [new BadCopy(name, otherSlot, defect, copies[otherSlot].ReadError, Rewrite)];
+        }
+
+        return Decode(newest.Bytes.AsSpan(HeaderBytes..GetLength(newest)));
     }
 
     /// <summary>
-    /// Returns the bytes of a slot, including its header, or null if it has never been written, or is torn or corrupt.
+    /// Reads the used blocks of a slot, or only the first if its length field is invalid. Slots are sized for the
+    /// maximum number of files, so most of a slot is unused.
     /// </summary>
-    private byte[]? ReadSlotIfIntact(int slot)
+    private RecordCopy ReadSlot(int slot)
     {
-        int length = ReadSlotLength(slot);
-        if (length < HeaderBytes || length > layout.SlotBytes)
+        long offset = layout.GetSlotOffset(slot);
+        RecordCopy firstBlock = RecordCopy.Read(device, offset, IBlockFile.BlockSize);
+        int length = GetLength(firstBlock);
+        if (length <= IBlockFile.BlockSize || length > layout.SlotBytes)
         {
-            return null;
+            return firstBlock;
         }
 
-        using var buffer = new AlignedBuffer(AlignedBuffer.RoundUp(length));
-        device.Read(layout.GetSlotOffset(slot), buffer.Span);
-        uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(buffer.Span);
-        if (checksum != Crc32C.Compute(buffer.Span[LengthOffset..length]))
+        return RecordCopy.Read(device, offset, AlignedBuffer.RoundUp(length));
+    }
+
+    private static int GetLength(RecordCopy copy) =>
+        BinaryPrimitives.ReadInt32LittleEndian(copy.Bytes.AsSpan(LengthOffset));
+
+    /// <summary>Verifies a slot, and returns its generation or <see cref="NoGeneration"/>.</summary>
+    private static ulong GetGeneration(RecordCopy copy)
+    {
+        ReadOnlySpan<byte> bytes = copy.Bytes;
+        int length = GetLength(copy);
+        if (length < HeaderBytes || length > bytes.Length)
         {
-            return null;
+            return NoGeneration;
         }
 
-        return buffer.Span[..length].ToArray();
+        uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(bytes);
+        if (checksum != Crc32C.Compute(bytes[LengthOffset..length]))
+        {
+            return NoGeneration;
+        }
+
+        return BinaryPrimitives.ReadUInt64LittleEndian(bytes[GenerationOffset..]);
     }
 
     /// <summary>
@@ -114,16 +142,6 @@ internal sealed class DeviceDirectory(IBlockFile device, DeviceLayout layout)
     }
 
     private static int GetOtherSlot(int slot) => 1 - slot;
-
-    /// <summary>
-    /// Reads only the length of a slot. Slots are sized for the maximum number of files, so most of a slot is unused.
-    /// </summary>
-    private int ReadSlotLength(int slot)
-    {
-        using var firstBlock = new AlignedBuffer(IBlockFile.BlockSize);
-        device.Read(layout.GetSlotOffset(slot), firstBlock.Span);
-        return BinaryPrimitives.ReadInt32LittleEndian(firstBlock.Span[LengthOffset..]);
-    }
 
     private static ArrayBufferWriter<byte> Encode(IReadOnlyDictionary<string, DeviceInode> files)
     {

@@ -30,8 +30,7 @@ internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid
             return null;
         }
 
-        (_, byte[] content) = MirroredFile.Read(device, Name, Magic, oldest: FormatVersion, newest: FormatVersion);
-        var reader = new ByteReader(content);
+        var reader = new ByteReader(ReadFile(device).Content);
         try
         {
             var fsid = new Guid(reader.ReadBytes());
@@ -50,6 +49,8 @@ internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid
         }
     }
 
+    public static IReadOnlyList<BadCopy> FindBadCopies(IBlockStorage device) => ReadFile(device).BadCopies;
+
     /// <summary>Writes the label durably. After a crash the device has either this label or the previous one.</summary>
     public void Write(IBlockStorage device)
     {
@@ -63,4 +64,7 @@ internal sealed record DevicePairLabel(StoreIdentity Identity, bool IsFast, Guid
         writer.WriteBytes(NextToken.ToByteArray());
         MirroredFile.Write(device, Name, Magic, FormatVersion, content.WrittenSpan);
     }
+
+    private static MirroredContent ReadFile(IBlockStorage device) =>
+        MirroredFile.Read(device, Name, Magic, oldest: FormatVersion, newest: FormatVersion);
 }

@@ -95,6 +95,8 @@ internal sealed class DeviceStorage : IBlockStorage
         layout.Write(device); // Write the label last: the store does not exist until it has one.
     }
 
+    public IReadOnlyList<BadCopy> FindBadCopies() => _directory.BadCopies;
+
     public bool Exists(string name)
     {
         lock (_lock)

@@ -28,6 +28,12 @@ internal interface IBlockStorage : IDisposable
     /// <summary>The size of the separate device for the WAL and index, or null if they share the data device.</summary>
     long? FastBytes => null;
 
+    /// <summary>
+    /// Returns the bad copies of the storage's own records, such as a file table. The result is valid only until the
+    /// storage is changed.
+    /// </summary>
+    IReadOnlyList<BadCopy> FindBadCopies() => [];
+
     bool Exists(string name);
 
     /// <summary>Opens a file for reading and writing.</summary>

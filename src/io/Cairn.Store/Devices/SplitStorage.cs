@@ -86,6 +86,14 @@ internal sealed class SplitStorage : IBlockStorage
         fastWithNewToken.Write(_fast);
     }
 
+    public IReadOnlyList<BadCopy> FindBadCopies() =>
+        [
+            .. _data.FindBadCopies(),
+            .. _fast.FindBadCopies(),
+            .. DevicePairLabel.FindBadCopies(_data),
+            .. DevicePairLabel.FindBadCopies(_fast),
+        ];
+
     public bool Exists(string name) => GetDevice(name).Exists(name);
 
     public IBlockFile Open(string name, bool create) => GetDevice(name).Open(name, create);

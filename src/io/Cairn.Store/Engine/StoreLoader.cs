@@ -18,7 +18,7 @@ internal static class StoreLoader
     public static EngineContext Load(IBlockStorage storage, StoreOptions options, bool destage = false)
     {
         Superblock superblock = ReadSuperblock(storage);
-        Manifest manifest = ReadManifest(storage);
+        Manifest manifest = Manifest.Read(storage);
         var engine = new EngineContext(storage, superblock, options, manifest);
         try
         {
@@ -51,18 +51,6 @@ internal static class StoreLoader
         }
 
         return Superblock.Read(storage);
-    }
-
-    private static Manifest ReadManifest(IBlockStorage storage)
-    {
-        try
-        {
-            return Manifest.Read(storage);
-        }
-        catch (FileNotFoundException e)
-        {
-            throw new StoreFailedException("the store's manifest is missing", e);
-        }
     }
 
     /// <summary>Deletes the tables that the manifest does not list, because they are unfinished or obsolete.</summary>

@@ -68,14 +68,7 @@ internal sealed record Manifest(
     /// <summary>Reads and decodes the manifest on disk.</summary>
     public static Manifest Read(IBlockStorage storage)
     {
-        (_, byte[] content) = MirroredFile.Read(
-            storage,
-            Name,
-            Magic,
-            Superblock.OldestFormatVersion,
-            Superblock.FormatVersion
-        );
-        var reader = new ByteReader(content);
+        var reader = new ByteReader(ReadFile(storage).Content);
         try
         {
             ulong checkpoint = reader.ReadVarUInt();
@@ -97,6 +90,20 @@ internal sealed record Manifest(
         catch (MalformedDataException e)
         {
             throw new StoreFailedException($"{Name} is corrupt: {e.Message}", e);
+        }
+    }
+
+    public static IReadOnlyList<BadCopy> FindBadCopies(IBlockStorage storage) => ReadFile(storage).BadCopies;
+
+    private static MirroredContent ReadFile(IBlockStorage storage)
+    {
+        try
+        {
+            return MirroredFile.Read(storage, Name, Magic, Superblock.OldestFormatVersion, Superblock.FormatVersion);
+        }
+        catch (FileNotFoundException e)
+        {
+            throw new StoreFailedException("the store's manifest is missing", e);
         }
     }
 

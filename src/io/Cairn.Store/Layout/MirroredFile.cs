@@ -49,42 +49,22 @@ internal static class MirroredFile
         storage.SyncDirectory("");
     }
 
-    /// <summary>
-    /// Reads a file that stores its content twice, and uses the second copy if the first is unusable.
-    /// </summary>
+    /// <summary>Reads both copies in a file, and uses the second if the first is unusable.</summary>
     /// <param name="oldest">The oldest format version that this release reads.</param>
     /// <param name="newest">The format version that this release writes.</param>
     /// <returns>The version and content of the first intact copy.</returns>
     /// <exception cref="StoreFormatException">The file has the wrong type or an unsupported format version.</exception>
     /// <exception cref="StoreFailedException">Both copies are corrupt.</exception>
-    public static (uint Version, byte[] Content) Read(
-        IBlockStorage storage,
-        string name,
-        ulong magic,
-        uint oldest,
-        uint newest
-    )
+    public static MirroredContent Read(IBlockStorage storage, string name, ulong magic, uint oldest, uint newest)
     {
         using IBlockFile file = storage.Open(name, create: false);
         int copyBytes = GetCopyBytes(file, name);
+        RecordCopy[] copies = [RecordCopy.Read(file, 0, copyBytes), RecordCopy.Read(file, copyBytes, copyBytes)];
 
         uint? unsupportedVersion = null;
-        IOException? readError = null;
-        using var copy = new AlignedBuffer(copyBytes);
-        for (int offset = 0; offset < 2 * copyBytes; offset += copyBytes)
+        for (int index = 0; index < copies.Length; index++)
         {
-            try
-            {
-                file.Read(offset, copy.Span);
-            }
-            catch (IOException e)
-            {
-                // The other copy may still be readable.
-                readError = e;
-                continue;
-            }
-
-            bool isIntact = TryParse(copy.Span, magic, out uint foundVersion, out ReadOnlySpan<byte> content);
+            bool isIntact = TryParse(copies[index].Bytes, magic, out uint foundVersion, out ReadOnlySpan<byte> content);
             if (!isIntact)
             {
                 continue;
@@ -92,7 +72,8 @@ internal static class MirroredFile
 
             if (foundVersion >= oldest && foundVersion <= newest)
             {
-                return (foundVersion, content.ToArray());
+                IReadOnlyList<BadCopy> badCopies = CheckOtherCopy(storage, name, file.Name, copies, goodIndex: index);
+                return new MirroredContent(foundVersion, content.ToArray(), badCopies);
             }
 
             unsupportedVersion = foundVersion;
@@ -104,7 +85,37 @@ internal static class MirroredFile
             throw CreateVersionException(name, unsupportedVersion.Value, oldest, newest);
         }
 
+        IOException? readError = copies[0].ReadError ?? copies[1].ReadError;
         throw new StoreFailedException($"both copies of {name} are corrupt", readError);
+    }
+
+    /// <summary>
+    /// Returns the other copy if it differs from the good one. Both are durable before the file gets its name, so a
+    /// difference is always damage.
+    /// </summary>
+    private static IReadOnlyList<BadCopy> CheckOtherCopy(
+        IBlockStorage storage,
+        string name,
+        string displayName,
+        RecordCopy[] copies,
+        int goodIndex
+    )
+    {
+        int otherIndex = 1 - goodIndex;
+        RecordCopy good = copies[goodIndex];
+        RecordCopy other = copies[otherIndex];
+        if (other.HasSameBytes(good))
+        {
+            return [];
+        }
+
+        return [new BadCopy(displayName, otherIndex, CopyDefect.Damaged, other.ReadError, Rewrite)];
+
+        void Rewrite()
+        {
+            using IBlockFile file = storage.Open(name, create: false);
+            good.WriteDurably(file, offset: otherIndex * good.Bytes.Length);
+        }
     }
 
     /// <summary>Returns the size of each of the two copies in a file.</summary>

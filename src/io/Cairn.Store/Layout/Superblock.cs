@@ -45,8 +45,8 @@ internal sealed record Superblock(
     /// <summary>Reads and decodes the superblock on disk.</summary>
     public static Superblock Read(IBlockStorage storage)
     {
-        (uint version, byte[] content) = MirroredFile.Read(storage, Name, Magic, OldestFormatVersion, FormatVersion);
-        var reader = new ByteReader(content);
+        MirroredContent file = ReadFile(storage);
+        var reader = new ByteReader(file.Content);
         try
         {
             var fsid = new Guid(reader.ReadBytes());
@@ -60,7 +60,7 @@ internal sealed record Superblock(
             int walFileBytes = (int)reader.ReadVarInt();
             return new Superblock(identity, salt, capacityBytes, segmentBytes, walFileBytes)
             {
-                StoredVersion = version,
+                StoredVersion = file.Version,
             };
         }
         catch (Exception e) when (e is MalformedDataException or ArgumentException)
@@ -68,4 +68,9 @@ internal sealed record Superblock(
             throw new StoreFailedException($"{Name} is corrupt: {e.Message}", e);
         }
     }
+
+    public static IReadOnlyList<BadCopy> FindBadCopies(IBlockStorage storage) => ReadFile(storage).BadCopies;
+
+    private static MirroredContent ReadFile(IBlockStorage storage) =>
+        MirroredFile.Read(storage, Name, Magic, OldestFormatVersion, FormatVersion);
 }

@@ -6,6 +6,7 @@ using Cairn.Store.Devices;
 using Cairn.Store.Engine;
 using Cairn.Store.Extents;
 using Cairn.Store.Index;
+using Cairn.Store.Layout;
 using Cairn.Store.Maintenance;
 using Cairn.Store.Reading;
 using Cairn.Store.Segments;
@@ -57,6 +58,7 @@ internal sealed class Fsck(EngineContext engine)
         Collection[] collections = [.. engine.Catalog.Collections.All];
         try
         {
+            CheckMetadataCopies();
             CheckTables();
             foreach (Collection collection in collections)
             {
@@ -74,6 +76,16 @@ internal sealed class Fsck(EngineContext engine)
 
         CheckFiles();
         return new FsckReport(_errors, _notes, collections.Length, _objects, engine.Catalog.DataBytes, _verifiedBytes);
+    }
+
+    /// <summary>Reports the bad copies of the store's own records. One that a crash can explain is only noted.</summary>
+    private void CheckMetadataCopies()
+    {
+        foreach (BadCopy copy in MetadataCopies.FindBad(engine.Storage))
+        {
+            List<string> findings = copy.Defect == CopyDefect.Damaged ? _errors : _notes;
+            findings.Add($"{copy.Describe()}; starting the OSD rewrites it from the other copy");
+        }
     }
 
     /// <summary>Verifies every block of the index, including those whose records have been replaced.</summary>

@@ -1,0 +1,14 @@
+namespace Cairn.Store.Devices;
+
+/// <summary>What is wrong with a <see cref="BadCopy"/>.</summary>
+internal enum CopyDefect
+{
+    /// <summary>The copy was not written yet, because of a crash or because an older release did not write it.</summary>
+    Outdated,
+
+    /// <summary>The copy is invalid, but it is overwritten in place, so a power loss may be the cause.</summary>
+    TornOrDamaged,
+
+    /// <summary>The copy is invalid or unreadable, and no crash can explain that.</summary>
+    Damaged,
+}
