@@ -15,6 +15,7 @@ internal sealed class DeviceStorage : IBlockStorage
     /// <summary>The reserve is at most this fraction of the units.</summary>
     private const int ReserveDivisor = 64;
 
+    private readonly DeviceLabel _label;
     private readonly DeviceLayout _layout;
     private readonly DeviceDirectory _directory;
     private readonly ImmutableSortedDictionary<string, DeviceInode>.Builder _files;
@@ -51,12 +52,13 @@ internal sealed class DeviceStorage : IBlockStorage
     public DeviceStorage(IBlockFile device)
     {
         Device = device;
-        _layout = DeviceLayout.Read(device)
+        _label = DeviceLabel.Read(device)
             ?? throw new StoreFormatException(
                 ErrorCode.StoreNotFound,
                 $"no store found on {device.Name}; check that this is the right device, "
                     + "or run 'cairn-osd mkfs' if this is a new OSD"
             );
+        _layout = _label.Layout;
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read().ToImmutableSortedDictionary(StringComparer.Ordinal).ToBuilder();
 
@@ -92,10 +94,10 @@ internal sealed class DeviceStorage : IBlockStorage
         var directory = new DeviceDirectory(device, layout);
         directory.PreallocateSlots();
         directory.Write(new SortedDictionary<string, DeviceInode>(StringComparer.Ordinal));
-        layout.Write(device); // Write the label last: the store does not exist until it has one.
+        DeviceLabel.Write(device, layout); // Write the label last: the store does not exist until it has one.
     }
 
-    public IReadOnlyList<BadCopy> FindBadCopies() => _directory.BadCopies;
+    public IReadOnlyList<BadCopy> FindBadCopies() => [.. _label.BadCopies, .. _directory.BadCopies];
 
     public bool Exists(string name)
     {

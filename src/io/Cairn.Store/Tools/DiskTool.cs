@@ -101,7 +101,7 @@ public static class DiskTool
 
     private static DiskContent IdentifyUnencryptedContent(IBlockFile device)
     {
-        bool hasStoreLabel = DeviceLayout.Read(device) is not null;
+        bool hasStoreLabel = DeviceLabel.Read(device) is not null;
         if (!hasStoreLabel)
         {
             return new DiskContent(DiskContentKind.Other);
