@@ -61,7 +61,39 @@ public sealed class SegmentCleanerTests
         Extent after = GetExtent(storage, Bystander);
         // This proves that the segment was cleaned.
         Assert.NotEqual((bystanderExtent.Slot, bystanderExtent.Position), (after.Slot, after.Position));
-        Assert.Equal(extent.Slot, GetExtent(storage, Victim).Slot);
+        Extent victimAfter = GetExtent(storage, Victim);
+        Assert.NotEqual((extent.Slot, extent.Position), (victimAfter.Slot, victimAfter.Position));
+    }
+
+    /// <param name="removedBytes">
+    /// The bytes that are removed from the start of the object. They can shift the blocks of the moved data.
+    /// </param>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(100)]
+    public async Task A_segment_with_a_corrupt_block_is_emptied_and_only_that_block_stays_unreadable(int removedBytes)
+    {
+        const int CorruptBlock = 8192;
+        const int IntactTail = 16384;
+        var id = new ObjectId(1, "", "cold1");
+        FaultStorage storage = await CreateFragmentedStore();
+        Extent extent = GetExtent(storage, id);
+        byte[] original = new byte[ObjectBytes];
+        FaultInode file = storage.Names[SegmentTable.GetFileName(extent.Slot)];
+        file.Read(extent.Position, original);
+        file.Flip((extent.Position + CorruptBlock + 50) * 8);
+        await ZeroStart(storage, id, removedBytes);
+
+        EngineContext engine = StoreLoader.Load(storage, Options, destage: true);
+        Segment segment = engine.Segments.All[extent.Slot];
+        CleanUntilEmpty(engine, segment);
+        await ObjectStore.Start(engine).DisposeAsync();
+
+        await using ObjectStore store = ObjectStore.Open(storage, Options);
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => ReadRange(store, id, CorruptBlock + 50, 1));
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => ReadRange(store, id, CorruptBlock + 4095, 1));
+        Assert.Equal(original[100..4096], await ReadRange(store, id, 100, 3996));
+        Assert.Equal(original[IntactTail..], await ReadRange(store, id, IntactTail, ObjectBytes - IntactTail));
     }
 
     /// <summary>Extents that were looked up but not moved must not stay pinned forever.</summary>
@@ -173,6 +205,29 @@ public sealed class SegmentCleanerTests
                 while (engine.Segments.TryAllocate(stream, engine.Segments.SegmentBytes) is not null) { }
             }
         };
+    }
+
+    private static void CleanUntilEmpty(EngineContext engine, Segment segment)
+    {
+        using var mover = new ExtentMover(engine, AppendStream.Clean);
+        using var segmentCleaner = new SegmentCleaner(engine, mover);
+        while (segment.LiveBytes > 0)
+        {
+            Assert.True(segmentCleaner.Run(), $"the cleaner left {segment.LiveBytes} bytes in the segment");
+        }
+    }
+
+    private static async Task ZeroStart(FaultStorage storage, ObjectId id, int length)
+    {
+        await using ObjectStore store = ObjectStore.Open(storage, Options);
+        StoreTransaction transaction = new StoreTransaction().Add(new ZeroData(id, 0, (ulong)length));
+        await store.SubmitAsync(Pg, transaction, CancellationToken.None);
+    }
+
+    private static async Task<byte[]> ReadRange(ObjectStore store, ObjectId id, int offset, int length)
+    {
+        using StoreBuffer? data = await store.ReadAsync(Pg, id, (ulong)offset, length, CancellationToken.None);
+        return data!.Memory.ToArray();
     }
 
     private static Task<StoreBuffer?> Read(ObjectStore store, ObjectId id) =>

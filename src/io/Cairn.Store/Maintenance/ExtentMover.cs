@@ -48,7 +48,13 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     /// <summary>Reserves buffer space for a range, which the caller must fill.</summary>
     /// <param name="sources">The extents that the range consists of, without gaps.</param>
     /// <param name="shouldCache">Whether the data should be cached afterwards.</param>
-    public Span<byte> Add(ChunkId chunk, ReadOnlySpan<Extent> sources, bool shouldCache = false)
+    /// <param name="checksums">The checksums to record, or null to compute them from the data.</param>
+    public Span<byte> Add(
+        ChunkId chunk,
+        ReadOnlySpan<Extent> sources,
+        bool shouldCache = false,
+        uint[]? checksums = null
+    )
     {
         int length = sources[^1].End - sources[0].Offset;
         int bufferOffset;
@@ -63,13 +69,14 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             bufferOffset = _buffer.Capacity - _packedBytes;
         }
 
-        _ranges.Add(new MovedRange(chunk, [.. sources], bufferOffset, shouldCache));
+        _ranges.Add(new MovedRange(chunk, [.. sources], bufferOffset, shouldCache, checksums));
         return _buffer.Span.Slice(bufferOffset, length);
     }
 
     /// <summary>Adds a range with its data, after a flush if the batch is full.</summary>
+    /// <param name="checksums">The checksums to record, or null to compute them from the data.</param>
     /// <returns>False if no segment is free.</returns>
-    public bool TryAdd(ChunkId chunk, ReadOnlySpan<Extent> sources, ReadOnlySpan<byte> data)
+    public bool TryAdd(ChunkId chunk, ReadOnlySpan<Extent> sources, ReadOnlySpan<byte> data, uint[]? checksums = null)
     {
         if (!CanFit(data.Length))
         {
@@ -80,7 +87,7 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             }
         }
 
-        Span<byte> target = Add(chunk, sources);
+        Span<byte> target = Add(chunk, sources, shouldCache: false, checksums);
         data.CopyTo(target);
         return true;
     }
@@ -195,7 +202,10 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
             MovedRange range = _ranges[i];
             int bufferOffset = GetBufferOffset(range);
             ReadOnlySpan<byte> data = _buffer.Span.Slice(bufferOffset, range.Length);
-            moved[i] = Extent.FromData(range.Offset, data, segment.Slot, position + bufferOffset);
+            int start = position + bufferOffset;
+            moved[i] = range.Checksums is null
+                ? Extent.FromData(range.Offset, data, segment.Slot, start)
+                : new Extent(range.Offset, data.Length, segment.Slot, start, skip: 0, data.Length, range.Checksums);
         }
 
         return moved;
@@ -343,7 +353,13 @@ internal sealed class ExtentMover(EngineContext engine, AppendStream stream) : I
     }
 
     /// <summary>A range of a chunk, the extents that its data was read from, and where that data is buffered.</summary>
-    private sealed record MovedRange(ChunkId Chunk, Extent[] Sources, int BufferOffset, bool ShouldCache)
+    private sealed record MovedRange(
+        ChunkId Chunk,
+        Extent[] Sources,
+        int BufferOffset,
+        bool ShouldCache,
+        uint[]? Checksums
+    )
     {
         public int Offset => Sources[0].Offset;
 

@@ -337,9 +337,7 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
     /// Reads and verifies a run of adjacent extents from the segment that is being cleaned, and passes the data to the
     /// mover, which writes it elsewhere.
     /// </summary>
-    /// <returns>
-    /// False if there is no space for the data. A corrupt run is left in place, and the result is true.
-    /// </returns>
+    /// <returns>False if there is no space for the data.</returns>
     private bool TryMove(Segment victim, LiveRun run, bool isSegmentInMemory)
     {
         // The scratch buffer receives the whole run, with each extent at its distance from the start of the run.
@@ -355,13 +353,80 @@ internal sealed class SegmentCleaner(EngineContext engine, ExtentMover mover) : 
         }
         catch (ObjectCorruptException)
         {
-            // Leave the extent in place, so that reads report the object as corrupt and scrubs detect it. Moving it
-            // would recompute the checksum and make the corrupt data appear valid.
-            ExcludeFromCleaning(victim);
-            return true;
+            return TryMoveCorruptRun(victim, run);
         }
 
         return mover.TryAdd(run.Chunk, run.Extents, data);
+    }
+
+    /// <summary>
+    /// Moves a run that has failed verification, one extent at a time. Corrupt data keeps failing its checksums at the
+    /// new location, so reads still report it, and a scrub can repair its object.
+    /// </summary>
+    /// <returns>False if there is no space for the data.</returns>
+    private bool TryMoveCorruptRun(Segment victim, LiveRun run)
+    {
+        foreach (Extent extent in run.Extents)
+        {
+            byte[]? stored = TryReadUnverified(victim, extent);
+            if (stored is null)
+            {
+                // A read error may be temporary, so the only copy of the data is left in place.
+                ExcludeFromCleaning(victim);
+                continue;
+            }
+
+            ReadOnlySpan<byte> data = stored.AsSpan(extent.Skip, extent.Length);
+            uint[] checksums = ComputeChecksumsKeepingErrors(victim, extent, stored);
+            if (!mover.TryAdd(run.Chunk, [extent], data, checksums))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    /// <returns>The bytes that the extent's checksums cover, or null if the disk cannot read them.</returns>
+    private static byte[]? TryReadUnverified(Segment victim, in Extent extent)
+    {
+        int bytesBefore = extent.Position % IBlockFile.BlockSize;
+        using var blocks = new AlignedBuffer(AlignedBuffer.RoundUp(bytesBefore + extent.StoredLength));
+        try
+        {
+            victim.File!.Read(extent.Position - bytesBefore, blocks.Span);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+
+        return blocks.Span.Slice(bytesBefore, extent.StoredLength).ToArray();
+    }
+
+    /// <summary>
+    /// Computes the checksums for the new copy of an extent, whose units may start at other offsets than the old ones.
+    /// A unit gets a wrong checksum if any of its bytes come from a unit that fails its own.
+    /// </summary>
+    private static uint[] ComputeChecksumsKeepingErrors(Segment victim, in Extent extent, ReadOnlySpan<byte> stored)
+    {
+        uint[] checksums = ExtentLayout.ComputeChecksums(stored.Slice(extent.Skip, extent.Length));
+        for (int unit = 0; unit < checksums.Length; unit++)
+        {
+            int from = extent.Offset + (unit * ExtentLayout.UnitBytes);
+            int to = Math.Min(from + ExtentLayout.UnitBytes, extent.End);
+            Extent source = extent.Slice(from, to);
+            ReadOnlySpan<byte> sourceBytes = stored[(source.Position - extent.Position)..];
+
+            ExtentRead piece = new(victim, victim.File!, source, ResultOffset: 0);
+            bool isIntact = DiskReader.TryVerifyAndCopy(piece, sourceBytes, result: [], new ReadContext(victim));
+            if (!isIntact)
+            {
+                checksums[unit] = ~checksums[unit];
+            }
+        }
+
+        return checksums;
     }
 
     /// <summary>
