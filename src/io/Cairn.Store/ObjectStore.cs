@@ -120,17 +120,8 @@ public sealed class ObjectStore : IObjectStore
     public static void Create(string directory, StoreIdentity identity, StoreOptions options)
     {
         using IBlockStorage storage = BlockStorageFactory.Create(directory, identity, options);
-        if (options.BlockDevice is not null && storage is DeviceStorage device)
-        {
-            // Spare WAL files and tables that are being merged need space beyond the capacity.
-            options = options with { CapacityBytes = device.CapacityBytes / 16 * 15 };
-        }
-        else if (options.BlockDevice is not null && storage is SplitStorage split)
-        {
-            options = options with { CapacityBytes = split.DataBytes };
-        }
-
-        Create(storage, identity, options);
+        long capacity = storage.DeviceCapacityBytes ?? options.CapacityBytes;
+        Create(storage, identity, options with { CapacityBytes = capacity });
         BlockStorageFactory.CompleteCreation(directory);
     }
 
@@ -359,6 +350,7 @@ public sealed class ObjectStore : IObjectStore
             }
 
             StoreConverter.ConvertIfNeeded(storage, superblock);
+            GrowToDevices(storage, superblock);
 
             // Destaging lets the replay move small writes from the WAL to data files.
             engine = StoreLoader.Load(storage, options, destage: true);
@@ -370,6 +362,22 @@ public sealed class ObjectStore : IObjectStore
         }
 
         return new ObjectStore(engine) { MetadataRepairs = repairs };
+    }
+
+    /// <summary>
+    /// Takes over the space that the devices have gained: first in their labels, and then in the superblock. Each step
+    /// depends only on what is on the disk, so the next start finishes the work after a crash.
+    /// </summary>
+    private static void GrowToDevices(IBlockStorage storage, Superblock superblock)
+    {
+        storage.Grow();
+
+        long capacity = storage.DeviceCapacityBytes ?? superblock.CapacityBytes;
+        if (capacity > superblock.CapacityBytes)
+        {
+            Superblock grown = superblock with { CapacityBytes = capacity };
+            grown.Write(storage);
+        }
     }
 
     internal static ObjectStore Start(EngineContext engine) => new(engine);

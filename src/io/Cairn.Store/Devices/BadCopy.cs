@@ -14,7 +14,7 @@ internal sealed record BadCopy(string Record, int Index, CopyDefect Defect, IOEx
     {
         string state = Defect switch
         {
-            CopyDefect.Outdated => "has not been brought up to date",
+            CopyDefect.Outdated => "is not the current version",
             CopyDefect.TornOrDamaged => "is damaged, or was torn by a power loss",
             _ => "is damaged",
         };

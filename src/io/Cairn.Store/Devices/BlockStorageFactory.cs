@@ -143,7 +143,8 @@ internal static class BlockStorageFactory
         var raw = new RawDevice(path);
         try
         {
-            return new DeviceStorage(raw);
+            bool isLinkToDevice = new FileInfo(path).LinkTarget is not null;
+            return new DeviceStorage(raw) { IsDedicated = isLinkToDevice };
         }
         catch
         {
@@ -245,7 +246,7 @@ internal static class BlockStorageFactory
             DeviceStorage.Format(fastRaw);
             File.CreateSymbolicLink(Path.Combine(directory, FastName), Path.GetFullPath(fastDevice));
             Posix.SyncDirectory(directory);
-            return SplitStorage.Create(data, new DeviceStorage(fastRaw), identity);
+            return SplitStorage.Create(data, new DeviceStorage(fastRaw) { IsDedicated = true }, identity);
         }
         catch
         {
@@ -276,7 +277,7 @@ internal static class BlockStorageFactory
             DeviceStorage.Format(raw);
             File.CreateSymbolicLink(link, Path.GetFullPath(device));
             Posix.SyncDirectory(Path.GetDirectoryName(link)!);
-            return new DeviceStorage(raw);
+            return new DeviceStorage(raw) { IsDedicated = true };
         }
         catch
         {

@@ -3,7 +3,7 @@ namespace Cairn.Store.Devices;
 /// <summary>What is wrong with a <see cref="BadCopy"/>.</summary>
 internal enum CopyDefect
 {
-    /// <summary>The copy was not written yet, because of a crash or because an older release did not write it.</summary>
+    /// <summary>A crash came between the writes of the two copies, or an older release wrote only one.</summary>
     Outdated,
 
     /// <summary>The copy is invalid, but it is overwritten in place, so a power loss may be the cause.</summary>

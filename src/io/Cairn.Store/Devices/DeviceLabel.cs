@@ -65,15 +65,16 @@ internal sealed record DeviceLabel(DeviceLayout Layout, IReadOnlyList<BadCopy> B
             return new DeviceLabel(layout, []);
         }
 
-        // Release 0.1 left the block zeroed. Adding the copy cannot tear it, because it changes only one sector.
+        // Release 0.1 left the block zeroed, and a crash while the store grows leaves a different label there. A write
+        // cannot tear a label, because it changes only one sector.
         bool isUnwritten = second.ReadError is null && IsZeroed(second.Bytes);
-        CopyDefect defect = isUnwritten ? CopyDefect.Outdated : CopyDefect.Damaged;
+        CopyDefect defect = isUnwritten || IsValid(second.Bytes) ? CopyDefect.Outdated : CopyDefect.Damaged;
         void RewriteSecond() => first.WriteDurably(device, SecondCopyOffset);
         var badSecond = new BadCopy(name, Index: 1, defect, second.ReadError, RewriteSecond);
         return new DeviceLabel(layout, [badSecond]);
     }
 
-    /// <summary>Writes both copies durably. The first block is written last, because it makes the label valid.</summary>
+    /// <summary>Writes both copies durably. The first block comes last, because it makes the label valid.</summary>
     public static void Write(IBlockFile device, DeviceLayout layout)
     {
         byte[] bytes = new byte[LabelBytes];
@@ -144,7 +145,7 @@ internal sealed record DeviceLabel(DeviceLayout Layout, IReadOnlyList<BadCopy> B
         if (endOfLastUnit > device.Length)
         {
             throw new StoreFailedException(
-                $"{device.Name} has shrunk to {device.Length} bytes since the store was created"
+                $"{device.Name} has shrunk to {device.Length} bytes, but its store needs {endOfLastUnit}"
             );
         }
 

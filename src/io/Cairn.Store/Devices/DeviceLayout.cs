@@ -17,6 +17,12 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
     /// <summary>The maximum slot size. A label can come from any disk, and Cairn never writes a larger value.</summary>
     private const int MaxSlotBytes = 256 << 20;
 
+    /// <summary>
+    /// The slots cannot grow, so a store uses at most this multiple of the size that they were made for. That leaves 16
+    /// bytes of a slot for each unit, which is enough even if every unit is a run of its own.
+    /// </summary>
+    private const int MaxGrowthFactor = 4;
+
     public long GetSlotOffset(int slot) => SlotsOffset + ((long)slot * SlotBytes);
 
     public long GetUnitOffset(int unit) => SlotsOffset + (2L * SlotBytes) + ((long)unit * UnitBytes);
@@ -34,5 +40,16 @@ internal sealed record DeviceLayout(int UnitBytes, int Units, int SlotBytes)
         }
 
         return new DeviceLayout(DefaultUnitBytes, (int)Math.Min(units, int.MaxValue), slotBytes);
+    }
+
+    /// <summary>Returns the layout with the further units that a device of this size has room for.</summary>
+    public DeviceLayout GrowTo(long deviceBytes)
+    {
+        // Slots of the maximum size are what a new store would get on any larger device.
+        long maxBytes =
+            SlotBytes == MaxSlotBytes ? long.MaxValue : ((long)SlotBytes << SlotBytesShift) * MaxGrowthFactor;
+        long usableBytes = Math.Min(deviceBytes, maxBytes);
+        long units = (usableBytes - GetUnitOffset(0)) / UnitBytes;
+        return this with { Units = (int)Math.Clamp(units, Units, int.MaxValue) };
     }
 }

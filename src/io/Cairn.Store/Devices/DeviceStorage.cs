@@ -16,7 +16,6 @@ internal sealed class DeviceStorage : IBlockStorage
     private const int ReserveDivisor = 64;
 
     private readonly DeviceLabel _label;
-    private readonly DeviceLayout _layout;
     private readonly DeviceDirectory _directory;
     private readonly ImmutableSortedDictionary<string, DeviceInode>.Builder _files;
     private readonly UnitAllocator _free;
@@ -28,7 +27,6 @@ internal sealed class DeviceStorage : IBlockStorage
     /// Units reserved for writes that must succeed, in case data or other users of the file system take the rest.
     /// </summary>
     private readonly UnitAllocator _reserve = new(0);
-    private readonly int _reserveUnits;
 
     /// <summary>Guards the files and the allocators.</summary>
     private readonly Lock _lock = new();
@@ -38,6 +36,8 @@ internal sealed class DeviceStorage : IBlockStorage
     /// that lock to open a segment.
     /// </summary>
     private readonly Lock _writeLock = new();
+
+    private DeviceLayout _layout;
 
     /// <summary>The number of changes to the directory, and how many of them are durable.</summary>
     private long _changes;
@@ -70,7 +70,6 @@ internal sealed class DeviceStorage : IBlockStorage
         _free = new UnitAllocator(_layout.Units);
         MarkUnitsOfFilesUsed();
 
-        _reserveUnits = Math.Min(_layout.Units / ReserveDivisor, MaxReserveBytes / _layout.UnitBytes);
         RefillReserve();
     }
 
@@ -85,7 +84,15 @@ internal sealed class DeviceStorage : IBlockStorage
     public bool HasSharedSync => true;
 
     /// <summary>The number of bytes available to files.</summary>
-    public long CapacityBytes => (long)(_layout.Units - _reserveUnits) * _layout.UnitBytes;
+    public long CapacityBytes => (long)(_layout.Units - ReserveUnits) * _layout.UnitBytes;
+
+    /// <summary>Whether the store has the whole device, instead of a block file of a configured size.</summary>
+    public bool IsDedicated { get; init; }
+
+    /// <remarks>Spare WAL files and tables that are being merged need space beyond the capacity.</remarks>
+    public long? DeviceCapacityBytes => IsDedicated ? CapacityBytes / 16 * 15 : null;
+
+    private int ReserveUnits => Math.Min(_layout.Units / ReserveDivisor, MaxReserveBytes / _layout.UnitBytes);
 
     /// <summary>Formats the device with an empty directory. Its previous contents are lost.</summary>
     public static void Format(IBlockFile device)
@@ -95,6 +102,24 @@ internal sealed class DeviceStorage : IBlockStorage
         directory.PreallocateSlots();
         directory.Write(new SortedDictionary<string, DeviceInode>(StringComparer.Ordinal));
         DeviceLabel.Write(device, layout); // Write the label last: the store does not exist until it has one.
+    }
+
+    public void Grow()
+    {
+        DeviceLayout grown = _layout.GrowTo(Device.Length);
+        if (!IsDedicated || grown == _layout)
+        {
+            return;
+        }
+
+        // The label must cover the new units before the file table refers to any of them.
+        DeviceLabel.Write(Device, grown);
+        lock (_lock)
+        {
+            _free.Release(new AllocationUnitRange(_layout.Units, grown.Units - _layout.Units));
+            _layout = grown;
+            RefillReserve();
+        }
     }
 
     public IReadOnlyList<BadCopy> FindBadCopies() => [.. _label.BadCopies, .. _directory.BadCopies];
@@ -360,7 +385,7 @@ internal sealed class DeviceStorage : IBlockStorage
     /// <summary>Refills the reserve from the free units whose space can be allocated.</summary>
     private void RefillReserve()
     {
-        int wantedUnits = Math.Min(_reserveUnits - _reserve.Count, _free.Count);
+        int wantedUnits = Math.Min(ReserveUnits - _reserve.Count, _free.Count);
         for (int units = wantedUnits; units > 0; units /= 2)
         {
             List<AllocationUnitRange>? runs = TryAllocate(units);

@@ -29,6 +29,14 @@ internal interface IBlockStorage : IDisposable
     long? FastBytes => null;
 
     /// <summary>
+    /// The capacity of a store whose data has a whole device, or null if the capacity is a configured size.
+    /// </summary>
+    long? DeviceCapacityBytes => null;
+
+    /// <summary>Durably takes over the space that the devices have gained. No file may be in use yet.</summary>
+    void Grow() { }
+
+    /// <summary>
     /// Returns the bad copies of the storage's own records, such as a file table. The result is valid only until the
     /// storage is changed.
     /// </summary>

@@ -38,7 +38,7 @@ internal sealed class SplitStorage : IBlockStorage
     /// The number of bytes available to segments. The rest is reserved for the label and its replacement during an
     /// update.
     /// </summary>
-    public long DataBytes => _data.CapacityBytes - LabelReserveBytes;
+    public long? DeviceCapacityBytes => _data.IsDedicated ? _data.CapacityBytes - LabelReserveBytes : null;
 
     /// <summary>Labels two empty devices as one store, and takes ownership of both.</summary>
     public static SplitStorage Create(DeviceStorage data, DeviceStorage fast, StoreIdentity identity)
@@ -84,6 +84,12 @@ internal sealed class SplitStorage : IBlockStorage
 
         DevicePairLabel fastWithNewToken = _label with { IsFast = true };
         fastWithNewToken.Write(_fast);
+    }
+
+    public void Grow()
+    {
+        _fast.Grow();
+        _data.Grow();
     }
 
     public IReadOnlyList<BadCopy> FindBadCopies() =>

@@ -4,7 +4,7 @@ using Cairn.Store.Devices;
 
 namespace Cairn.Store.Layout;
 
-/// <summary>The immutable parameters set by mkfs: the store's identity and layout.</summary>
+/// <summary>The parameters set by mkfs: the store's identity and layout. Only the capacity can change.</summary>
 /// <param name="Salt">
 /// A random value that is part of every WAL batch, so that another store's batch is never mistaken for ours.
 /// </param>

@@ -78,7 +78,7 @@ internal sealed class Fsck(EngineContext engine)
         return new FsckReport(_errors, _notes, collections.Length, _objects, engine.Catalog.DataBytes, _verifiedBytes);
     }
 
-    /// <summary>Reports the bad copies of the store's own records. One that a crash can explain is only noted.</summary>
+    /// <summary>Reports bad copies of the store's own records. One that a crash can explain is only noted.</summary>
     private void CheckMetadataCopies()
     {
         foreach (BadCopy copy in MetadataCopies.FindBad(engine.Storage))
