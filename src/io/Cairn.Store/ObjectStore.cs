@@ -341,7 +341,6 @@ public sealed class ObjectStore : IObjectStore
         {
             // ReadSuperblock rejects an unsupported format. It comes before any write, so such a store stays unchanged.
             Superblock superblock = StoreLoader.ReadSuperblock(storage);
-            StoreConverter.ThrowIfFileTableIsUncertain(storage, superblock);
             repairs = MetadataCopies.Repair(storage);
             if (storage is SplitStorage pair)
             {

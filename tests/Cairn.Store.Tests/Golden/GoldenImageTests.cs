@@ -138,21 +138,35 @@ public sealed class GoldenImageTests
         await ObjectStore.Open(storage, GoldenImage.Options).CloseWithoutCheckpointAsync();
     }
 
-    /// <summary>In that release, the readable copy of the file table may be the older one.</summary>
-    [Fact]
-    public void A_store_of_the_first_release_is_left_unchanged_if_a_copy_of_its_file_table_is_unreadable()
+    /// <summary>In that release, the good copy of the file table may be the older one.</summary>
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(1, false)]
+    [InlineData(0, true)]
+    [InlineData(1, true)]
+    public void A_store_of_the_first_release_is_rejected_and_left_unchanged_if_a_copy_of_its_file_table_is_bad(
+        int slot,
+        bool isUnreadable
+    )
     {
         using Stream packed = OpenResource("v6.tar.gz");
         FaultStorage disk = GoldenImage.Read(packed);
-        IBlockFile file = disk.Open(FaultDevice.Name, create: false);
-        var device = new BadSectorDevice(file, DeviceLayout.Create(file.Length).GetSlotOffset(0));
+        IBlockFile device = disk.Open(FaultDevice.Name, create: false);
+        long slotOffset = DeviceLayout.Create(device.Length).GetSlotOffset(slot);
+        if (isUnreadable)
+        {
+            device = new BadSectorDevice(device, slotOffset);
+        }
+        else
+        {
+            disk.Names[FaultDevice.Name].Flip(slotOffset * 8);
+        }
+
         UInt128 before = disk.ComputeDigest();
 
-        StoreFailedException refused = Assert.Throws<StoreFailedException>(() =>
-            ObjectStore.Open(new DeviceStorage(device), GoldenImage.Options)
-        );
+        StoreFailedException refused = Assert.Throws<StoreFailedException>(() => new DeviceStorage(device));
 
-        Assert.Contains("bad sector", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("may lack the latest writes", refused.Message, StringComparison.Ordinal);
         Assert.Equal(before, disk.ComputeDigest());
     }
 

@@ -32,6 +32,11 @@ internal sealed record DeviceLabel(DeviceLayout Layout, IReadOnlyList<BadCopy> B
     private const int UnitsOffset = 20;
     private const int SlotBytesOffset = 24;
 
+    /// <summary>
+    /// Whether the second copy has never been written. Only release 0.1 has then opened the store for writing.
+    /// </summary>
+    public bool IsFromFirstRelease { get; private init; }
+
     /// <summary>Reads and validates both copies of the label.</summary>
     /// <returns>Null if the device has no label.</returns>
     /// <exception cref="StoreFormatException">The label has an unsupported format version.</exception>
@@ -71,7 +76,7 @@ internal sealed record DeviceLabel(DeviceLayout Layout, IReadOnlyList<BadCopy> B
         CopyDefect defect = isUnwritten || IsValid(second.Bytes) ? CopyDefect.Outdated : CopyDefect.Damaged;
         void RewriteSecond() => first.WriteDurably(device, SecondCopyOffset);
         var badSecond = new BadCopy(name, Index: 1, defect, second.ReadError, RewriteSecond);
-        return new DeviceLabel(layout, [badSecond]);
+        return new DeviceLabel(layout, [badSecond]) { IsFromFirstRelease = isUnwritten };
     }
 
     /// <summary>Writes both copies durably. The first block comes last, because it makes the label valid.</summary>

@@ -61,6 +61,7 @@ internal sealed class DeviceStorage : IBlockStorage
         _layout = _label.Layout;
         _directory = new DeviceDirectory(device, _layout);
         _files = _directory.Read().ToImmutableSortedDictionary(StringComparer.Ordinal).ToBuilder();
+        ThrowIfFileTableMayBeOutdated();
 
         // The two copies of the file table (directory) are written one after the other. A killed process may have left
         // the newer one unsynced, and it must be durable before the next write replaces the older one.
@@ -380,6 +381,25 @@ internal sealed class DeviceStorage : IBlockStorage
         }
 
         return runs;
+    }
+
+    /// <summary>
+    /// Release 0.1 wrote each version of the file table to only one copy. A bad copy may thus have been the current
+    /// one, and continuing with the other could drop acknowledged writes.
+    /// </summary>
+    private void ThrowIfFileTableMayBeOutdated()
+    {
+        BadCopy? invalid = _directory.BadCopies.FirstOrDefault(static copy => copy.Defect != CopyDefect.Outdated);
+        if (invalid is null || !_label.IsFromFirstRelease)
+        {
+            return;
+        }
+
+        throw new StoreFailedException(
+            $"{invalid.Describe()}. Release 0.1 wrote this store, so the other copy may lack the latest writes; "
+                + "replace the OSD",
+            invalid.ReadError
+        );
     }
 
     /// <summary>Refills the reserve from the free units whose space can be allocated.</summary>

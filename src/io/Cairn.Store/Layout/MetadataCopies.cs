@@ -12,7 +12,8 @@ internal static class MetadataCopies
 
     /// <summary>
     /// Rewrites the bad copies. This must precede all other writes, which may depend on a version of the file table
-    /// that only one copy has.
+    /// that only one copy has. A device's label comes before its file table, so that a crash that tears the table is
+    /// not blamed on release 0.1.
     /// </summary>
     public static List<MetadataRepair> Repair(IBlockStorage storage)
     {
