@@ -115,9 +115,9 @@ public sealed class AutoOutPolicyTests
             long.MaxValue
         );
 
-        Assert.Equal(new MarkOutForecast(new OsdId(5), 2 * MinuteMs, Obstacle: null), forecasts[0]);
-        Assert.Equal(new MarkOutForecast(new OsdId(3), 3 * MinuteMs, Obstacle: null), forecasts[1]);
-        ErrorAssert.Mentions(forecasts[2].Obstacle!, "mon_osd_min_in_ratio");
+        Assert.Equal(new MarkOutForecast(new OsdId(5), 2 * MinuteMs, Blocker: null), forecasts[0]);
+        Assert.Equal(new MarkOutForecast(new OsdId(3), 3 * MinuteMs, Blocker: null), forecasts[1]);
+        ErrorAssert.Mentions(forecasts[2].Blocker!, "mon_osd_min_in_ratio");
     }
 
     [Theory]
@@ -135,11 +135,11 @@ public sealed class AutoOutPolicyTests
             },
         };
 
-        IReadOnlyDictionary<OsdId, string> obstacles = FailAndFindObstacles(cluster, 0, 1);
+        IReadOnlyDictionary<OsdId, string> blockers = FailAndFindBlockers(cluster, 0, 1);
 
         int[] expected = isKeptIn ? [0, 1] : [];
-        Assert.Equal(expected, obstacles.Keys.Select(static osd => osd.Value).Order());
-        Assert.All(obstacles.Values, static obstacle => Assert.Matches(@"^osd\.\d would be \d+% full", obstacle));
+        Assert.Equal(expected, blockers.Keys.Select(static osd => osd.Value).Order());
+        Assert.All(blockers.Values, static blocker => Assert.Matches(@"^osd\.\d would be \d+% full", blocker));
     }
 
     [Fact]
@@ -155,12 +155,32 @@ public sealed class AutoOutPolicyTests
             },
         };
 
-        IReadOnlyDictionary<OsdId, string> obstacles = FailAndFindObstacles(cluster, 0, 1);
+        IReadOnlyDictionary<OsdId, string> blockers = FailAndFindBlockers(cluster, 0, 1);
 
-        Assert.Equal(new OsdId(1), Assert.Single(obstacles).Key);
+        Assert.Equal(new OsdId(1), Assert.Single(blockers).Key);
     }
 
-    private static IReadOnlyDictionary<OsdId, string> FailAndFindObstacles(OperationWorld cluster, params int[] osds)
+    [Fact]
+    public void An_OSD_that_fills_up_regardless_does_not_keep_another_one_in()
+    {
+        // osd.2 is empty and too small. It is in the up set of every PG, so the mark-out cannot add to its data.
+        OperationWorld cluster = new(3)
+        {
+            Report = static osd => new OsdStat
+            {
+                Osd = osd,
+                UsedBytes = 50,
+                CapacityBytes = osd == 2 ? 40UL : 100UL,
+            },
+            EditStat = static stat => stat.CompleteReplicas.Remove(2),
+        };
+        cluster.World.MarkDown(0);
+        OsdMarkOut[] candidates = [new() { Osd = 0 }];
+
+        Assert.Empty(MarkOutCapacityPolicy.FindBlockers(cluster.World.Map, candidates, cluster.Observe()));
+    }
+
+    private static IReadOnlyDictionary<OsdId, string> FailAndFindBlockers(OperationWorld cluster, params int[] osds)
     {
         World world = cluster.World;
         foreach (int osd in osds)
@@ -169,9 +189,9 @@ public sealed class AutoOutPolicyTests
         }
 
         world.NowMs += Options.DownOutIntervalMs;
-        IReadOnlyList<OsdMarkOut> due = AutoOutPolicy.Evaluate(world.State, Options, world.NowMs, long.MaxValue);
-        Assert.Equal(osds.Length, due.Count);
-        return MarkOutCapacityPolicy.FindObstacles(world.Map, due, cluster.Observe());
+        IReadOnlyList<OsdMarkOut> candidates = AutoOutPolicy.Evaluate(world.State, Options, world.NowMs, long.MaxValue);
+        Assert.Equal(osds.Length, candidates.Count);
+        return MarkOutCapacityPolicy.FindBlockers(world.Map, candidates, cluster.Observe());
     }
 
     private static IEnumerable<int> GetOsdsToMarkOut(World world, long leaderForMs = long.MaxValue) =>

@@ -46,15 +46,11 @@ public sealed class HealthTests
     [InlineData(61_000, null, "It will be marked out within 2 minute(s)")]
     [InlineData(0, null, "It is about to be marked out")]
     [InlineData(61_000, "noout is set", "It will not be marked out automatically, because noout is set")]
-    public void A_down_OSD_is_reported_with_what_the_cluster_will_do(
-        long remainingMs,
-        string? obstacle,
-        string expected
-    )
+    public void A_down_OSD_is_reported_with_what_the_cluster_will_do(long remainingMs, string? blocker, string expected)
     {
         World world = CreateHealthyCluster();
         world.MarkDown(0);
-        HealthInput input = Input(world) with { MarkOutForecasts = [new(new OsdId(0), remainingMs, obstacle)] };
+        HealthInput input = Input(world) with { MarkOutForecasts = [new(new OsdId(0), remainingMs, blocker)] };
 
         HealthCheck check = Assert.Single(HealthEvaluator.Evaluate(input).Checks, static c => c.Code == "OSD_DOWN");
 

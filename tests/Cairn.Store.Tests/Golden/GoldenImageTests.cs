@@ -159,7 +159,7 @@ public sealed class GoldenImageTests
         }
         else
         {
-            disk.Names[FaultDevice.Name].Flip(slotOffset * 8);
+            disk.Names[FaultDevice.Name].Flip((int)slotOffset * 8);
         }
 
         UInt128 before = disk.ComputeDigest();

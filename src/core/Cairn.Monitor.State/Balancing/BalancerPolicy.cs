@@ -65,7 +65,7 @@ public static class BalancerPolicy
                 return plan;
             }
 
-            // An OSD that is excluded already gets no data from this plan, only from moves that began earlier.
+            // This plan moves nothing to an excluded OSD. If one is still overfull, earlier moves are the cause.
             OsdId[] overfull = [.. CapacityChecker.FindOverfullReceivers(plan.ApplyTo(map), seen).Except(excluded)];
             if (overfull.Length == 0)
             {

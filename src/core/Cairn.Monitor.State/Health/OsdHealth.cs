@@ -148,9 +148,9 @@ internal static class OsdHealth
 
     private static string DescribeForecast(MarkOutForecast forecast)
     {
-        if (forecast.Obstacle is not null)
+        if (forecast.Blocker is not null)
         {
-            return $"It will not be marked out automatically, because {forecast.Obstacle}";
+            return $"It will not be marked out automatically, because {forecast.Blocker}";
         }
 
         if (forecast.RemainingMs == 0)

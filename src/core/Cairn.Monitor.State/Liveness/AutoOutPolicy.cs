@@ -11,7 +11,7 @@ namespace Cairn.Monitor.State.Liveness;
 /// </summary>
 public static class AutoOutPolicy
 {
-    /// <summary>Returns the OSDs that are due to be marked out now.</summary>
+    /// <summary>Returns the OSDs that can be marked out now.</summary>
     /// <inheritdoc cref="Forecast" path="/param"/>
     public static ImmutableArray<OsdMarkOut> Evaluate(
         MonitorState state,
@@ -20,8 +20,8 @@ public static class AutoOutPolicy
         long leaderForMs
     )
     {
-        IEnumerable<MarkOutForecast> due = Forecast(state, options, nowMs, leaderForMs).Where(static f => f.IsDue);
-        return [.. due.Select(forecast => CreateMarkOut(state, forecast.Osd, nowMs))];
+        IEnumerable<MarkOutForecast> ready = Forecast(state, options, nowMs, leaderForMs).Where(static f => f.IsReady);
+        return [.. ready.Select(forecast => CreateMarkOut(state, forecast.Osd, nowMs))];
     }
 
     /// <summary>Determines for each OSD that is down but in when it will be marked out, or why it will not.</summary>
@@ -56,14 +56,14 @@ public static class AutoOutPolicy
             OsdId osd = new(id);
             long waitedMs = Math.Min(GetDownTimeMs(state.GetOsdRecord(osd), nowMs), leaderForMs);
             long remainingMs = Math.Max(0, options.DownOutIntervalMs - waitedMs);
-            string? obstacle = FindObstacle(state, osd, options, inMaintenance, cacheByHost);
-            forecasts.Add(new MarkOutForecast(osd, remainingMs, obstacle));
+            string? blocker = FindBlocker(state, osd, options, inMaintenance, cacheByHost);
+            forecasts.Add(new MarkOutForecast(osd, remainingMs, blocker));
         }
 
         return LimitToMinInRatio(map, options, forecasts);
     }
 
-    private static string? FindObstacle(
+    private static string? FindBlocker(
         MonitorState state,
         OsdId osd,
         LivenessOptions options,
@@ -103,7 +103,7 @@ public static class AutoOutPolicy
     }
 
     /// <summary>
-    /// Accepts OSDs in the order in which they become due, for as long as enough stay in. If too few did, the recovered
+    /// Accepts OSDs in the order in which their intervals expire, for as long as enough stay in. If too few did, the recovered
     /// data would overwhelm them.
     /// </summary>
     private static List<MarkOutForecast> LimitToMinInRatio(
@@ -117,7 +117,7 @@ public static class AutoOutPolicy
         List<MarkOutForecast> limited = [];
         foreach (MarkOutForecast forecast in forecasts.OrderBy(static f => f.RemainingMs))
         {
-            if (forecast.Obstacle is not null)
+            if (forecast.Blocker is not null)
             {
                 limited.Add(forecast);
                 continue;
@@ -126,7 +126,7 @@ public static class AutoOutPolicy
             bool wouldLeaveTooFewIn = remainingIn - 1 < options.MinInRatio * totalOsds;
             if (wouldLeaveTooFewIn)
             {
-                limited.Add(forecast with { Obstacle = "too few OSDs would stay in (mon_osd_min_in_ratio)" });
+                limited.Add(forecast with { Blocker = "too few OSDs would stay in (mon_osd_min_in_ratio)" });
                 continue;
             }
 

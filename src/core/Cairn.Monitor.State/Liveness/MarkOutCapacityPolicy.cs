@@ -10,24 +10,24 @@ namespace Cairn.Monitor.State.Liveness;
 /// </summary>
 public static class MarkOutCapacityPolicy
 {
-    /// <summary>Finds the OSDs that must stay in, among those that are due to be marked out.</summary>
+    /// <summary>Finds the OSDs that must stay in, among those whose interval has expired.</summary>
     /// <returns>The reason for each, as a clause that can follow "because".</returns>
-    public static IReadOnlyDictionary<OsdId, string> FindObstacles(
+    public static IReadOnlyDictionary<OsdId, string> FindBlockers(
         OsdMap map,
-        IEnumerable<OsdMarkOut> due,
+        IEnumerable<OsdMarkOut> candidates,
         ClusterObservation seen
     )
     {
-        // The OSDs of a host are judged together. One at a time, each would count on the others to take its data.
-        IEnumerable<OsdId> dueOsds = due.Select(static markOut => new OsdId(markOut.Osd));
-        var hosts = dueOsds.GroupBy(osd => OsdHostResolver.GetCrushHostId(map, osd));
+        // The candidates of a host are judged together. One at a time, each would count on the others to take its data.
+        IEnumerable<OsdId> candidateOsds = candidates.Select(static markOut => new OsdId(markOut.Osd));
+        var hosts = candidateOsds.GroupBy(osd => OsdHostResolver.GetCrushHostId(map, osd));
 
-        Dictionary<OsdId, string> obstacles = [];
+        Dictionary<OsdId, string> blockers = [];
         OsdMap accepted = map;
         foreach (IGrouping<int, OsdId> osds in hosts)
         {
             OsdMap trial = MarkOut(accepted, osds);
-            string? problem = CapacityChecker.Check(trial, seen);
+            string? problem = CapacityChecker.CheckAddedData(accepted, trial, seen);
             if (problem is null)
             {
                 accepted = trial;
@@ -36,11 +36,11 @@ public static class MarkOutCapacityPolicy
 
             foreach (OsdId osd in osds)
             {
-                obstacles.Add(osd, $"{problem}; replace its disk, add OSDs, or delete data");
+                blockers.Add(osd, $"{problem}; replace its disk, add OSDs, or delete data");
             }
         }
 
-        return obstacles;
+        return blockers;
     }
 
     private static OsdMap MarkOut(OsdMap map, IEnumerable<OsdId> osds)

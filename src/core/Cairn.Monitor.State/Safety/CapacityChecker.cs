@@ -30,8 +30,35 @@ internal static class CapacityChecker
             return null;
         }
 
-        return $"{osd} would be {100 * utilization:0}% full, "
-            + $"which exceeds backfillfull_ratio ({after.BackfillfullRatio:0.##})";
+        return DescribeOverfull(after, osd, utilization);
+    }
+
+    /// <summary>
+    /// Checks that a change adds no data to an OSD that would then be above <c>backfillfull_ratio</c>. Each OSD is
+    /// judged separately, so one that fills up regardless neither prevents the change nor excuses filling another.
+    /// </summary>
+    /// <returns>The reason why the data does not fit, or null if it does.</returns>
+    public static string? CheckAddedData(OsdMap before, OsdMap after, ClusterObservation seen)
+    {
+        var overfull = EstimateReceivers(after, seen)
+            .Where(receiver => receiver.Value > after.BackfillfullRatio)
+            .OrderByDescending(static receiver => receiver.Value)
+            .ToList();
+        if (overfull.Count == 0)
+        {
+            return null;
+        }
+
+        Dictionary<OsdId, double> withoutChange = EstimateReceivers(before, seen);
+        foreach ((OsdId osd, double utilization) in overfull)
+        {
+            if (utilization > withoutChange.GetValueOrDefault(osd))
+            {
+                return DescribeOverfull(after, osd, utilization);
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Lists the OSDs that receive data and would end up above <c>backfillfull_ratio</c>.</summary>
@@ -41,6 +68,9 @@ internal static class CapacityChecker
             .Where(receiver => receiver.Value > after.BackfillfullRatio)
             .Select(static receiver => receiver.Key);
     }
+
+    private static string DescribeOverfull(OsdMap map, OsdId osd, double utilization) =>
+        $"{osd} would be {100 * utilization:0}% full, which exceeds backfillfull_ratio ({map.BackfillfullRatio:0.##})";
 
     /// <summary>
     /// Returns the receiver with the highest eventual utilization, or a utilization of 0 if there is none.

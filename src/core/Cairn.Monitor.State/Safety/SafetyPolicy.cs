@@ -349,7 +349,7 @@ public static class SafetyPolicy
             return null;
         }
 
-        string? reason = CapacityChecker.Check(draft.Map, seen, before: state.RequireMap());
+        string? reason = CapacityChecker.CheckAddedData(state.RequireMap(), draft.Map, seen);
         if (reason is null)
         {
             return null;

@@ -28,10 +28,10 @@ internal sealed class AutoOutTask(
     /// <summary>The time after which the space is checked again while it keeps an OSD in.</summary>
     private static readonly TimeSpan RecheckInterval = TimeSpan.FromSeconds(10);
 
-    private static readonly IReadOnlyDictionary<OsdId, string> NoObstacles = ImmutableDictionary<OsdId, string>.Empty;
+    private static readonly IReadOnlyDictionary<OsdId, string> NoBlockers = ImmutableDictionary<OsdId, string>.Empty;
 
     /// <summary>The OSDs that the latest check has kept in for lack of space, each with the reason.</summary>
-    private volatile IReadOnlyDictionary<OsdId, string> _capacityObstacles = NoObstacles;
+    private volatile IReadOnlyDictionary<OsdId, string> _capacityBlockers = NoBlockers;
 
     public Task RunAsync(CancellationToken stop) =>
         LeaderTaskLoop.RunAsync(GetInterval, MarkOutAsync, clock.Time, logger, stop);
@@ -39,38 +39,51 @@ internal sealed class AutoOutTask(
     /// <summary>Returns when each OSD that is down but in will be marked out, or why it will not.</summary>
     public IReadOnlyList<MarkOutForecast> Forecast(MonitorState state)
     {
-        IReadOnlyDictionary<OsdId, string> obstacles = _capacityObstacles;
+        IReadOnlyDictionary<OsdId, string> blockers = _capacityBlockers;
         IReadOnlyList<MarkOutForecast> forecasts = AutoOutPolicy.Forecast(
             state,
             settings.Current.Liveness,
             clock.NowMs,
             leaderState.LeaderForMs
         );
-        return [.. forecasts.Select(f => f.IsDue ? f with { Obstacle = obstacles.GetValueOrDefault(f.Osd) } : f)];
+        return [.. forecasts.Select(AddCapacityBlocker)];
+
+        MarkOutForecast AddCapacityBlocker(MarkOutForecast forecast)
+        {
+            if (!forecast.IsReady)
+            {
+                return forecast;
+            }
+
+            return forecast with
+            {
+                Blocker = blockers.GetValueOrDefault(forecast.Osd),
+            };
+        }
     }
 
-    private TimeSpan GetInterval() => _capacityObstacles.Count > 0 ? RecheckInterval : TimeSpan.Zero;
+    private TimeSpan GetInterval() => _capacityBlockers.Count > 0 ? RecheckInterval : TimeSpan.Zero;
 
     private async Task MarkOutAsync(CancellationToken stop)
     {
         MonitorState state = feed.State;
-        ImmutableArray<OsdMarkOut> due = FindDue(state);
-        if (due.IsEmpty)
+        ImmutableArray<OsdMarkOut> candidates = FindCandidates(state);
+        if (candidates.IsEmpty)
         {
-            _capacityObstacles = NoObstacles;
+            _capacityBlockers = NoBlockers;
             return;
         }
 
         OsdMap map = state.Map!;
         ClusterObservation seen = leaderState.ObserveStorage(map, settings.Current.PgStaleAfterMs);
-        _capacityObstacles = await Task.Run(() => MarkOutCapacityPolicy.FindObstacles(map, due, seen), stop);
+        _capacityBlockers = await Task.Run(() => MarkOutCapacityPolicy.FindBlockers(map, candidates, seen), stop);
 
         // An administrator may have set noout during the check.
-        HashSet<int> stillDue = [.. FindDue(feed.State).Select(static markOut => markOut.Osd)];
+        HashSet<int> stillCandidates = [.. FindCandidates(feed.State).Select(static markOut => markOut.Osd)];
         List<Task> proposals = [];
-        foreach (OsdMarkOut markOut in due)
+        foreach (OsdMarkOut markOut in candidates)
         {
-            if (stillDue.Contains(markOut.Osd) && !_capacityObstacles.ContainsKey(new OsdId(markOut.Osd)))
+            if (stillCandidates.Contains(markOut.Osd) && !_capacityBlockers.ContainsKey(new OsdId(markOut.Osd)))
             {
                 proposals.Add(proposer.ProposeAsync(new Change { OsdMarkOut = markOut }, stop));
             }
@@ -79,7 +92,7 @@ internal sealed class AutoOutTask(
         await Task.WhenAll(proposals);
     }
 
-    private ImmutableArray<OsdMarkOut> FindDue(MonitorState state)
+    private ImmutableArray<OsdMarkOut> FindCandidates(MonitorState state)
     {
         // A new leader has valid statistics only after it has begun its term.
         bool isLeaderWithStats = node.IsLeader && leaderState.Term == node.Term;
