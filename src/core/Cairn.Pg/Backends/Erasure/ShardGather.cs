@@ -59,13 +59,13 @@ internal sealed class ShardGather(
 )
 {
     /// <summary>
-    /// A shard that has not replied after this long is replaced by another. Hard disks under load take tens of
-    /// milliseconds.
+    /// A shard that has not replied after this long is replaced by another, if the <see cref="HedgeBudget"/> allows it.
+    /// Hard disks under load take tens of milliseconds.
     /// </summary>
     private const long HedgeMs = 100;
 
-    /// <summary>Recovery waits this many times longer than a client before it considers a shard slow.</summary>
-    private const int RecoveryHedgeFactor = 50;
+    /// <summary>After this long a shard is replaced regardless of the budget, and also for recovery.</summary>
+    private const long UnbudgetedHedgeMs = 5000;
 
     /// <summary>The reads that were sent and have not failed, with or without a reply.</summary>
     [Borrows(Until.RequestEnds)]
@@ -75,6 +75,10 @@ internal sealed class ShardGather(
 
     /// <summary>The ranges that each read for decoding covers: the union of all requested ranges.</summary>
     private List<ByteRange>? _decodedRanges;
+
+    /// <summary>The slow read for which the budget has granted a hedge, or null.</summary>
+    [Borrows(Until.RequestEnds)]
+    private Read? _hedgedRead;
 
     private Phase _phase = Phase.ReadingDirectly;
 
@@ -97,6 +101,7 @@ internal sealed class ShardGather(
     /// </summary>
     public void Start()
     {
+        backend.Reader.HedgeBudget.RecordRead();
         if (!Array.TrueForAll(_wantedShards, HasCandidate))
         {
             RequestForDecoding();
@@ -275,6 +280,7 @@ internal sealed class ShardGather(
         List<Read> decodingSources = ListAnsweredReadsForDecoding();
         if (decodingSources.Count >= backend.DataShards)
         {
+            RefundHedgeIfFaster();
             Complete(decodingSources[..backend.DataShards]);
             return;
         }
@@ -289,6 +295,8 @@ internal sealed class ShardGather(
             return;
         }
 
+        RequestHedgeIfSlow();
+
         // A slow direct read keeps running, but decoding is tried alongside it in case that finishes first.
         if (mustDecode || directReads.Exists(IsSlow))
         {
@@ -300,11 +308,35 @@ internal sealed class ShardGather(
     private List<Read> ListAnsweredReadsForDecoding() =>
         _reads.Where(static r => r.IsForDecoding && r.Reply is not null).DistinctBy(static r => r.Shard).ToList();
 
-    private bool IsSlow(Read read)
+    /// <summary>Asks the budget for a hedge once a client's read has waited for a shard for too long.</summary>
+    private void RequestHedgeIfSlow()
     {
-        long limitMs = request.IsRecovery ? HedgeMs * RecoveryHedgeFactor : HedgeMs;
-        return read.Reply is null && pg.NowMs - read.FirstSentAtMs >= limitMs;
+        if (request.IsRecovery || _hedgedRead is not null)
+        {
+            return;
+        }
+
+        Read? waiting = _reads.Find(read => HasWaited(read, HedgeMs));
+        if (waiting is not null && backend.Reader.HedgeBudget.TrySpend())
+        {
+            _hedgedRead = waiting;
+        }
     }
+
+    /// <summary>Returns the cost of the hedge if it has helped, and lets the gathers that lack a budget try again.</summary>
+    private void RefundHedgeIfFaster()
+    {
+        bool wasFaster = _hedgedRead is { Reply: null };
+        if (wasFaster)
+        {
+            backend.Reader.HedgeBudget.Refund();
+            pg.WakeAt(pg.NowMs);
+        }
+    }
+
+    private bool IsSlow(Read read) => HasWaited(read, _hedgedRead is null ? UnbudgetedHedgeMs : HedgeMs);
+
+    private bool HasWaited(Read read, long limitMs) => read.Reply is null && pg.NowMs - read.FirstSentAtMs >= limitMs;
 
     /// <summary>
     /// Sends reads for decoding until enough different shards are covered, or no candidate OSD is left. A shard is

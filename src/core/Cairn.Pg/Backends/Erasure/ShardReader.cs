@@ -15,6 +15,8 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
 
     private ulong _sequence;
 
+    public HedgeBudget HedgeBudget { get; } = new();
+
     /// <summary>Abandons all gathers. Their observers are not notified.</summary>
     public void EndInterval()
     {
