@@ -38,6 +38,7 @@ public sealed class SilentConnectionTests : IDisposable
         RaftTransport transport = new(
             new RaftTls(identity, static _ => true),
             new HandshakeLog("Raft", time, NullLogger.Instance),
+            unclaimedLifetime: TimeSpan.Zero,
             time
         );
         IPEndPoint address = new(IPAddress.Parse(LoopbackAddress.Reserve()), TestQuorum.PortOf("a"));
@@ -85,11 +86,5 @@ public sealed class SilentConnectionTests : IDisposable
         await Hang.UntilAsync(() =>
             Task.FromResult(_silent.Any(static socket => socket.Poll(0, SelectMode.SelectRead)))
         );
-    }
-
-    private sealed class StoppedClock : TimeProvider
-    {
-        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
-            base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 }

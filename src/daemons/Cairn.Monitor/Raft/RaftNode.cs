@@ -152,7 +152,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         RaftMembershipStorage storage = new(peers.Keys);
         RaftTls tls = new(identity, settings.IsPeer);
         HandshakeLog handshakeLog = new("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor"));
-        RaftTransport transport = new(tls, handshakeLog, identity.Time);
+        RaftTransport transport = new(tls, handshakeLog, settings.UnclaimedConnectionLifetime, identity.Time);
 
         RaftCluster.CustomTransportConfiguration configuration = CreateConfiguration(
             settings,

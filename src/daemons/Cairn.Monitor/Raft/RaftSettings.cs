@@ -38,6 +38,12 @@ internal sealed record RaftSettings(
     public TimeSpan ConnectTimeout => TimeSpan.FromMilliseconds(ElectionTimeoutMs / 2);
 
     /// <summary>
+    /// How long the connection of a late handshake is kept. That covers the pause between two elections. It is no
+    /// longer, because an election would wait for the peer of an old connection if that had hung in the meantime.
+    /// </summary>
+    public TimeSpan UnclaimedConnectionLifetime => TimeSpan.FromMilliseconds(4 * ElectionTimeoutMs);
+
+    /// <summary>
     /// Gives each monitor its own election timeout, well apart from the others'. If two stand at the same moment,
     /// neither wins, and an election that waits for a hung monitor takes twice as long.
     /// </summary>

@@ -52,6 +52,15 @@ internal sealed class RaftTls
 
     public SslOptions Options { get; }
 
+    /// <summary>Whether the peer of a finished handshake would still be accepted.</summary>
+    public bool IsStillAccepted(SslStream stream)
+    {
+        lock (_gate)
+        {
+            return _open.Exists(connection => connection.Uses(stream) && _isPeer(connection.Peer));
+        }
+    }
+
     /// <summary>Closes the incoming connections from monitors whose certificates the map has revoked.</summary>
     /// <returns>
     /// The revoked monitors to which Raft has outgoing connections. The caller must have Raft close those.
@@ -134,6 +143,8 @@ internal sealed class RaftTls
     /// </summary>
     private readonly record struct OpenConnection(WeakReference<SslStream> Stream, Credential Peer, bool IsIncoming)
     {
+        public bool Uses(SslStream stream) => Stream.TryGetTarget(out SslStream? target) && target == stream;
+
         public bool IsRevoked(OsdMap map) => Peer.GetRevocationReason(map) is not null;
     }
 }

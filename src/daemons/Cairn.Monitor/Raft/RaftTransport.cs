@@ -1,5 +1,7 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
+using System.Security.Authentication;
 using System.Threading.Channels;
 using Cairn.Daemons;
 using Cairn.Hosting.Listening;
@@ -14,7 +16,8 @@ namespace Cairn.Monitor.Raft;
 /// transport has the same wire format, but it accepts any number of connections, and stops listening for good when the
 /// process runs out of descriptors.
 /// </summary>
-internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider time)
+/// <param name="unclaimedLifetime">How long the connection of a late handshake waits for Raft's next attempt.</param>
+internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeSpan unclaimedLifetime, TimeProvider time)
     : IConnectionFactory,
         IConnectionListenerFactory
 {
@@ -28,18 +31,69 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
 
     private readonly AnonymousConnectionPool _handshakes = new(MaxHandshakes);
 
+    /// <summary>The outgoing handshakes that Raft has stopped waiting for, which may have finished since.</summary>
+    private readonly ConcurrentDictionary<EndPoint, Task<RaftConnection>> _abandonedHandshakes = new();
+
+    /// <summary>
+    /// Connects to a peer. Raft waits only briefly, so that a hung monitor does not delay an election. A handshake that
+    /// takes longer continues in the background, and Raft's next attempt gets its connection.
+    /// </summary>
     public async ValueTask<ConnectionContext> ConnectAsync(
         EndPoint endpoint,
         CancellationToken cancellationToken = default
     )
     {
+        if (!_abandonedHandshakes.TryRemove(endpoint, out Task<RaftConnection>? handshake))
+        {
+            Socket socket = await ConnectSocketAsync(endpoint, cancellationToken);
+            handshake = AuthenticateAsClientAsync(socket);
+        }
+
+        RaftConnection connection;
+        try
+        {
+            connection = await handshake.WaitAsync(cancellationToken);
+        }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            _ = KeepForNextAttemptAsync(endpoint, handshake);
+            throw;
+        }
+
+        // A revocation closes only the outgoing connections that Raft has already received.
+        if (!tls.IsStillAccepted(connection.Tls))
+        {
+            connection.Dispose();
+            throw new AuthenticationException($"the certificate of the monitor at {endpoint} is no longer accepted");
+        }
+
+        return connection;
+    }
+
+    private static async Task<Socket> ConnectSocketAsync(EndPoint endpoint, CancellationToken cancellationToken)
+    {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
-        RaftConnection? connection = null;
         try
         {
             await socket.ConnectAsync(endpoint, cancellationToken);
+            return socket;
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Performs the TLS handshake of an outgoing connection, and closes the socket if that fails.</summary>
+    private async Task<RaftConnection> AuthenticateAsClientAsync(Socket socket)
+    {
+        RaftConnection? connection = null;
+        try
+        {
             connection = new RaftConnection(socket);
-            await connection.Tls.AuthenticateAsClientAsync(tls.Options.ClientOptions, cancellationToken);
+            using TimeoutSource timeout = new(HandshakeTimeout, time, CancellationToken.None);
+            await connection.Tls.AuthenticateAsClientAsync(tls.Options.ClientOptions, timeout.Token);
             return connection;
         }
         catch
@@ -47,6 +101,26 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
             connection?.Dispose();
             socket.Dispose();
             throw;
+        }
+    }
+
+    /// <summary>Offers a handshake to the next attempt, and closes its connection if none comes for it.</summary>
+    private async Task KeepForNextAttemptAsync(EndPoint endpoint, Task<RaftConnection> handshake)
+    {
+        bool isOffered = _abandonedHandshakes.TryAdd(endpoint, handshake);
+
+        // A failure needs no report here, because the next attempt starts over and reports its own.
+        await ((Task)handshake).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (isOffered && handshake.IsCompletedSuccessfully)
+        {
+            await Task.Delay(unclaimedLifetime, time);
+        }
+
+        bool isUnclaimed = !isOffered || _abandonedHandshakes.TryRemove(KeyValuePair.Create(endpoint, handshake));
+        if (isUnclaimed && handshake.IsCompletedSuccessfully)
+        {
+            RaftConnection connection = await handshake;
+            connection.Dispose();
         }
     }
 
@@ -77,7 +151,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
             try
             {
                 Socket socket = await listener.AcceptAsync();
-                _ = AuthenticateAsync(socket, authenticated);
+                _ = AuthenticateAsServerAsync(socket, authenticated);
             }
             catch (ObjectDisposedException)
             {
@@ -97,7 +171,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeProvider 
     }
 
     /// <summary>Performs the TLS handshake, and passes the connection to the listener or else closes it.</summary>
-    private async Task AuthenticateAsync(Socket socket, ChannelWriter<ConnectionContext> authenticated)
+    private async Task AuthenticateAsServerAsync(Socket socket, ChannelWriter<ConnectionContext> authenticated)
     {
         RaftConnection? connection = null;
         try
