@@ -61,7 +61,7 @@ internal sealed class RealMonitorLink : IMonitorLink, INetworkNode
         _cluster.Network.Send(Address.Monitor, by.Address, () => answer(history));
     }
 
-    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation)
+    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation, OsdId[] reached)
     {
         OsdBootRequest request = new()
         {
@@ -79,6 +79,7 @@ internal sealed class RealMonitorLink : IMonitorLink, INetworkNode
             CrushWeight = 1,
             UpdateCrush = true,
             Incarnation = incarnation,
+            Reached = { reached.Select(static peer => peer.Value) },
             FeatureLevel = FeatureLevel.Latest,
         };
         _sessions[osd.Value].Send((monitor, call) => monitor.OsdBootAsync(request, call));

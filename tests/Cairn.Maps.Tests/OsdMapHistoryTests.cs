@@ -155,6 +155,7 @@ public sealed class OsdMapHistoryTests
                 {
                     PrimaryAffinity = weight,
                     LastCleanEnd = map.Epoch,
+                    Hold = weight % 3 == 0 ? null : new OsdHold([new OsdId((osd + 1) % Osds)], weight % 3 == 1),
                 }
             ),
             3 => map with

@@ -58,6 +58,25 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void A_held_OSD_is_reported_with_the_links_to_repair_once_it_has_tried_to_boot()
+    {
+        World world = CreateHealthyCluster();
+        var markDown = new Wire.OsdMarkDown
+        {
+            Osd = 0,
+            UpFrom = world.Osd(0).UpFrom.Value,
+            Witnesses = { 1, 2 },
+        };
+        world.Apply(new Wire.Change { OsdMarkDown = markDown });
+        Assert.DoesNotContain("kept down", GetDetail(), StringComparison.Ordinal);
+
+        world.Reboot(0, incarnation: 1);
+        Assert.Contains("kept down until it and osd.1 on host1, osd.2 on host2", GetDetail(), StringComparison.Ordinal);
+
+        string GetDetail() => Evaluate(world).Checks.Single(static check => check.Code == "OSD_DOWN").Detail[0];
+    }
+
+    [Fact]
     public void An_OSD_that_was_created_is_reported_until_its_first_start()
     {
         World world = CreateHealthyCluster();

@@ -36,6 +36,9 @@ public sealed record OsdState
 
     public Epoch DownAt { get; init; }
 
+    /// <summary>What keeps the OSD from booting, or null. An OSD that is up has no hold.</summary>
+    public OsdHold? Hold { get; init; }
+
     public Epoch LostAt { get; init; }
 
     /// <summary>Whether an administrator has given up the OSD's data, and the OSD has not started again since.</summary>

@@ -22,7 +22,7 @@ internal sealed class BootManager(
     Guid uuid,
     IObjectStore store,
     MonitorSession monitors,
-    HeartbeatService heartbeats,
+    PeerProber prober,
     HostPort dataAddress,
     HostPort? clusterAddress,
     ILogger logger
@@ -173,20 +173,12 @@ internal sealed class BootManager(
     /// <summary>Makes one attempt to boot. Returns true if the monitors have marked this OSD up.</summary>
     private async Task<bool> TryBootAsync(CancellationToken cancellationToken)
     {
-        // An OSD that was marked down because its peers cannot reach it would only be marked down again.
-        if (HasBooted)
-        {
-            bool isReachable = await CheckReachabilityAsync(cancellationToken);
-            if (!isReachable)
-            {
-                return false;
-            }
-        }
-
+        OsdId[] reached = await ProbeIfHeldAsync(cancellationToken);
         try
         {
             // A repeated request has no effect while this process is marked up, because its incarnation is the same.
             OsdBootRequest request = CreateBootRequest();
+            request.Reached.AddRange(reached.Select(static osd => osd.Value));
             OsdBootReply reply = await monitors.CallAsync(
                 (client, call) => client.OsdBootAsync(request, call),
                 cancellationToken
@@ -208,17 +200,24 @@ internal sealed class BootManager(
         }
     }
 
-    /// <summary>Returns whether the peers can reach this OSD, and logs its addresses if they cannot.</summary>
-    private async Task<bool> CheckReachabilityAsync(CancellationToken cancellationToken)
+    /// <summary>
+    /// Returns the peers that this OSD can reach in both directions. The monitors need them to mark a held OSD up. Any
+    /// other OSD probes nothing.
+    /// </summary>
+    private async Task<OsdId[]> ProbeIfHeldAsync(CancellationToken cancellationToken)
     {
-        bool isReachable = await heartbeats.IsReachableAsync(cancellationToken);
-        if (!isReachable)
+        OsdMap map = _maps!.Newest;
+        IReadOnlyList<OsdId> peers = HoldPolicy.GetPeersToProbe(map, options.Id, isSameProcess: HasBooted);
+        OsdId[] reached = await prober.ProbeAsync(map, peers, cancellationToken);
+
+        OsdId[] unreachable = [.. peers.Except(reached).Where(map.IsUp)];
+        if (unreachable.Length > 0)
         {
-            string addresses = clusterAddress is null ? $"{dataAddress}" : $"both {dataAddress} and {clusterAddress}";
-            logger.UnreachableByPeers(addresses);
+            string addresses = clusterAddress is null ? $"{dataAddress}" : $"{dataAddress} and {clusterAddress}";
+            logger.UnreachableByPeers(addresses, string.Join(", ", unreachable));
         }
 
-        return isReachable;
+        return reached;
     }
 
     /// <summary>Describes this OSD to the monitors: its identity, addresses, disk and CRUSH location.</summary>

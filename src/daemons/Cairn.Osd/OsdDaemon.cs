@@ -262,7 +262,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _store.Identity.OsdUuid,
             _store,
             _monitors,
-            _network.Heartbeats,
+            _network.Prober,
             _network.DataAddress,
             _network.ClusterAddress,
             _logger

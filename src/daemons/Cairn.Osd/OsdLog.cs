@@ -26,10 +26,10 @@ internal static partial class OsdLog
     [LoggerMessage(
         3015,
         LogLevel.Warning,
-        "not booting: this OSD can reach its peers, but no peer can connect to this OSD at {Address}; "
+        "not booting until this OSD at {Address} and {Peers} can connect to each other; "
             + "check the network, the firewall and the osd_addr option"
     )]
-    public static partial void UnreachableByPeers(this ILogger logger, string address);
+    public static partial void UnreachableByPeers(this ILogger logger, string address, string peers);
 
     [LoggerMessage(3016, LogLevel.Information, "stop requested by {Requester}")]
     public static partial void StopRequested(this ILogger logger, string requester);

@@ -63,6 +63,8 @@ internal sealed class OsdNetwork : IAsyncDisposable
             logger
         );
 
+        Prober = new PeerProber(options.Id, networkConnector, addressSelector);
+
         // The same endpoint serves the public address and, if there is one, the address in the cluster network.
         var prober = new DialBackProber(networkConnector, maps, addressSelector);
         var endpoint = new DataPlaneEndpoint(options.Id, shards, maps, clients, clock, prober, requestMap, logger);
@@ -77,6 +79,8 @@ internal sealed class OsdNetwork : IAsyncDisposable
     public PeerLinkManager Peers { get; }
 
     public HeartbeatService Heartbeats { get; }
+
+    public PeerProber Prober { get; }
 
     /// <summary>
     /// Limits the memory held by client requests, whether they arrived on the data plane or over gRPC.

@@ -81,12 +81,10 @@ public sealed class HeartbeatPeerSelectorTests
         Assert.Equal([6], peers.Where(static p => p % 2 == 0));
     }
 
-    [Theory]
-    [InlineData(new[] { false, false, true }, new[] { 1, 2 })]
-    [InlineData(new[] { false, false, true, true }, new[] { 2, 3 })]
-    [InlineData(new[] { true, false, false }, new int[0])]
-    public void A_down_OSD_asks_other_down_OSDs_only_if_they_are_the_majority(bool[] isUp, int[] expected)
+    [Fact]
+    public void A_down_OSD_monitors_no_peers()
     {
+        bool[] isUp = [false, true, true];
         OsdMap map = new()
         {
             Fsid = Guid.Empty,
@@ -104,6 +102,6 @@ public sealed class HeartbeatPeerSelectorTests
             ],
         };
 
-        Assert.Equal(expected, HeartbeatPeerSelector.Select(map, new OsdId(0), []).Select(static p => p.Osd.Value));
+        Assert.Empty(HeartbeatPeerSelector.Select(map, new OsdId(0), [new OsdId(1)]));
     }
 }

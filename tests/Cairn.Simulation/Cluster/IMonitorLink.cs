@@ -11,7 +11,7 @@ namespace Cairn.Simulation.Cluster;
 /// </summary>
 public interface IMonitorLink
 {
-    void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation);
+    void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation, OsdId[] reached);
 
     void OnMapRequest(Address by, Epoch after);
 

@@ -40,8 +40,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     private readonly SimVolumeService _volumes;
     private readonly SimOperationService _operations;
     private readonly SimSafetyService _safety;
-    private readonly OsdFailureDetector _failures = new();
-    private readonly ReportTimeoutDetector _silence = new();
+    private readonly OsdLivenessTracker _tracker = new();
     private readonly ClusterStats _stats = new();
     private readonly LivenessOptions _liveness;
 
@@ -213,7 +212,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     /// <inheritdoc cref="SimSafetyService.RunOperations"/>
     public void RunOperations() => _safety.RunOperations();
 
-    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation)
+    public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation, OsdId[] reached)
     {
         var booted = new OsdBooted
         {
@@ -231,13 +230,15 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
             Incarnation = incarnation,
             Generation = generation,
             FeatureLevel = FeatureLevel.Latest,
+            Reached = { reached.Select(static peer => peer.Value) },
         };
+        _tracker.AddAllies(Map, booted, _simCluster.Events.NowMs);
         Propose(new Change { OsdBooted = booted });
     }
 
     public void OnFailureReport(FailureReport report)
     {
-        _failures.Add(Map, report, _simCluster.Events.NowMs);
+        _tracker.AddFailureReport(Map, report, _simCluster.Events.NowMs);
         EvaluateFailures();
     }
 
@@ -579,9 +580,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     private void EvaluateFailures()
     {
         long nowMs = _simCluster.Events.NowMs;
-        ImmutableArray<OsdMarkDown> reported = _failures.Evaluate(Map, _liveness, nowMs);
-        ImmutableArray<OsdMarkDown> silent = _silence.Evaluate(Map, _stats, _failures, _liveness, nowMs);
-        foreach (OsdMarkDown verdict in reported.Concat(silent))
+        foreach (OsdMarkDown verdict in _tracker.Evaluate(Map, _stats, _liveness, nowMs))
         {
             _simCluster.Trace($"mon: osd.{verdict.Osd} is down: {verdict.Reason}");
             Propose(new Change { OsdMarkDown = verdict });

@@ -335,7 +335,20 @@ public sealed class SimOsdProcess
         Guid uuid = _simOsd.DiskUuid;
         ulong incarnation = ((ulong)_simOsd.ProcessNumber << 32) | (uint)_incarnation;
         uint generation = _simOsd.Generation;
-        _simOsd.SendToMonitor(() => _simCluster.MonitorLink.Boot(_simOsd.Id, uuid, address, incarnation, generation));
+        OsdId[] reached = [.. HoldPolicy.GetPeersToProbe(Map, _simOsd.Id, isSameProcess: true).Where(CanReach)];
+        _simOsd.SendToMonitor(() =>
+            _simCluster.MonitorLink.Boot(_simOsd.Id, uuid, address, incarnation, generation, reached)
+        );
+    }
+
+    /// <summary>Whether a probe of a peer would succeed in both directions.</summary>
+    private bool CanReach(OsdId osd)
+    {
+        SimOsd peer = _simCluster.Osds[osd.Value];
+        bool isBlocked =
+            _simCluster.Network.IsBlocked(_simOsd.Address, peer.Address)
+            || _simCluster.Network.IsBlocked(peer.Address, _simOsd.Address);
+        return peer.IsRunning && !peer.IsPaused && !isBlocked;
     }
 
     private void ScheduleTick()

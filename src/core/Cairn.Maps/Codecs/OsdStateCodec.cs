@@ -37,9 +37,36 @@ internal static class OsdStateCodec
             wire.PrimaryAffinity = state.PrimaryAffinity;
         }
 
+        if (state.Hold != old.Hold)
+        {
+            wire.Hold = EncodeHold(state.Hold);
+        }
+
         EncodeEpochs(state, old, wire);
         EncodeAddresses(state, old, wire);
         return wire;
+    }
+
+    private static Wire.OsdHold EncodeHold(OsdHold? hold)
+    {
+        var wire = new Wire.OsdHold();
+        if (hold is not null)
+        {
+            wire.Witnesses.AddRange(hold.Witnesses.Select(static osd => osd.Value));
+            wire.Confirmed = hold.IsConfirmed;
+        }
+
+        return wire;
+    }
+
+    private static OsdHold? DecodeHold(Wire.OsdHold wire)
+    {
+        if (wire.Witnesses.Count == 0)
+        {
+            return null;
+        }
+
+        return new OsdHold([.. wire.Witnesses.Select(static id => new OsdId(id))], wire.Confirmed);
     }
 
     /// <summary>Sets the epoch fields that differ from the old state, and leaves the others absent.</summary>
@@ -118,6 +145,7 @@ internal static class OsdStateCodec
             UpFrom = wire.HasUpFrom ? new Epoch(wire.UpFrom) : old.UpFrom,
             UpThru = wire.HasUpThru ? new Epoch(wire.UpThru) : old.UpThru,
             DownAt = wire.HasDownAt ? new Epoch(wire.DownAt) : old.DownAt,
+            Hold = wire.Hold is null ? old.Hold : DecodeHold(wire.Hold),
             LostAt = wire.HasLostAt ? new Epoch(wire.LostAt) : old.LostAt,
             CreatedIn = wire.HasCreatedIn ? new Epoch(wire.CreatedIn) : old.CreatedIn,
             LastCleanBegin = wire.HasLastCleanBegin ? new Epoch(wire.LastCleanBegin) : old.LastCleanBegin,

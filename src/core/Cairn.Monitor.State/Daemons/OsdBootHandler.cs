@@ -64,6 +64,17 @@ internal static class OsdBootHandler
             return refusal;
         }
 
+        ImmutableArray<OsdId> witnesses = FindUnreachedWitnesses(draft.Map, osd, record, boot);
+        if (witnesses.Length > 0)
+        {
+            if (!CanTakeOver(draft, boot))
+            {
+                return ConfirmHold(draft, osd, state, boot, witnesses);
+            }
+
+            ReplaceUpOsdsWithAllies(draft, boot);
+        }
+
         MarkUp(draft, osd, state, record, boot);
         UpdateLocation(draft, osd, boot);
         return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.NextEpoch.Value };
@@ -145,6 +156,101 @@ internal static class OsdBootHandler
         return null;
     }
 
+    /// <summary>Returns the up OSDs that keep a booting OSD down, because it is held and has not reached them.</summary>
+    private static ImmutableArray<OsdId> FindUnreachedWitnesses(OsdMap map, OsdId osd, OsdRecord record, OsdBooted boot)
+    {
+        bool isSameProcess = record.Incarnation == boot.Incarnation;
+        if (!HoldPolicy.IsHeld(map, osd, isSameProcess))
+        {
+            return [];
+        }
+
+        IEnumerable<OsdId> reached = boot.Reached.Select(static id => new OsdId(id));
+        return HoldPolicy.SelectWitnesses(map, HoldPolicy.GetRequiredPeers(map, osd).Except(reached));
+    }
+
+    /// <summary>Whether the leader has chosen allies for a held OSD, and its choice still applies.</summary>
+    private static bool CanTakeOver(Draft draft, OsdBooted boot)
+    {
+        // An OSD cannot come up and go down in the same epoch.
+        if (draft.Map.Osds.Any(state => state is { Up: true } && state.UpFrom == draft.NextEpoch))
+        {
+            return false;
+        }
+
+        int groupSize = boot.Allies.Count + 1;
+        return groupSize > HoldPolicy.CountUpHosts(draft.Map) && boot.Allies.All(ally => CanBootAsAlly(draft, ally));
+    }
+
+    private static bool CanBootAsAlly(Draft draft, OsdBooted ally)
+    {
+        OsdId osd = new(ally.Osd);
+        OsdState? state = draft.Map.GetOsd(osd);
+        if (state?.Hold is not { IsConfirmed: true })
+        {
+            return false;
+        }
+
+        return CheckDiskIdentity(osd, state, ally) is null
+            && CheckBootAllowed(draft, osd, draft.GetOsdRecord(osd), ally) is null;
+    }
+
+    /// <summary>
+    /// Holds every OSD that is up, and marks the allies of a booting OSD up. In separate epochs, either side could
+    /// have the other marked down again. The OSDs that can reach the new group boot again at once.
+    /// </summary>
+    private static void ReplaceUpOsdsWithAllies(Draft draft, OsdBooted boot)
+    {
+        IEnumerable<OsdId> group = boot.Allies.Append(boot).Select(static member => new OsdId(member.Osd));
+        var hold = new OsdHold(HoldPolicy.SelectWitnesses(draft.Map, group), IsConfirmed: false);
+        string reason = $"replaced by {string.Join(", ", hold.Witnesses)}, which are on more hosts";
+        for (int id = 0; id < draft.Map.Osds.Length; id++)
+        {
+            if (draft.Map.Osds[id] is { Up: true } state)
+            {
+                OsdDownHandler.MarkDown(draft, new OsdId(id), state with { Hold = hold }, DownCause.Stopped, reason);
+            }
+        }
+
+        foreach (OsdBooted ally in boot.Allies)
+        {
+            OsdId osd = new(ally.Osd);
+            MarkUp(draft, osd, draft.Map.GetOsd(osd)!, draft.GetOsdRecord(osd), ally);
+            UpdateLocation(draft, osd, ally);
+        }
+    }
+
+    /// <summary>
+    /// Refuses the boot of a held OSD, and records which links are still broken. It also records the OSD's addresses,
+    /// because the witnesses connect to those in the map, and a restart may have changed them.
+    /// </summary>
+    private static ChangeResult ConfirmHold(
+        Draft draft,
+        OsdId osd,
+        OsdState state,
+        OsdBooted boot,
+        ImmutableArray<OsdId> witnesses
+    )
+    {
+        OsdState newState = state with
+        {
+            Hold = new OsdHold(witnesses, IsConfirmed: true),
+            DataAddress = boot.DataAddress,
+            HeartbeatAddress = boot.HeartbeatAddress,
+            AdminAddress = boot.AdminAddress,
+        };
+        if (newState != state)
+        {
+            draft.SetOsd(osd, newState);
+        }
+
+        return ChangeResult.RetryLater(
+            $"{osd} is kept down until it and {string.Join(", ", witnesses)} can connect to each other; "
+                + "check the network and the firewalls between them",
+            BootRetryMs
+        );
+    }
+
     /// <summary>
     /// Marks an OSD up, and records what it announced in its boot request. Unless the noin flag is set, a new OSD or
     /// one that was marked out automatically is marked in too.
@@ -156,6 +262,7 @@ internal static class OsdBootHandler
             Up = true,
             UpFrom = draft.NextEpoch,
             New = false,
+            Hold = null,
             DataAddress = boot.DataAddress,
             HeartbeatAddress = boot.HeartbeatAddress,
             AdminAddress = boot.AdminAddress,

@@ -17,6 +17,12 @@ internal static class OsdDownHandler
             return ChangeResult.Ok($"{osd} is already down or has restarted");
         }
 
+        if (change.Witnesses.Count > 0)
+        {
+            ImmutableArray<OsdId> witnesses = [.. change.Witnesses.Select(static id => new OsdId(id))];
+            state = state with { Hold = new OsdHold(witnesses, IsConfirmed: false) };
+        }
+
         MarkDown(draft, osd, state, change.Cause, change.Reason);
         return ChangeResult.Ok($"marked {osd} down");
     }

@@ -66,6 +66,11 @@ internal static class OsdHealth
             {
                 HealthSubjectKind kind = osd.Destroyed ? HealthSubjectKind.DestroyedOsd : HealthSubjectKind.Osd;
                 string detail = DescribeDownOsd(map, id, osd);
+                if (osd is { Destroyed: false, Hold.IsConfirmed: true })
+                {
+                    detail += $". {DescribeHold(map, osd.Hold)}";
+                }
+
                 if (forecasts.TryGetValue(new OsdId(id), out MarkOutForecast? forecast))
                 {
                     detail += $". {DescribeForecast(forecast)}";
@@ -76,6 +81,19 @@ internal static class OsdHealth
         }
 
         checks.AddIfAny("OSD_DOWN", HealthSeverity.HealthWarn, findings, count => $"{count} osds down");
+    }
+
+    private static string DescribeHold(OsdMap map, OsdHold hold)
+    {
+        IEnumerable<string> witnesses = hold.Witnesses.Select(osd => DescribeWitness(map, osd));
+        return $"It tried to boot, but is kept down until it and {string.Join(", ", witnesses)} can connect to each "
+            + "other; repair the network or the firewall between them";
+    }
+
+    private static string DescribeWitness(OsdMap map, OsdId osd)
+    {
+        int host = HoldPolicy.GetHost(map, osd);
+        return host == osd.Value ? $"{osd}" : $"{osd} on {map.Crush.Tree.GetName(host)}";
     }
 
     /// <summary>Reports new OSDs, which are out until their first start, and therefore not reported as down.</summary>

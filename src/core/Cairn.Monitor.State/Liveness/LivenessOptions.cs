@@ -37,6 +37,12 @@ public sealed record LivenessOptions
     public long ReportLifetimeMs { get; init; } = 20_000;
 
     /// <summary>
+    /// How long a single reporter must persist, after its target was seen running, before the link between them counts
+    /// as broken. That is five heartbeats, of which a target that was only paused or overloaded answers at least one.
+    /// </summary>
+    public long BrokenLinkDelayMs { get; init; } = 5_000;
+
+    /// <summary>
     /// <c>mon_osd_report_timeout</c>: an OSD that sends no statistics for this long is marked down, regardless of its
     /// peers' reports.
     /// </summary>

@@ -85,6 +85,21 @@ public sealed class OsdFailureDetector
         return null;
     }
 
+    /// <summary>Lists the reports that were current at the last evaluation, or have arrived since.</summary>
+    internal IReadOnlyList<ReportedLink> ListReportedLinks()
+    {
+        List<ReportedLink> links = [];
+        foreach ((OsdId osd, SortedDictionary<OsdId, ReceivedReport> reportsByReporter) in _reports)
+        {
+            foreach ((OsdId reporter, ReceivedReport report) in reportsByReporter)
+            {
+                links.Add(new ReportedLink(reporter, osd, report.AtMs));
+            }
+        }
+
+        return links;
+    }
+
     /// <summary>Discards the stale reports, and returns the OSDs to mark down now on the basis of the rest.</summary>
     public ImmutableArray<OsdMarkDown> Evaluate(OsdMap map, LivenessOptions options, long nowMs)
     {
@@ -148,7 +163,8 @@ public sealed class OsdFailureDetector
             // unconfirmed reports did, anyone with the key of one OSD could mark all other OSDs down.
             if (report.Kind == FailureKind.ExitConfirmed)
             {
-                return CreateMarkDown(map, osd, DownCause.ProcessGone, $"connection refused (reported by {reporter})");
+                string reason = $"connection refused (reported by {reporter})";
+                return CreateMarkDown(map, osd, DownCause.ProcessGone, reason, reportsByReporter.Keys);
             }
         }
 
@@ -185,7 +201,8 @@ public sealed class OsdFailureDetector
         if (reportsByReporter.Values.Any(static report => report.Kind == FailureKind.ConnectionRefused))
         {
             string reporters = string.Join(", ", reportsByReporter.Keys.Take(MaxListedReporters));
-            return CreateMarkDown(map, osd, DownCause.ProcessGone, $"connection refused (reported by {reporters})");
+            string refusal = $"connection refused (reported by {reporters})";
+            return CreateMarkDown(map, osd, DownCause.ProcessGone, refusal, reportsByReporter.Keys);
         }
 
         // The reason includes the length of the silence. An exit is detected at once and a hang only after the grace
@@ -194,17 +211,28 @@ public sealed class OsdFailureDetector
         string reason =
             $"no heartbeat reply for {silentSeconds:0} s{DescribeFailedNetwork(reportsByReporter.Values)} "
             + $"({reportsByReporter.Count} reporter(s) from {reporterDomains} {options.ReporterSubtreeType}(s))";
-        return CreateMarkDown(map, osd, DownCause.Unresponsive, reason);
+        return CreateMarkDown(map, osd, DownCause.Unresponsive, reason, reportsByReporter.Keys);
     }
 
     /// <summary>Creates the change that marks down the current incarnation of an OSD.</summary>
-    internal static OsdMarkDown CreateMarkDown(OsdMap map, OsdId osd, DownCause cause, string reason) =>
+    /// <param name="unreachable">
+    /// The OSDs with which it has lost contact. Those whose connections were refused count too, because a firewall may
+    /// have refused them.
+    /// </param>
+    internal static OsdMarkDown CreateMarkDown(
+        OsdMap map,
+        OsdId osd,
+        DownCause cause,
+        string reason,
+        IEnumerable<OsdId> unreachable
+    ) =>
         new()
         {
             Osd = osd.Value,
             UpFrom = map.GetOsd(osd)!.UpFrom.Value,
             Cause = cause,
             Reason = reason,
+            Witnesses = { HoldPolicy.SelectWitnesses(map, unreachable).Select(static witness => witness.Value) },
         };
 
     /// <summary>Returns the time since the reporter last had a reply, as of the current evaluation.</summary>

@@ -56,7 +56,8 @@ public sealed class ReportTimeoutDetector
             string? reason = GetMarkDownReason(silentForMs, confirmingPeer, wasWatched, options);
             if (reason is not null)
             {
-                changes.Add(OsdFailureDetector.CreateMarkDown(map, osd, DownCause.Unresponsive, reason));
+                OsdId[] witnesses = confirmingPeer is null ? [] : [confirmingPeer.Value];
+                changes.Add(OsdFailureDetector.CreateMarkDown(map, osd, DownCause.Unresponsive, reason, witnesses));
             }
         }
 

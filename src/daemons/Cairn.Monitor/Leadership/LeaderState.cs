@@ -20,8 +20,7 @@ internal sealed class LeaderState(TimeProvider time)
 
     private readonly Lock _gate = new();
     private readonly ClusterStats _stats = new();
-    private readonly OsdFailureDetector _failures = new();
-    private readonly ReportTimeoutDetector _reportTimeouts = new();
+    private readonly OsdLivenessTracker _liveness = new();
     private readonly Lock _mappingGate = new();
     private ClusterMapping? _cachedMapping;
     private long _leaderSinceMs;
@@ -44,8 +43,7 @@ internal sealed class LeaderState(TimeProvider time)
         {
             LeadershipId = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
             _stats.Clear();
-            _failures.Clear();
-            _reportTimeouts.Clear();
+            _liveness.Clear();
             _leaderSinceMs = SampleClockMs();
             Term = term;
         }
@@ -128,7 +126,16 @@ internal sealed class LeaderState(TimeProvider time)
     {
         lock (_gate)
         {
-            _failures.Add(map, failure, SampleClockMs());
+            _liveness.AddFailureReport(map, failure, SampleClockMs());
+        }
+    }
+
+    /// <inheritdoc cref="OsdLivenessTracker.AddAllies"/>
+    public void AddAllies(OsdMap map, OsdBooted boot)
+    {
+        lock (_gate)
+        {
+            _liveness.AddAllies(map, boot, SampleClockMs());
         }
     }
 
@@ -137,15 +144,7 @@ internal sealed class LeaderState(TimeProvider time)
     {
         lock (_gate)
         {
-            ImmutableArray<OsdMarkDown> reported = _failures.Evaluate(map, options, SampleClockMs());
-            ImmutableArray<OsdMarkDown> silent = _reportTimeouts.Evaluate(
-                map,
-                _stats,
-                _failures,
-                options,
-                SampleClockMs()
-            );
-            return [.. reported, .. silent];
+            return _liveness.Evaluate(map, _stats, options, SampleClockMs());
         }
     }
 

@@ -54,6 +54,12 @@ internal sealed class OsdRpcHandler(
         MapVersion newestMap = request.Newest.ToMapVersion() ?? new MapVersion(new Epoch(request.BootEpoch), Digest: 0);
         await historyGuard.RecordOsdMapAsync(new OsdId(request.Osd), newestMap, cancellationToken);
 
+        bool hasProbedPeers = boot.Reached.Count > 0;
+        if (hasProbedPeers)
+        {
+            leaderState.AddAllies(RequireLeaderReady(), boot);
+        }
+
         return await CommitBootAsync(boot, cancellationToken);
     }
 
@@ -108,6 +114,7 @@ internal sealed class OsdRpcHandler(
             FeatureLevel = request.FeatureLevel,
             Generation = credential.Generation,
             KeyId = credential.KeyId,
+            Reached = { request.Reached.Take(HoldPolicy.MaxProbedPeers) },
             Disk = hasUsableDiskInfo ? request.Disk : null,
         };
         if (request.UpdateCrush)

@@ -4,7 +4,6 @@ using Cairn.Configuration;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
-using Cairn.Messaging.Wire;
 using Cairn.Osd.Peers;
 
 namespace Cairn.Osd.Heartbeats;
@@ -28,8 +27,6 @@ internal sealed class HeartbeatConnection(
 
     public Epoch UpFrom => upFrom;
 
-    public bool IsConnected => _connection is not null;
-
     public void Start() => _ = ConnectAsync();
 
     public void Send(PingFrame ping) => _connection?.Send(ping);
@@ -48,18 +45,9 @@ internal sealed class HeartbeatConnection(
             connection.Close();
         }
 
-        if (frame is not PingReplyFrame reply || reply.From != peer)
-        {
-            return;
-        }
-
-        if (reply.Reach == DialBackResult.NotTried)
+        if (frame is PingReplyFrame reply && reply.From == peer)
         {
             service.OnPingReply(peer, upFrom, network, reply.Stamp);
-        }
-        else
-        {
-            service.OnDialBackResult(reply.Reach);
         }
     }
 

@@ -15,6 +15,12 @@ internal static class HeartbeatPeerSelector
     /// <summary>Returns the peers in the order of their IDs, each with its current incarnation.</summary>
     public static IReadOnlyList<(OsdId Osd, Epoch UpFrom)> Select(OsdMap map, OsdId whoami, IEnumerable<OsdId> pgPeers)
     {
+        // An OSD that kept its peers while it was down would report their old failures as soon as it had booted.
+        if (!map.IsUp(whoami))
+        {
+            return [];
+        }
+
         var chosen = new SortedDictionary<OsdId, Epoch>();
         foreach (OsdId osd in pgPeers)
         {
@@ -23,11 +29,6 @@ internal static class HeartbeatPeerSelector
 
         AddNeighbors(chosen, map, whoami);
         AddPeerOnSameHost(chosen, map, whoami);
-        foreach (OsdId osd in SelectDownWitnesses(map, whoami))
-        {
-            chosen[osd] = map.GetOsd(osd)!.UpFrom;
-        }
-
         return [.. chosen.Select(static peer => (peer.Key, peer.Value))];
     }
 
@@ -85,31 +86,6 @@ internal static class HeartbeatPeerSelector
 
         chosen[osd] = state.UpFrom;
         return true;
-    }
-
-    /// <summary>
-    /// An OSD that was marked down boots only if a peer can connect to it. If most OSDs are down, the fault may lie
-    /// with the few that are up, so down OSDs on other hosts are asked too. Otherwise they are not: the two sides of a
-    /// partition would take turns being down.
-    /// </summary>
-    private static IEnumerable<OsdId> SelectDownWitnesses(OsdMap map, OsdId whoami)
-    {
-        if (map.IsUp(whoami))
-        {
-            return [];
-        }
-
-        IEnumerable<int> allOsds = Enumerable.Range(0, map.Osds.Length);
-        int[] downOsds = [.. allOsds.Where(osd => map.Osds[osd] is { Up: false, New: false, Destroyed: false })];
-        int upCount = map.Osds.Count(static state => state is { Up: true });
-        if (downOsds.Length <= upCount)
-        {
-            return [];
-        }
-
-        IEnumerable<int> localOsds = GetOsdsOnSameHost(map, whoami);
-        IEnumerable<int> candidates = downOsds.Except([whoami.Value, .. localOsds]);
-        return OrderByDistance(candidates, map, whoami).Take(MinPeers).Select(static osd => new OsdId(osd));
     }
 
     /// <summary>Returns the OSDs in this OSD's CRUSH bucket, including itself, or none if it is in no bucket.</summary>

@@ -45,7 +45,6 @@ internal sealed class HeartbeatService(
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite }
     );
-    private ReachabilityCheck? _reachabilityCheck;
     private long _maxResponseMs;
 
     /// <summary>Returns and resets the highest peer response time since the last call, in milliseconds.</summary>
@@ -239,27 +238,6 @@ internal sealed class HeartbeatService(
             logger.ReportFailed($"no response within {timeout.TotalSeconds:0} s");
         }
     }
-
-    /// <summary>
-    /// Checks whether peers can connect to this OSD. Also returns true if no peer can determine this.
-    /// </summary>
-    public Task<bool> IsReachableAsync(CancellationToken cancellationToken)
-    {
-        var ping = new PingFrame(whoami, maps.Newest.Epoch, CurrentStamp, dialBack: true);
-        HeartbeatConnection[] links = [.. _links.Values.Where(static link => link.IsConnected)];
-        var reachabilityCheck = new ReachabilityCheck(links.Length);
-        Volatile.Write(ref _reachabilityCheck, reachabilityCheck);
-
-        foreach (HeartbeatConnection link in links)
-        {
-            link.Send(ping);
-        }
-
-        TimeSpan timeout = DialBackProber.ConnectTimeout + interval;
-        return reachabilityCheck.IsReachableAsync(timeout, clock.Time, cancellationToken);
-    }
-
-    internal void OnDialBackResult(DialBackResult reach) => Volatile.Read(ref _reachabilityCheck)?.RecordResult(reach);
 
     /// <summary>
     /// Records a peer's reply to a ping. If the peer was reported as failed and has now recovered, the report is
