@@ -36,7 +36,7 @@ public sealed class HostTests
             await cluster.CairnAsync("host", "ls")
         );
         Assert.Matches(
-            "(?s)HOST_IN_MAINTENANCE.*maintenance exit host1.*OSD_FLAGS.*unset-group noout 3",
+            "(?s)HOST_IN_MAINTENANCE.*maintenance exit host1.*OSD_FLAGS.*unset-group noout osd.3",
             await cluster.CairnAsync("health", "detail")
         );
         await cluster.CairnAsync("host", "maintenance", "exit", "host1");

@@ -21,7 +21,7 @@ public sealed class CrashReportTests
         ReportCrash("mon.a", 2);
         HealthCheck check = Assert.Single(EvaluateHealth(nowMs: 0).Checks, static c => c.Code == "RECENT_CRASH");
         Assert.Equal(("mon.a, osd.1 crashed recently", 2ul), (check.Summary, check.Count));
-        Assert.Contains("cairn crash archive osd.1-1", check.Detail[0], StringComparison.Ordinal);
+        Assert.Contains("cairn crash archive osd.1-1", RemedyTests.Render(check), StringComparison.Ordinal);
         Assert.DoesNotContain(EvaluateHealth(nowMs: 15L * 86_400_000).Checks, static c => c.Code == "RECENT_CRASH");
 
         Assert.Equal(CommandStatus.NotFound, Archive("osd.1-1", "osd.7-1").Status);

@@ -85,7 +85,8 @@ public sealed class HealthTests
 
         HealthCheck check = Assert.Single(Evaluate(world).Checks);
         Assert.Equal("OSD_NEVER_STARTED", check.Code);
-        ErrorAssert.Mentions(Assert.Single(check.Detail), $"osd.{osd}", "--activate", $"cairn osd rm {osd}");
+        ErrorAssert.Mentions(Assert.Single(check.Detail), $"osd.{osd}");
+        ErrorAssert.Mentions(RemedyTests.Render(check), "--activate", $"cairn osd rm osd.{osd}");
 
         world.Apply(new Wire.Change { OsdBooted = World.CreateBoot(osd, host: "host9") });
         Assert.DoesNotContain("OSD_NEVER_STARTED", Codes(Evaluate(world)));
@@ -111,7 +112,7 @@ public sealed class HealthTests
         );
         Assert.Equal("clock skew detected on mon.c, host host1", check.Summary);
         Assert.Contains("host host1 (osd.1): clock is 30 s behind the leader's", check.Detail);
-        Assert.Contains(check.Detail, d => d.Contains("timedatectl", StringComparison.Ordinal));
+        Assert.Contains("timedatectl", RemedyTests.Render(check), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -400,11 +401,9 @@ public sealed class HealthTests
         // No longer in OSD_DOWN, but its disk still needs attention.
         world.Command(new Command { OsdOut = new OsdOut { Osds = { 1 } } });
         Assert.Equal("2 failed daemon(s): mon.c, osd.1", FindFailedCheck(CreateInputWithReports())?.Summary);
-        Assert.Contains(
-            "disk failure. After fixing the cause, run this on its host: systemctl reset-failed cairn-osd@1;",
-            FindFailedCheck(CreateInputWithReports())!.Detail[1],
-            StringComparison.Ordinal
-        );
+        HealthCheck failed = FindFailedCheck(CreateInputWithReports())!;
+        Assert.EndsWith("disk failure", failed.Detail[1], StringComparison.Ordinal);
+        Assert.Contains("systemctl reset-failed cairn-osd@1;", RemedyTests.Render(failed), StringComparison.Ordinal);
         world.Reboot(1);
         Assert.Equal("1 failed daemon(s): mon.c", FindFailedCheck(CreateInputWithReports())?.Summary);
         world.MarkDown(1); // This time it reported no exit reason.
@@ -626,7 +625,7 @@ public sealed class HealthTests
 
         HealthCheck check = Assert.Single(HealthEvaluator.Evaluate(Input(world) with { Pgs = pgs }).Checks);
         Assert.Equal("TOO_FEW_OSDS", check.Code);
-        Assert.Contains("'cairn osd in 2'", Assert.Single(check.Detail), StringComparison.Ordinal);
+        Assert.Contains("cairn osd in osd.2", RemedyTests.Render(check), StringComparison.Ordinal);
         Assert.DoesNotContain(
             "osd out",
             SafeToDestroyChecker.Check(world.Map, [new OsdId(2)], pgs).Reason,
@@ -753,7 +752,13 @@ public sealed class HealthTests
         long leaderForMs = 60_000,
         string[]? quorum = null,
         Dictionary<string, long>? clocks = null
-    ) => HealthEvaluator.Evaluate(Input(world, leaderForMs, quorum) with { MonitorClockSkewMs = clocks ?? [] });
+    )
+    {
+        HealthInput input = Input(world, leaderForMs, quorum) with { MonitorClockSkewMs = clocks ?? [] };
+        HealthReport report = HealthEvaluator.Evaluate(input);
+        Assert.All(report.Checks, static check => Assert.NotEmpty(check.Remedies));
+        return report;
+    }
 
     private HealthInput Input(World world, long leaderForMs = 60_000, string[]? quorum = null) =>
         new(

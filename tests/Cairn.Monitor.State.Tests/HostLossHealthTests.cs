@@ -71,8 +71,10 @@ public sealed class HostLossHealthTests
         world.CreatePool("data");
         CreateRule(world, "byosd", "osd");
         SetRule(world, "byosd");
-        string detail = Assert.Single(GetDetail(world, "POOL_WEAK_FAILURE_DOMAIN"));
-        ErrorAssert.Mentions(detail, "create-replicated", "cairn pool set data crush_rule");
+        Assert.Single(GetDetail(world, "POOL_WEAK_FAILURE_DOMAIN"));
+        HealthReport report = HealthEvaluator.Evaluate(RemedyExamples.CreateInput(world, "active+clean"));
+        string remedies = RemedyTests.Render(report.Checks.Single(static c => c.Code == "POOL_WEAK_FAILURE_DOMAIN"));
+        ErrorAssert.Mentions(remedies, "create-replicated by-host-1 default host", "cairn pool set data crush_rule");
 
         CreateRule(world, "byhost", "host");
         SetRule(world, "byhost");

@@ -281,6 +281,12 @@ public sealed class ConsoleApiTests(ConsoleFixture fixture)
         await Cluster.CairnAsync("osd", "unset", "noin");
 
         overview.Expect(OK, "Unset noin");
+        JsonNode cause = overview.Body["causes"]!
+            .AsArray()
+            .Single(static c => $"{c!["check"]!["code"]}" == "OSDMAP_FLAGS")!;
+        Assert.Equal("cairn osd unset noin", (string?)cause["check"]!["remedies"]![0]!["steps"]![0]!["command_line"]);
+        Assert.Equal("noin", (string?)cause["fixes"]![0]!["arguments"]!["flags"]);
+        Assert.True((bool)cause["fixes"]![0]!["is_primary"]!);
         Assert.NotEqual("ok", (string?)overview.Body["severity"]);
     }
 

@@ -94,7 +94,7 @@ internal sealed class ConsoleBenchmark(string executable, string conf, TextWrite
         await page.Locator(".crush").WaitForAsync();
         long started = Stopwatch.GetTimestamp();
         await CairnAsync("dev kill osd.3");
-        await page.GetByText("Replace osd.3").WaitForAsync();
+        await page.GetByText("Start osd.3").First.WaitForAsync();
         double seconds = Stopwatch.GetElapsedTime(started).TotalSeconds;
         output.WriteLine($"a killed OSD appears on the overview after {seconds:0.0} s (goal: 10)");
         await CairnAsync("dev start osd.3");

@@ -41,7 +41,7 @@ public sealed class ConsoleFailureTests(ConsoleFixture fixture) : IClassFixture<
         await browser.SeeAsync("osd.2: awaiting a new disk");
         await browser
             .Page.GetByText("Replace osd.2")
-            .WaitForAsync(new() { State = Microsoft.Playwright.WaitForSelectorState.Detached });
+            .First.WaitForAsync(new() { State = Microsoft.Playwright.WaitForSelectorState.Detached });
         await browser.GoAsync("operations");
         await browser.SeeAsync("cairn-bootstrap-osd --id 2");
         Assert.Matches(@"osd\.2 +destroyed", await cluster.CairnAsync("osd", "tree"));

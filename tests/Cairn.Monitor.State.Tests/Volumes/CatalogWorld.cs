@@ -399,7 +399,7 @@ internal sealed class CatalogWorld(World world)
         }
     }
 
-    /// <summary>Returns the details of a health check, or an empty string if it is not raised.</summary>
+    /// <summary>Returns the details and the remedies of a health check, or an empty string if it is not raised.</summary>
     public string GetHealth(string code)
     {
         HealthInput input = new(world.State, world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000)
@@ -408,7 +408,9 @@ internal sealed class CatalogWorld(World world)
             StalledOperations = Tracker.GetStalled(world.State, world.NowMs),
         };
         HealthReport report = HealthEvaluator.Evaluate(input);
-        return string.Join('\n', report.Checks.Where(c => c.Code == code).SelectMany(static c => c.Detail));
+        Assert.All(report.Checks, static check => Assert.NotEmpty(check.Remedies));
+        HealthCheck? raised = report.Checks.FirstOrDefault(check => check.Code == code);
+        return raised is null ? "" : string.Join('\n', [.. raised.Detail, RemedyTests.Render(raised)]);
     }
 
     /// <summary>Returns the volume directory that the leader would save now.</summary>

@@ -25,6 +25,20 @@ public enum HealthStatus
 /// <param name="Checks">The failed checks, most severe first.</param>
 public sealed record ClusterHealth(HealthStatus Status, IReadOnlyList<FailedHealthCheck> Checks)
 {
+    /// <summary>Renders the remedies of each check as a numbered list, for output in the order of the checks.</summary>
+    /// <returns>The lines of each list, by the code of its check.</returns>
+    public IReadOnlyDictionary<string, IReadOnlyList<string>> FormatRemedies()
+    {
+        RemedyListFormatter formatter = new();
+        Dictionary<string, IReadOnlyList<string>> lists = [];
+        foreach (FailedHealthCheck check in Checks)
+        {
+            lists[check.Code] = formatter.Format(check.Code, check.Remedies.Select(static remedy => remedy.Source));
+        }
+
+        return lists;
+    }
+
     internal static ClusterHealth From(HealthReport report)
     {
         IEnumerable<FailedHealthCheck> checks = report.Checks.Select(static check => new FailedHealthCheck(
@@ -37,6 +51,7 @@ public sealed record ClusterHealth(HealthStatus Status, IReadOnlyList<FailedHeal
         )
         {
             Subjects = [.. check.Subjects.Select(static subject => new CheckSubject(subject.Kind, subject.Name))],
+            Remedies = [.. check.Remedies.Select(static remedy => new HealthRemedy(remedy))],
         });
         return new ClusterHealth(ToStatus(report.Status), [.. checks]);
     }
@@ -65,6 +80,9 @@ public sealed record FailedHealthCheck(
     /// <summary>What the first lines of detail are about. It is empty for most checks.</summary>
     [JsonIgnore]
     public IReadOnlyList<CheckSubject> Subjects { get; internal init; } = [];
+
+    /// <summary>The ways to resolve the problem, safest first. They are empty unless details were requested.</summary>
+    public IReadOnlyList<HealthRemedy> Remedies { get; internal init; } = [];
 }
 
 /// <summary>Something that a failed health check is about.</summary>

@@ -37,7 +37,8 @@ internal static class ClusterStatusFormatter
 
     public static IEnumerable<string> FormatHealthDetail(ClusterHealth health)
     {
-        IEnumerable<string> details = health.Checks.SelectMany(FormatCheck);
+        IReadOnlyDictionary<string, IReadOnlyList<string>> remedies = health.FormatRemedies();
+        IEnumerable<string> details = health.Checks.SelectMany(check => FormatCheck(check, remedies[check.Code]));
         return [.. FormatHealth(health), .. details.Select(PrintableText.Sanitize)];
     }
 
@@ -236,7 +237,7 @@ internal static class ClusterStatusFormatter
     private static IEnumerable<string> GetUnmutedSummaries(ClusterHealth health) =>
         health.Checks.Where(static check => !check.Muted).Select(static check => check.Summary);
 
-    private static IEnumerable<string> FormatCheck(FailedHealthCheck check)
+    private static IEnumerable<string> FormatCheck(FailedHealthCheck check, IReadOnlyList<string> remedyLines)
     {
         string severity = LogCommands.FormatSeverity(check.Severity);
         string since = check.SinceUnixMs == 0 ? "" : $", since {FormatTimestamp(check.SinceUnixMs)}";
@@ -246,6 +247,18 @@ internal static class ClusterStatusFormatter
         foreach (string line in check.Detail)
         {
             yield return $"    {line}";
+        }
+
+        // Monitors of an older release send no remedies.
+        if (remedyLines.Count == 0)
+        {
+            yield break;
+        }
+
+        yield return "    Remedies, safest first:";
+        foreach (string line in remedyLines)
+        {
+            yield return $"      {line}";
         }
     }
 

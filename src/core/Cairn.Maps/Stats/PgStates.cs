@@ -27,6 +27,7 @@ public enum PgStates
     RecoveryWait = 1 << 17,
     Backfilling = 1 << 18,
     BackfillWait = 1 << 19,
+    Peered = 1 << 20,
 }
 
 /// <summary>
@@ -73,6 +74,7 @@ public static class PgStateNames
             "recovery_wait" => PgStates.RecoveryWait,
             "backfilling" => PgStates.Backfilling,
             "backfill_wait" => PgStates.BackfillWait,
+            "peered" => PgStates.Peered,
             _ => PgStates.None, // No decision depends on the other states.
         };
 }

@@ -13,10 +13,6 @@ internal static class CertificateHealth
     private const long WarningMs = 30 * DayMs;
     private const long ErrorMs = 7 * DayMs;
 
-    private const string CaAdvice =
-        "run 'cairn auth renew-ca' on the host with the CA key, copy ca.crt to the TLS directory of every host, "
-        + "and restart the daemons one at a time";
-
     /// <summary>Checks the expiry of each daemon's own certificate, and of its copy of the CA certificate.</summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
@@ -44,16 +40,14 @@ internal static class CertificateHealth
             input.NowUnixMs,
             code: "DAEMON_CERTIFICATE_EXPIRING",
             description: "daemon certificate(s) need renewal",
-            daemonCertificates,
-            GetDaemonAdvice
+            daemonCertificates
         );
         AddExpiryCheck(
             checks,
             input.NowUnixMs,
             code: "CA_CERTIFICATE_EXPIRING",
             description: "daemon(s) have a CA certificate that needs renewal",
-            caCertificates,
-            getAdvice: static _ => CaAdvice
+            caCertificates
         );
     }
 
@@ -78,15 +72,12 @@ internal static class CertificateHealth
         // The first step adds the next CA. The second makes it the current one, and keeps the old one as the previous
         // CA.
         int completedSteps = trustedCas.Next.IsEmpty ? 2 : 1;
-        string advice =
-            "run 'cairn auth renew' for each client that does not run continuously, "
-            + "then run 'cairn auth rotate-ca' to continue the rotation, or 'cairn auth rotate-ca --abort' to undo it";
         checks.Add(
             "CA_ROTATION_INCOMPLETE",
             HealthSeverity.HealthWarn,
             $"CA rotation is incomplete ({completedSteps} of 3 steps completed); the old CA is still trusted",
             count: 1,
-            [advice]
+            detail: []
         );
     }
 
@@ -103,10 +94,7 @@ internal static class CertificateHealth
         List<string> detail = [];
         foreach (string name in input.MonitorsInQuorum)
         {
-            detail.Add(
-                $"mon.{name} cannot read the current CA key; restore ca.key to the TLS directory of its host, "
-                    + $"and run 'cairn-bootstrap-mon --id {name}' there"
-            );
+            detail.Add($"mon.{name} cannot read the current CA key");
         }
 
         checks.AddIfAny("MON_CA_KEY_MISSING", HealthSeverity.HealthWarn, detail, summary: static _ =>
@@ -131,8 +119,7 @@ internal static class CertificateHealth
             input.NowUnixMs,
             "CLIENT_CERTIFICATE_EXPIRING",
             "client certificate(s) need renewal",
-            [new Certificate(name, expiryUnixMs)],
-            GetClientAdvice
+            [new Certificate(name, expiryUnixMs)]
         );
     }
 
@@ -144,8 +131,7 @@ internal static class CertificateHealth
         long nowUnixMs,
         string code,
         string description,
-        IReadOnlyList<Certificate> certificates,
-        Func<string, string> getAdvice
+        IReadOnlyList<Certificate> certificates
     )
     {
         Certificate[] expiring = [.. certificates.Where(c => c.ExpiresSoon(nowUnixMs)).OrderBy(c => c.ExpiryUnixMs)];
@@ -157,7 +143,7 @@ internal static class CertificateHealth
         List<Finding> findings = [];
         foreach ((string holder, long expiryUnixMs) in expiring)
         {
-            string line = $"{holder}: certificate {FormatExpiry(expiryUnixMs - nowUnixMs)}; {getAdvice(holder)}";
+            string line = $"{holder}: certificate {FormatExpiry(expiryUnixMs - nowUnixMs)}";
             findings.Add(Finding.ForEntity(holder, line));
         }
 
@@ -178,16 +164,6 @@ internal static class CertificateHealth
             findings
         );
     }
-
-    private static string GetDaemonAdvice(string name) =>
-        "automatic renewal has not succeeded. Give a monitor access to the CA key, "
-        + $"or run 'cairn auth issue {name} --keep-old' on the host with the CA key, "
-        + $"copy {name}.crt and {name}.key to the daemon's TLS directory, and restart the daemon";
-
-    public static string GetClientAdvice(string name) =>
-        "automatic renewal has not succeeded. Give a monitor access to the CA key, "
-        + $"or run 'cairn auth issue {name} --keep-old' on the host with the CA key "
-        + $"and copy {name}.crt and {name}.key to the hosts that use them";
 
     private static string FormatExpiry(long leftMs) =>
         leftMs <= 0 ? "has expired" : $"expires in {leftMs / DayMs} day(s)";

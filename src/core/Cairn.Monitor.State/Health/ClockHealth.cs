@@ -10,10 +10,6 @@ namespace Cairn.Monitor.State.Health;
 /// </summary>
 internal static class ClockHealth
 {
-    private const string Advice =
-        "on the affected host, check time synchronization with 'timedatectl', "
-        + "enable it with 'timedatectl set-ntp true', and step the clock with 'chronyc makestep'";
-
     /// <summary>Raises MON_CLOCK_SKEW if any clock differs from the leader's by more than the allowed drift.</summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
@@ -27,13 +23,9 @@ internal static class ClockHealth
         List<string> detail = [.. skewed.Select(static clock => clock.Describe())];
         if (skewed.Length > 1 && skewed.Length == clocks.Count)
         {
-            detail.Add(
-                "all other clocks differ from the leader's, so the leader's clock may be wrong; "
-                    + "run 'cairn mon stat' to identify the leader"
-            );
+            detail.Add("all other clocks differ from the leader's, so the leader's clock may be wrong");
         }
 
-        detail.Add(Advice);
         string names = string.Join(", ", skewed.Select(static clock => clock.Name));
         string summary = $"clock skew detected on {names}";
         checks.Add("MON_CLOCK_SKEW", HealthSeverity.HealthWarn, summary, (ulong)skewed.Length, detail);

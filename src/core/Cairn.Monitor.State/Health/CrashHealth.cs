@@ -17,19 +17,19 @@ internal static class CrashHealth
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         SortedSet<string> daemons = new(StringComparer.Ordinal);
         foreach (CrashReport report in input.State.Crashes.Reports)
         {
             bool isRecent = !report.Archived && input.NowUnixMs - report.UnixMs < RecentMs;
             if (isRecent && IsTrusted(input, report))
             {
-                detail.Add(FormatCrashDetail(report));
+                findings.Add(new Finding(HealthSubjectKind.Crash, report.Id, FormatCrashDetail(report)));
                 daemons.Add(report.Daemon);
             }
         }
 
-        checks.AddIfAny("RECENT_CRASH", HealthSeverity.HealthWarn, detail, _ =>
+        checks.AddIfAny("RECENT_CRASH", HealthSeverity.HealthWarn, findings, _ =>
             $"{string.Join(", ", daemons)} crashed recently"
         );
     }
@@ -45,8 +45,6 @@ internal static class CrashHealth
         string time = Timestamp.FormatUtc(report.UnixMs);
         string count = report.CrashCount > 1 ? $" ({report.CrashCount} times)" : "";
         string process = report.Program.Length > 0 ? $" ({report.Program} on {report.Host})" : "";
-        return $"{report.Daemon}{process} crashed{count}, detected at {time}: {report.Reason}. "
-            + $"Run 'cairn crash info {report.Id}' for details, "
-            + $"and 'cairn crash archive {report.Id}' to clear this warning";
+        return $"{report.Daemon}{process} crashed{count}, detected at {time}: {report.Reason}";
     }
 }

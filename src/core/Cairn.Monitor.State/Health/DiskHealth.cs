@@ -56,9 +56,7 @@ internal static class DiskHealth
     {
         string location = OsdLocationFormatter.Format(map, osd);
         string peers = deviceClass.Length > 0 ? $"other OSDs of class {deviceClass}" : "other OSDs";
-        string detail =
-            $"osd.{osd} ({location}): {comparison} for {peers}; "
-            + $"check the disk with 'smartctl -a', or migrate its data with 'cairn osd out {osd}'";
+        string detail = $"osd.{osd} ({location}): {comparison} for {peers}";
         return Finding.ForOsd(osd, detail);
     }
 

@@ -24,10 +24,7 @@ internal static class EncryptionHealth
         List<string> detail = [];
         foreach (ServiceKeyOwner owner in ServiceKeyOwner.All.Where(o => policy.LostServiceKeys.Contains(o.Name)))
         {
-            detail.Add(
-                $"{owner.Secrets} may be unreadable; run 'cairn secret check' to list them with their remedies, "
-                    + "or restore the monitors from a backup that has the key"
-            );
+            detail.Add($"{owner.Secrets} may be unreadable");
         }
 
         checks.AddIfAny("SERVICE_KEY_LOST", HealthSeverity.HealthErr, detail, static count =>
@@ -39,17 +36,17 @@ internal static class EncryptionHealth
     private static void CheckSecretLimits(SecretStore secrets, HealthCheckCollector checks)
     {
         bool isStoreFull = secrets.CountClientSecrets() >= SecretHandler.MaxOfAllClients;
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (string client in secrets.GetClients())
         {
             int count = secrets.Of(client).Count;
             if (isStoreFull || count >= SecretHandler.MaxPerClient)
             {
-                detail.Add($"{client} has {count} secret(s); as that client, remove some with 'cairn secret rm NAME'");
+                findings.Add(new Finding(HealthSubjectKind.Client, client, $"{client} has {count} secret(s)"));
             }
         }
 
-        checks.AddIfAny("SECRET_STORE_FULL", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("SECRET_STORE_FULL", HealthSeverity.HealthWarn, findings, count =>
             isStoreFull ? "no client can store another secret" : $"{count} client(s) cannot store another secret"
         );
     }
@@ -69,15 +66,12 @@ internal static class EncryptionHealth
             return;
         }
 
-        string advice =
-            "run 'cairn encryption set-mode secure', "
-            + "or on a trusted network, 'cairn health mute NETWORK_UNENCRYPTED --sticky'";
         checks.Add(
             "NETWORK_UNENCRYPTED",
             HealthSeverity.HealthWarn,
             "data is sent between hosts without encryption",
             count: 1,
-            [advice]
+            detail: []
         );
     }
 
@@ -93,7 +87,7 @@ internal static class EncryptionHealth
             HealthSeverity.HealthWarn,
             "the recovery key may not be stored outside the cluster",
             count: 1,
-            ["store it elsewhere, and run 'cairn encryption recovery-key confirm FILE' with that copy"]
+            detail: []
         );
     }
 
@@ -107,8 +101,8 @@ internal static class EncryptionHealth
         // For these OSDs, the monitors have either an outdated key or none at all.
         IEnumerable<OsdId> osdsNeedingNewKeys = secrets.GetOsdsWithOldKeys(map);
 
-        List<string> missingKeys = [];
-        List<string> pendingRotations = [];
+        List<Finding> missingKeys = [];
+        List<Finding> pendingRotations = [];
         foreach (OsdId osd in osdsNeedingNewKeys)
         {
             // An OSD's secrets are its disk keys. While the recovery key can unlock the disk, a missing key counts only
@@ -116,15 +110,15 @@ internal static class EncryptionHealth
             bool isDiskKeyMissing = secrets.Of(owner: $"{osd}").IsEmpty;
             if (isDiskKeyMissing && !holdsRecoveryKey)
             {
-                missingKeys.Add($"on the host of {osd}, run 'cairn-osd unlock --id {osd.Value} --recovery-key FILE'");
+                missingKeys.Add(Finding.ForOsd(osd.Value, $"the monitors have no disk key for {osd}"));
             }
             else if (map.IsUp(osd))
             {
-                pendingRotations.Add($"{osd}: if this persists, see its log");
+                pendingRotations.Add(Finding.ForOsd(osd.Value, $"{osd} is up, and has not replaced its key"));
             }
             else
             {
-                pendingRotations.Add($"{osd} is down; see its host's log");
+                pendingRotations.Add(Finding.ForOsd(osd.Value, $"{osd} is down"));
             }
         }
 
@@ -151,16 +145,16 @@ internal static class EncryptionHealth
             return;
         }
 
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (int id in Enumerable.Range(0, map.Osds.Length).Except(policy.EncryptedOsds))
         {
             if (map.Osds[id] is { Destroyed: false, New: false })
             {
-                detail.Add($"osd.{id}: replace it with 'cairn osd replace {id}'");
+                findings.Add(Finding.ForOsd(id, $"osd.{id} is not encrypted"));
             }
         }
 
-        checks.AddIfAny("OSD_UNENCRYPTED", HealthSeverity.HealthWarn, detail, static count =>
+        checks.AddIfAny("OSD_UNENCRYPTED", HealthSeverity.HealthWarn, findings, static count =>
             $"{count} OSD(s) are not encrypted, although the cluster uses encrypted OSDs"
         );
     }

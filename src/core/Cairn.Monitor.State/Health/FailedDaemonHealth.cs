@@ -23,20 +23,11 @@ internal static class FailedDaemonHealth
         );
     }
 
-    /// <summary>Returns the command that shows a daemon's log, such as "journalctl -u cairn-osd@3".</summary>
-    public static string GetJournalCommand(string daemon) => $"journalctl -u {GetUnitName(daemon)}";
-
     private static Finding DescribeExit(string name, ExitReport report)
     {
         string time = Timestamp.FormatUtc(report.AtUnixMs);
-        string unit = GetUnitName(name);
-        string detail =
-            $"{name} exited at {time}: {report.Reason}. After fixing the cause, run this on its host: "
-            + $"systemctl reset-failed {unit}; systemctl start {unit}";
-        return Finding.ForEntity(name, detail);
+        return Finding.ForEntity(name, $"{name} exited at {time}: {report.Reason}");
     }
-
-    private static string GetUnitName(string daemon) => $"cairn-{daemon.Replace('.', '@')}";
 
     /// <summary>Whether a daemon that reported its exit, such as "osd.3" or "mon.a", has not come back since.</summary>
     private static bool IsStillDown(HealthInput input, string name)

@@ -5,7 +5,7 @@ namespace Cairn.Monitor.State.Health;
 /// <summary>Collects the health checks that have been raised so far.</summary>
 internal sealed class HealthCheckCollector
 {
-    private const int MaxDetailLines = 50;
+    public const int MaxDetailLines = 50;
 
     private readonly List<HealthCheck> _all = [];
 

@@ -1,4 +1,5 @@
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Remedies;
 
 namespace Cairn.Monitor.State.Health;
 
@@ -36,6 +37,12 @@ public static class HealthEvaluator
         PgHealth.Check(input, checks);
         OverdueScrubHealth.Check(input, checks);
         MapHistoryHealth.Check(input, checks);
+
+        RemedyCatalog remedies = new(input);
+        foreach (HealthCheck check in checks.All)
+        {
+            check.Remedies.AddRange(remedies.For(check));
+        }
 
         return CreateReport(checks.All, input.State);
     }

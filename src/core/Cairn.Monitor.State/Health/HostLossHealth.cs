@@ -68,10 +68,7 @@ internal static class HostLossHealth
             if (input.Monitors.Count - monitors.Count() < majority)
             {
                 string names = string.Join(", ", monitors.Select(static name => $"mon.{name}"));
-                detail.Add(
-                    $"the loss of {monitors.Key}, which runs {names}, would end the quorum; "
-                        + "run monitors on at least three hosts, with 'cairn host add HOST --monitor'"
-                );
+                detail.Add($"the loss of {monitors.Key}, which runs {names}, would end the quorum");
             }
         }
 
@@ -116,10 +113,8 @@ internal static class HostLossHealth
 
     private static Finding DescribeWeakPool(Pool pool, CrushRule rule)
     {
-        string create = pool.Type == PoolType.Replicated ? "create-replicated" : "create-erasure";
         string detail =
-            $"pool '{pool.Name}' uses the rule '{rule.Name}', which can put all copies of an object on one host; "
-            + $"run 'cairn osd crush rule {create} NAME ROOT host' and 'cairn pool set {pool.Name} crush_rule NAME'";
+            $"pool '{pool.Name}' uses the rule '{rule.Name}', which can put all copies of an object on one host";
         return new Finding(HealthSubjectKind.Pool, pool.Name, detail);
     }
 
@@ -143,7 +138,7 @@ internal static class HostLossHealth
         }
 
         return $"after the loss of {heaviest.Name}, {fullest} would be about {100 * utilization:0}% full, "
-            + $"which exceeds backfillfull_ratio ({input.Map.BackfillfullRatio:0.##}); add OSDs or delete data";
+            + $"which exceeds backfillfull_ratio ({input.Map.BackfillfullRatio:0.##})";
     }
 
     /// <summary>Returns the fraction of an OSD that its data uses, or 0 if it has not reported.</summary>

@@ -28,9 +28,7 @@ internal static class MaintenanceHealth
             }
 
             string location = OsdLocationFormatter.Format(input.Map, osd.Value);
-            string detail =
-                $"osd.{osd.Value} ({location}) has the noout flag set; "
-                + $"unset it with 'cairn osd unset-group noout {osd.Value}'";
+            string detail = $"osd.{osd.Value} ({location}) has the noout flag set";
             findings.Add(Finding.ForOsd(osd.Value, detail));
         }
 
@@ -47,9 +45,7 @@ internal static class MaintenanceHealth
         List<Finding> findings = [];
         foreach (string host in hosts)
         {
-            string detail =
-                $"{host} is in maintenance mode; run 'cairn host maintenance exit {host}' when maintenance is complete";
-            findings.Add(new Finding(HealthSubjectKind.Host, host, detail));
+            findings.Add(new Finding(HealthSubjectKind.Host, host, $"{host} is in maintenance mode"));
         }
 
         checks.AddIfAny("HOST_IN_MAINTENANCE", HealthSeverity.HealthWarn, findings, count =>

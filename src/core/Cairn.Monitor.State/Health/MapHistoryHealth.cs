@@ -28,20 +28,13 @@ internal static class MapHistoryHealth
         string summary =
             "the monitors' map history was lost or rolled back: "
             + $"their latest map is {lost.Newest.Epoch}, but {lost.ReporterSummary}";
-        string[] detail =
-        [
-            "all changes are rejected, and new clients cannot open pools; "
-                + "OSDs and running clients keep using their current maps; "
-                + "do not restart any OSD, because OSDs cannot boot until this problem is resolved",
-            "to recover, stop all monitors, restore their most recent data directories, and start them again",
-            "if those directories are lost, "
-                + "run 'cairn-mon promote --id NAME' to rebuild one monitor from the OSDs' maps",
-            "alternatively, to discard the data on these OSDs (for example, after disaster recovery), stop them, "
-                + "run 'cairn osd down N' and 'cairn osd destroy N --yes-i-really-mean-it' for each, "
-                + "and recreate their stores",
-            .. DescribeReporters(map, lost),
-        ];
-        checks.Add("MON_HISTORY_LOST", HealthSeverity.HealthErr, summary, (ulong)lost.Reporters.Length, detail);
+        string effect =
+            "all changes are rejected, new clients cannot open pools, and OSDs cannot boot; "
+            + "running OSDs and clients keep using their current maps";
+        Finding[] findings = [.. DescribeReporters(map, lost)];
+        string[] detail = [.. findings.Select(static finding => finding.Detail), effect];
+        ulong count = (ulong)findings.Length;
+        checks.Add("MON_HISTORY_LOST", HealthSeverity.HealthErr, summary, count, detail, findings: findings);
     }
 
     private static void ReportDivergentOsds(OsdMap map, LostHistory lost, HealthCheckCollector checks)
@@ -49,20 +42,20 @@ internal static class MapHistoryHealth
         string summary =
             $"divergent map history: {lost.ReporterSummary}, "
             + "which is unknown to the monitors and not confirmed by other OSDs";
+        Finding[] findings = [.. DescribeReporters(map, lost)];
         string[] detail =
         [
+            .. findings.Select(static finding => finding.Detail),
             "the listed OSDs reject the monitors' maps; a higher epoch does not show which history has the newer data",
             "if the other hosts were restored from snapshots or backups, "
-                + "only these OSDs have the writes that were made after the histories diverged, "
-                + "and destroying them loses those writes; see OSD_DIVERGENT_HISTORY in health.md",
-            "if you do not need the data on these OSDs, run 'cairn osd destroy' for each and recreate its store",
-            .. DescribeReporters(map, lost),
+                + "only these OSDs have the writes that were made after the histories diverged",
         ];
-        checks.Add("OSD_DIVERGENT_HISTORY", HealthSeverity.HealthErr, summary, (ulong)lost.Reporters.Length, detail);
+        ulong count = (ulong)findings.Length;
+        checks.Add("OSD_DIVERGENT_HISTORY", HealthSeverity.HealthErr, summary, count, detail, findings: findings);
     }
 
     /// <summary>Returns a detail line for each OSD that has a map which the monitors do not know.</summary>
-    private static IEnumerable<string> DescribeReporters(OsdMap map, LostHistory lost)
+    private static IEnumerable<Finding> DescribeReporters(OsdMap map, LostHistory lost)
     {
         foreach ((OsdId osd, MapVersion newest) in lost.Reporters)
         {
@@ -75,7 +68,7 @@ internal static class MapHistoryHealth
                 line += $"; the histories diverge between {sharedEpoch} and {newest.Epoch}";
             }
 
-            yield return line;
+            yield return Finding.ForOsd(osd.Value, line);
         }
     }
 
@@ -88,7 +81,7 @@ internal static class MapHistoryHealth
             {
                 string detail =
                     $"osd.{stat.Osd} stores {stat.OrphanedPgs} PG(s) of pools that are missing from the OSD map "
-                    + "although no removal was recorded; see the OSD's log";
+                    + "although no removal was recorded";
                 findings.Add(Finding.ForOsd(stat.Osd, detail));
             }
         }

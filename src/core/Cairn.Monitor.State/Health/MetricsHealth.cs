@@ -42,16 +42,9 @@ internal static class MetricsHealth
 
     private static Finding Describe(ServiceReport service)
     {
-        string detail =
-            $"{ServiceHealth.Describe(service.Instance)}: {service.Condition.MetricsProblem}; "
-            + "restart it with another --metrics address";
+        string detail = $"{ServiceHealth.Describe(service.Instance)}: {service.Condition.MetricsProblem}";
         return Finding.ForEntity(service.Instance.Entity, detail);
     }
 
-    private static Finding Describe(string daemon, string problem)
-    {
-        string detail =
-            $"{daemon}: {problem}; choose another address with 'cairn config set {daemon} metrics_addr HOST:PORT'";
-        return Finding.ForEntity(daemon, detail);
-    }
+    private static Finding Describe(string daemon, string problem) => Finding.ForEntity(daemon, $"{daemon}: {problem}");
 }

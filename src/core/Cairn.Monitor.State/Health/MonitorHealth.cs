@@ -31,8 +31,8 @@ internal static class MonitorHealth
     private static void CheckQuorum(HealthInput input, HealthCheckCollector checks)
     {
         IEnumerable<string> down = input.Monitors.Where(name => !input.MonitorsInQuorum.Contains(name));
-        string[] detail = [.. down.Select(name => FormatDownMonitor(input, name))];
-        checks.AddIfAny("MON_DOWN", HealthSeverity.HealthWarn, detail, count =>
+        Finding[] findings = [.. down.Select(name => Finding.ForEntity($"mon.{name}", FormatDownMonitor(input, name)))];
+        checks.AddIfAny("MON_DOWN", HealthSeverity.HealthWarn, findings, count =>
             $"{count}/{input.Monitors.Count} mons down, quorum {string.Join(",", input.MonitorsInQuorum)}"
         );
     }
@@ -44,19 +44,17 @@ internal static class MonitorHealth
         {
             return $"mon.{name} has map e{stat.DivergedEpoch} and refuses to follow the leader, "
                 + "which lacks changes that it acknowledged; "
-                + $"if the other monitors were restored from an older copy, mon.{name} has the newest data: "
-                + $"stop all monitors and run 'cairn-mon promote --id {name}' on its host";
+                + $"if the other monitors were restored from an older copy, mon.{name} has the newest data";
         }
 
-        string journalCommand = FailedDaemonHealth.GetJournalCommand($"mon.{name}");
-        return $"mon.{name} is down (out of quorum); check '{journalCommand}' on its host";
+        return $"mon.{name} is down (out of quorum)";
     }
 
     /// <summary>Reports the monitors whose free space is approaching the limit at which they shut down.</summary>
     private static void CheckDisks(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> low = [];
-        List<string> critical = [];
+        List<Finding> low = [];
+        List<Finding> critical = [];
         foreach (string name in input.MonitorsInQuorum)
         {
             MonitorStat? stat = input.MonitorStats.GetValueOrDefault(name);
@@ -72,11 +70,11 @@ internal static class MonitorHealth
             bool hasHighFreeRatio = available >= LowRatio * stat.DataTotalBytes;
             if (isVeryNearLimit)
             {
-                critical.Add(FormatDiskDetail(name, stat));
+                critical.Add(Finding.ForEntity($"mon.{name}", FormatDiskDetail(name, stat)));
             }
             else if (isNearLimit && !hasHighFreeRatio)
             {
-                low.Add(FormatDiskDetail(name, stat));
+                low.Add(Finding.ForEntity($"mon.{name}", FormatDiskDetail(name, stat)));
             }
         }
 
@@ -95,8 +93,7 @@ internal static class MonitorHealth
         return string.Create(
             CultureInfo.InvariantCulture,
             $"mon.{name} on {stat.Host} has {availableMiB} MiB available in {stat.DataDirectory} "
-                + $"and will shut down if available space falls below {limitMiB} MiB (mon_data_avail_min); "
-                + $"free up space on that file system"
+                + $"and will shut down if available space falls below {limitMiB} MiB (mon_data_avail_min)"
         );
     }
 }

@@ -23,7 +23,7 @@ internal static class NetworkHealth
     /// </summary>
     private static void CheckDownHosts(OsdMap map, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         int? hostType = map.Crush.FindType("host");
         foreach (CrushBucket bucket in map.Crush.Tree.RegularBuckets)
         {
@@ -36,14 +36,12 @@ internal static class NetworkHealth
             int inOsds = devices.Count(id => map.GetOsd(new OsdId(id)) is { In: true });
             if (inOsds > 1)
             {
-                detail.Add(
-                    $"host {bucket.Name} ({inOsds} OSDs) is down; check its power and network, "
-                        + "and list its OSDs with 'cairn osd tree'"
-                );
+                string detail = $"host {bucket.Name} ({inOsds} OSDs) is down";
+                findings.Add(new Finding(HealthSubjectKind.Host, bucket.Name, detail));
             }
         }
 
-        checks.AddIfAny("OSD_HOST_DOWN", HealthSeverity.HealthWarn, detail, count =>
+        checks.AddIfAny("OSD_HOST_DOWN", HealthSeverity.HealthWarn, findings, count =>
             $"{count} host(s) with all OSDs down"
         );
     }
@@ -86,7 +84,7 @@ internal static class NetworkHealth
         string fromLocation = OsdLocationFormatter.Format(map, link.FromOsd);
         string toLocation = OsdLocationFormatter.Format(map, link.To.Osd);
         return $"heartbeats from osd.{link.FromOsd} ({fromLocation}) to osd.{link.To.Osd} ({toLocation}) "
-            + $"take at least {link.To.RoundTripMs} ms; check 'ip -s link' on both hosts";
+            + $"take at least {link.To.RoundTripMs} ms";
     }
 
     private readonly record struct SlowLink(int FromOsd, SlowPeer To);

@@ -28,8 +28,8 @@ internal static class OperationHealth
 
             bool hasFailed = operation.Phase == OperationPhase.Failed || operation.HasLastingError;
             string problem = hasFailed ? $"has failed: {operation.Outcome}" : "was interrupted";
-            string remedy = needsPerson ? OperationAdvice.GetRemedy(operation) : "it is being retried";
-            string detail = $"{OperationAdvice.GetTitle(operation)} {problem}; {remedy}";
+            string retry = needsPerson ? "" : "; it is being retried";
+            string detail = $"{OperationAdvice.GetTitle(operation)} {problem}{retry}";
             findings.Add(new Finding(HealthSubjectKind.Operation, $"{operation.Id}", detail));
         }
 
@@ -50,8 +50,7 @@ internal static class OperationHealth
             }
 
             string reason = blocker.Length > 0 ? blocker : "its process reports no progress";
-            string remedy = operation.Undoing ? "" : $"; to undo it, run 'cairn operation cancel {id}'";
-            string detail = $"{OperationAdvice.GetTitle(operation)}: {reason}{remedy}";
+            string detail = $"{OperationAdvice.GetTitle(operation)}: {reason}";
             findings.Add(new Finding(HealthSubjectKind.Operation, $"{id}", detail));
         }
 

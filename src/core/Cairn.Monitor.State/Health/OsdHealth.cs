@@ -104,10 +104,7 @@ internal static class OsdHealth
         {
             if (map.Osds[id] is { New: true, In: false, Destroyed: false })
             {
-                string detail =
-                    $"osd.{id} has been created, but has not started; run 'cairn-bootstrap-osd --activate' on its host, "
-                    + $"or remove it with 'cairn osd rm {id}'";
-                findings.Add(Finding.ForOsd(id, detail));
+                findings.Add(Finding.ForOsd(id, $"osd.{id} has been created, but has not started"));
             }
         }
 
@@ -134,7 +131,7 @@ internal static class OsdHealth
             HealthSeverity.HealthWarn,
             $"{upOsds.Length} OSD(s) are marked up, but none is reporting to the monitors",
             (ulong)upOsds.Length,
-            ["check that the OSDs' hosts are running, and that they can reach the monitors"]
+            detail: []
         );
     }
 
@@ -154,14 +151,7 @@ internal static class OsdHealth
     private static string DescribeDownOsd(OsdMap map, int id, OsdState osd)
     {
         string location = OsdLocationFormatter.Format(map, id);
-        if (osd.Destroyed)
-        {
-            return $"osd.{id} ({location}) has been destroyed; "
-                + $"give it a new disk, or run 'cairn osd out {id}' to recover its data on other OSDs";
-        }
-
-        string journalCommand = FailedDaemonHealth.GetJournalCommand($"osd.{id}");
-        return $"osd.{id} ({location}) is down; check '{journalCommand}' on its host";
+        return osd.Destroyed ? $"osd.{id} ({location}) has been destroyed" : $"osd.{id} ({location}) is down";
     }
 
     private static string DescribeForecast(MarkOutForecast forecast)
@@ -187,9 +177,7 @@ internal static class OsdHealth
         {
             if (map.Osds[id] is { Up: true, In: true } && map.Crush.Tree.GetLocation(id).IsEmpty)
             {
-                string detail =
-                    $"osd.{id} stores no data because it is not in the CRUSH map; "
-                    + $"see 'cairn log osd.{id}' for the reason, correct its crush_location, and restart it";
+                string detail = $"osd.{id} stores no data because it is not in the CRUSH map";
                 findings.Add(Finding.ForOsd(id, detail));
             }
         }
@@ -239,8 +227,7 @@ internal static class OsdHealth
     {
         if (stat.CapacityBytes == 0)
         {
-            return $"osd.{stat.Osd} has no capacity; "
-                + "free space in the file system of its store, or create it with a smaller osd_store_size";
+            return $"osd.{stat.Osd} has no capacity";
         }
 
         return string.Create(CultureInfo.InvariantCulture, $"osd.{stat.Osd} is {GetUsedRatio(stat):P0} full");
@@ -254,17 +241,19 @@ internal static class OsdHealth
             return;
         }
 
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (OsdStat stat in slow)
         {
-            detail.Add($"osd.{stat.Osd}: {stat.SlowOps} slow ops, oldest {stat.OldestOpMs / 1000} sec");
+            string detail = $"osd.{stat.Osd}: {stat.SlowOps} slow ops, oldest {stat.OldestOpMs / 1000} sec";
+            findings.Add(Finding.ForOsd(stat.Osd, detail));
         }
 
         long ops = slow.Sum(stat => (long)stat.SlowOps);
         ulong oldestSeconds = slow.Max(stat => stat.OldestOpMs) / 1000;
         string names = string.Join(",", slow.Select(stat => $"osd.{stat.Osd}"));
         string summary = $"{ops} slow ops, oldest one blocked for {oldestSeconds} sec, {names} have slow ops";
-        checks.Add("SLOW_OPS", HealthSeverity.HealthWarn, summary, (ulong)ops, detail);
+        string[] lines = [.. findings.Select(static finding => finding.Detail)];
+        checks.Add("SLOW_OPS", HealthSeverity.HealthWarn, summary, (ulong)ops, lines, findings: findings);
     }
 
     private static void CheckRepairs(HealthInput input, HealthCheckCollector checks)
@@ -345,9 +334,7 @@ internal static class OsdHealth
 
     private static string DescribeUnplacedPgs(OsdMap map, Pool pool, IEnumerable<PgView> pgs)
     {
-        string line =
-            $"CRUSH cannot find {pool.Size} OSDs for {pgs.Count()} PG(s) of pool '{pool.Name}'; "
-            + "add OSDs in another failure domain";
+        string line = $"CRUSH cannot find {pool.Size} OSDs for {pgs.Count()} PG(s) of pool '{pool.Name}'";
 
         IEnumerable<OsdId> actingOsds = pgs.SelectMany(static view => view.Mapping.Acting);
         SortedSet<int> outOsds =
@@ -356,7 +343,7 @@ internal static class OsdHealth
         ];
         if (outOsds.Count > 0)
         {
-            line += $", or run 'cairn osd in {string.Join(' ', outOsds)}'";
+            line += $"; their data stays on {string.Join(", ", outOsds.Select(static id => $"osd.{id}"))}, marked out";
         }
 
         return line;

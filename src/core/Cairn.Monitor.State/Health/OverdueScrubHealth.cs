@@ -20,8 +20,8 @@ internal static class OverdueScrubHealth
     /// <summary>Lists the PGs whose regular scrub is overdue, and those whose deep scrub is.</summary>
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        List<string> notScrubbed = [];
-        List<string> notDeepScrubbed = [];
+        List<Finding> notScrubbed = [];
+        List<Finding> notDeepScrubbed = [];
         foreach (PgView view in input.Pgs)
         {
             PgStat? stat = view.Stat;
@@ -42,17 +42,14 @@ internal static class OverdueScrubHealth
 
             if (IsOverdue(ageMs, GetScrubIntervalMs(pool, primary)))
             {
-                notScrubbed.Add(
-                    $"pg {view.Pg} was last scrubbed {ageMs / DayMs} days ago; run 'cairn scrub {view.Pg}'"
-                );
+                string detail = $"pg {view.Pg} was last scrubbed {ageMs / DayMs} days ago";
+                notScrubbed.Add(new Finding(HealthSubjectKind.Pg, $"{view.Pg}", detail));
             }
 
             if (IsOverdue(deepAgeMs, GetDeepScrubIntervalMs(pool, primary)))
             {
-                notDeepScrubbed.Add(
-                    $"pg {view.Pg} was last deep-scrubbed {deepAgeMs / DayMs} days ago; "
-                        + $"run 'cairn scrub --deep {view.Pg}'"
-                );
+                string detail = $"pg {view.Pg} was last deep-scrubbed {deepAgeMs / DayMs} days ago";
+                notDeepScrubbed.Add(new Finding(HealthSubjectKind.Pg, $"{view.Pg}", detail));
             }
         }
 

@@ -106,16 +106,19 @@ internal static class PgHealth
             return;
         }
 
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (PgView view in input.Pgs)
         {
             if (view.Stat is { ObjectsUnfound: > 0 })
             {
-                detail.Add($"pg {view.Pg} has {view.Stat.ObjectsUnfound} unfound object(s)");
+                string line = $"pg {view.Pg} has {view.Stat.ObjectsUnfound} unfound object(s)";
+                findings.Add(new Finding(HealthSubjectKind.Pg, $"{view.Pg}", line));
             }
         }
 
-        checks.Add("OBJECT_UNFOUND", HealthSeverity.HealthWarn, $"{unfound} object(s) unfound", unfound, detail);
+        string summaryLine = $"{unfound} object(s) unfound";
+        LazyDetailList<Finding> detail = new(findings, static finding => finding.Detail);
+        checks.Add("OBJECT_UNFOUND", HealthSeverity.HealthWarn, summaryLine, unfound, detail, findings: findings);
     }
 
     private static void CheckTooFull(HealthInput input, HealthCheckCollector checks)
@@ -182,11 +185,6 @@ internal static class PgHealth
         {
             string blockers = string.Join(",", view.Stat.BlockedBy.Select(id => $"osd.{id}"));
             line += $", blocked by {blockers}";
-        }
-
-        if (view.States.HasFlag(PgStates.Down) || view.States.HasFlag(PgStates.Incomplete))
-        {
-            line += $"; start the OSDs that had it, which 'cairn pg query {view.Pg}' lists";
         }
 
         return line;

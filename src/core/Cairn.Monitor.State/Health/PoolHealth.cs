@@ -65,10 +65,7 @@ internal static class PoolHealth
 
     private static Finding CreateNearFullFinding(Pool pool, HealthSubjectKind quota, double usedRatio)
     {
-        string setting = quota == HealthSubjectKind.ByteQuota ? "quota_max_bytes" : "quota_max_objects";
-        string detail =
-            $"pool '{pool.Name}' has used {(int)(100 * usedRatio)}% of its quota; "
-            + $"raise the quota with 'cairn pool set {pool.Name} {setting} VALUE'";
+        string detail = $"pool '{pool.Name}' has used {(int)(100 * usedRatio)}% of its quota";
         return new Finding(quota, pool.Name, detail);
     }
 
@@ -95,7 +92,7 @@ internal static class PoolHealth
         IEnumerable<PgView> affectedPgs = input.Pgs.Where(view => view.Mapping.Up.Any(osds.Contains));
         foreach (long poolId in affectedPgs.Select(static view => view.Pg.Pool).Distinct())
         {
-            detail.Add($"pool '{input.Map.Pools[poolId].Name}' has PGs on backfillfull OSDs; see 'cairn osd df'");
+            detail.Add($"pool '{input.Map.Pools[poolId].Name}' has PGs on backfillfull OSDs");
         }
 
         checks.AddIfAny("POOL_BACKFILLFULL", HealthSeverity.HealthWarn, detail, count =>
@@ -130,9 +127,6 @@ internal static class PoolHealth
 
         long pgsPerOsdRoundedUp = (copies + osds - 1) / osds;
         string summary = $"too many PGs per OSD ({pgsPerOsdRoundedUp} > max {input.MaxPgsPerOsd})";
-        string advice =
-            "add OSDs or remove pools; if the OSDs have enough memory, "
-            + "raise the limit with 'cairn config set mon mon_max_pg_per_osd VALUE'";
-        checks.Add("TOO_MANY_PGS", HealthSeverity.HealthWarn, summary, count: (ulong)(copies / osds), [advice]);
+        checks.Add("TOO_MANY_PGS", HealthSeverity.HealthWarn, summary, count: (ulong)(copies / osds), detail: []);
     }
 }

@@ -38,7 +38,7 @@ internal static class RejectedClientHealth
     private static string FormatDetail(string daemon, IEnumerable<string> reasons)
     {
         string listedReasons = string.Join("; ", reasons.Take(MaxReasons).Select(Truncate));
-        return $"{daemon}: {listedReasons}; if a client is misbehaving, block it with 'cairn auth revoke NAME'";
+        return $"{daemon}: {listedReasons}";
     }
 
     private static string Truncate(string reason) =>

@@ -91,9 +91,7 @@ internal static class ScrubHealth
         string location = OsdLocationFormatter.Format(map, osd.Id);
         PgId example = osd.Pgs[0];
         return $"osd.{osd.Id} ({location}) has {osd.Errors} bad replica(s) in {osd.Pgs.Count} PG(s), "
-            + $"including {example}. Run 'cairn scrub --repair {example}' to repair that PG. "
-            + "If errors are numerous or recurring, "
-            + $"replace the disk with 'cairn osd replace {osd.Id}' and 'cairn-bootstrap-osd --id {osd.Id}'";
+            + $"including {example}";
     }
 
     /// <summary>The number of bad replicas on one OSD, and the PGs that they belong to.</summary>

@@ -37,49 +37,47 @@ internal static class ServiceHealth
 
     private static void CheckDown(IReadOnlyList<ServiceReport> services, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (ServiceInstance instance in services.Select(static service => service.Instance))
         {
             if (instance.DownSinceUnixMs != 0)
             {
-                detail.Add(
-                    $"{Describe(instance)} has been down since {Timestamp.FormatUtc(instance.DownSinceUnixMs)}; "
-                        + $"check 'journalctl -u {instance.Kind.GetProgram()}' on its host, "
-                        + $"or run 'cairn service rm {instance.Id}' if it is not needed anymore"
-                );
+                string detail =
+                    $"{Describe(instance)} has been down since {Timestamp.FormatUtc(instance.DownSinceUnixMs)}";
+                findings.Add(new Finding(HealthSubjectKind.Service, instance.Id, detail));
             }
         }
 
-        checks.AddIfAny("SERVICE_DOWN", HealthSeverity.HealthWarn, detail, static count => $"{count} service(s) down");
+        checks.AddIfAny("SERVICE_DOWN", HealthSeverity.HealthWarn, findings, static count =>
+            $"{count} service(s) down"
+        );
     }
 
     private static void CheckCertificates(ServiceReport[] services, long nowUnixMs, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         foreach (ServiceReport service in services)
         {
             long clientExpiryMs = service.Condition.ClientCertificateExpiryUnixMs;
             if (clientExpiryMs > 0 && clientExpiryMs - nowUnixMs < ClientCertificateWarningMs)
             {
-                detail.Add(
+                string detail =
                     $"{Describe(service.Instance)}: its client certificate is valid only until "
-                        + $"{Timestamp.FormatUtc(clientExpiryMs)}; "
-                        + CertificateHealth.GetClientAdvice(service.Instance.Entity)
-                );
+                    + Timestamp.FormatUtc(clientExpiryMs);
+                findings.Add(new Finding(HealthSubjectKind.Client, service.Instance.Entity, detail));
             }
 
             long servedExpiryMs = service.Condition.ServedCertificateExpiryUnixMs;
             if (servedExpiryMs > 0 && servedExpiryMs - nowUnixMs < ServedCertificateWarningMs)
             {
-                detail.Add(
+                string detail =
                     $"{Describe(service.Instance)}: the certificate in {service.Condition.ServedCertificatePath} "
-                        + $"is valid only until {Timestamp.FormatUtc(servedExpiryMs)}; "
-                        + "replace the file, which needs no restart"
-                );
+                    + $"is valid only until {Timestamp.FormatUtc(servedExpiryMs)}";
+                findings.Add(new Finding(HealthSubjectKind.Service, service.Instance.Id, detail));
             }
         }
 
-        checks.AddIfAny("SERVICE_CERTIFICATE_EXPIRING", HealthSeverity.HealthWarn, detail, static count =>
+        checks.AddIfAny("SERVICE_CERTIFICATE_EXPIRING", HealthSeverity.HealthWarn, findings, static count =>
             $"{count} certificate(s) of services need renewal"
         );
     }
@@ -109,7 +107,7 @@ internal static class ServiceHealth
         string[] problems = [.. backupServices.SelectMany(static service => service.Condition.Problems).Distinct()];
 
         checks.AddIfAny("BACKUP_FAILING", HealthSeverity.HealthWarn, problems, static _ =>
-            "backups are late or have failed; see 'cairn backup status'"
+            "backups are late or have failed"
         );
     }
 
@@ -126,15 +124,12 @@ internal static class ServiceHealth
             return;
         }
 
-        string advice =
-            "on a host with the administrator's key, run 'cairn backup setup --output-dir /var/lib/cairn-backup' and "
-            + "'systemctl enable --now cairn-backup'; if it is running, see 'journalctl -u cairn-backup'";
         checks.Add(
             "BACKUP_SERVICE_DOWN",
             HealthSeverity.HealthWarn,
             "no backup service is running",
             count: 1,
-            [advice]
+            detail: []
         );
     }
 }

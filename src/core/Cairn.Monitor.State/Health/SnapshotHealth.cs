@@ -30,7 +30,7 @@ internal static class SnapshotHealth
             detail.Add($"{NamespaceValidator.FormatName(input.Map, id)} has {snapshots.Count} snapshot(s)");
         }
 
-        string summary = $"too many snapshots ({count}); remove those that are no longer needed";
+        string summary = $"too many snapshots ({count})";
         checks.Add("TOO_MANY_SNAPSHOTS", HealthSeverity.HealthWarn, summary, (ulong)count, detail);
     }
 }

@@ -8,12 +8,17 @@ internal static class UpgradeHealth
 {
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
-        string[] joining = [.. input.Map.Monitors.Joining.Select(monitor => DescribeJoiningMonitor(input, monitor))];
+        Finding[] joining =
+        [
+            .. input.Map.Monitors.Joining.Select(monitor =>
+                Finding.ForEntity($"mon.{monitor.Name}", DescribeJoiningMonitor(input, monitor))
+            ),
+        ];
         checks.AddIfAny("MON_NOT_JOINED", HealthSeverity.HealthWarn, joining, count =>
             $"{count} mon(s) have not joined yet"
         );
         checks.AddIfAny("DAEMON_OLD_VERSION", HealthSeverity.HealthWarn, input.Versions, count =>
-            $"daemons are running {count} different versions; finish the upgrade (see 'cairn versions')"
+            $"daemons are running {count} different versions"
         );
     }
 
@@ -29,10 +34,9 @@ internal static class UpgradeHealth
         MonitorEntry? member = input.Map.Monitors.FindMember(name);
         if (member is not null)
         {
-            return $"mon.{name} has not yet moved from {member.Address} to {joining.Address}: {reason}; "
-                + $"to keep the old address, run 'cairn mon replace {name} {member.Address}'";
+            return $"mon.{name} has not yet moved from {member.Address} to {joining.Address}: {reason}";
         }
 
-        return $"mon.{name} has not yet joined at {joining.Address}: {reason}; to cancel, run 'cairn mon rm {name}'";
+        return $"mon.{name} has not yet joined at {joining.Address}: {reason}";
     }
 }

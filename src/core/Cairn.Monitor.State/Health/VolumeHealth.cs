@@ -32,7 +32,7 @@ internal static class VolumeHealth
 
     private static void CheckDamaged(CatalogView view, List<CatalogVolume> unsettled, HealthCheckCollector checks)
     {
-        List<string> detail = [];
+        List<Finding> findings = [];
         IEnumerable<CatalogVolume> candidates = unsettled.Concat(FindOrphanedClones(view));
         foreach (CatalogVolume volume in candidates.DistinctBy(static volume => volume.Key))
         {
@@ -40,11 +40,11 @@ internal static class VolumeHealth
             if (damage.Length > 0 && volume.Record.Trash is null)
             {
                 string path = view.GetPath(volume);
-                detail.Add($"volume '{path}' cannot be read: {damage}; remove it with 'cairn volume rm {path}'");
+                findings.Add(new Finding(HealthSubjectKind.Volume, path, $"volume '{path}' cannot be read: {damage}"));
             }
         }
 
-        checks.AddIfAny("VOLUME_DAMAGED", HealthSeverity.HealthWarn, detail, static count =>
+        checks.AddIfAny("VOLUME_DAMAGED", HealthSeverity.HealthWarn, findings, static count =>
             $"{count} volume(s) are damaged"
         );
     }
@@ -110,7 +110,7 @@ internal static class VolumeHealth
                 int percent = (int)(usage.UsedRatio * 100);
                 detail.Add(
                     $"the {usage.Kind} of pool '{view.GetPoolName(usage.Pool)}' use {percent}% "
-                        + "of the space allowed for them; remove volumes or snapshots, or use another pool"
+                        + "of the space allowed for them"
                 );
             }
         }

@@ -220,6 +220,7 @@ internal sealed class StatusRpcHandler(
         {
             check.Detail.Clear();
             check.Subjects.Clear();
+            check.Remedies.Clear();
         }
     }
 

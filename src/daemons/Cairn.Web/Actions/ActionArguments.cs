@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using Cairn.Hosting;
+using static Cairn.Maps.Stats.RemedyFormatter;
 
 namespace Cairn.Web.Actions;
 
@@ -139,20 +140,6 @@ internal sealed class ActionArguments
         char separator = value[0] == '-' ? '=' : ' ';
         return $"{field.Syntax}{separator}{Quote(value)}";
     }
-
-    private static string Quote(string value)
-    {
-        if (value.Length > 0 && value.All(IsSafeInShell))
-        {
-            return value;
-        }
-
-        string escaped = value.Replace("'", @"'\''");
-        return $"'{escaped}'";
-    }
-
-    private static bool IsSafeInShell(char character) =>
-        char.IsAsciiLetterOrDigit(character) || "+,-./:=@_".Contains(character);
 
     private static string GetText(JsonElement value)
     {

@@ -6,9 +6,6 @@ using Cairn.Web.Hosting;
 
 namespace Cairn.Web.Queries;
 
-/// <summary>An action that fixes a problem, with the arguments that are already known.</summary>
-internal sealed record Fix(string Action, string Label, IReadOnlyDictionary<string, string> Arguments);
-
 /// <summary>A failed health check.</summary>
 /// <param name="Advice">Its section of the health guide, as Markdown.</param>
 /// <param name="Page">The page that shows more, or null.</param>
@@ -44,7 +41,7 @@ internal sealed partial record Overview(
     private static Cause ToCause(FailedHealthCheck check)
     {
         FailedHealthCheck shortened = check with { Detail = [.. check.Detail.Take(MaxDetailLines)] };
-        return new Cause(shortened, HealthFixes.For(check), GetAdvice(check), GetPage(check.Code));
+        return new Cause(shortened, Fix.ListFor(check), GetAdvice(check), GetPage(check.Code));
     }
 
     /// <summary>
@@ -57,7 +54,8 @@ internal sealed partial record Overview(
         bool isOsd = first?.Kind is HealthSubjectKind.Osd or HealthSubjectKind.DestroyedOsd;
         string osdId = isOsd ? first!.Name["osd.".Length..] : "N";
 
-        string section = Guide.GetValueOrDefault(check.Code, "");
+        // The check has its own remedies, so the guide's examples of them are left out.
+        string section = Guide.GetValueOrDefault(check.Code, "").Split("<!-- remedies")[0].TrimEnd();
         return Regex.Replace(section, @"(?<=cairn-osd@|osd\.)\d+", osdId);
     }
 

@@ -6,7 +6,7 @@ import { formatAge } from "../../format";
 import { linkTo } from "../../routes";
 import { HEALTH_TONES, type Status } from "../../tone";
 
-/** Shows a failed health check, the guide's advice on it, and the buttons that fix or mute it. */
+/** Shows a failed health check, its remedies, the guide's explanation, and the buttons that fix or mute it. */
 export function Cause({ check, fixes, advice, page }: Api["Cause"]) {
   const firstDetail = check.detail[0];
   const repeatsSummary = check.summary.includes(firstDetail);
@@ -17,9 +17,19 @@ export function Cause({ check, fixes, advice, page }: Api["Cause"]) {
           <Badge {...getCheckStatus(check)} />
           {check.summary}
         </h2>
-        {!repeatsSummary && <p class="muted">{firstDetail}</p>}
+        {firstDetail && !repeatsSummary && <p class="muted">{firstDetail}</p>}
+        <ol class="remedies" aria-label="Remedies, safest first">
+          {check.remedies.map((remedy, index) => (
+            <li>
+              <details open={index === 0}>
+                <summary class={remedy.risk === "loses_data" ? "loses-data" : ""}>{remedy.heading}</summary>
+                <pre>{remedy.instructions.join("\n")}</pre>
+              </details>
+            </li>
+          ))}
+        </ol>
         <details>
-          <summary>What to do</summary>
+          <summary>More about this check</summary>
           <Markdown text={advice} />
           {check.detail.length > 1 && <pre>{check.detail.join("\n")}</pre>}
           <p class="muted">
@@ -29,8 +39,8 @@ export function Cause({ check, fixes, advice, page }: Api["Cause"]) {
         </details>
       </div>
       <div class="buttons">
-        {fixes.map((fix, index) => (
-          <ActionButton id={fix.action} values={fix.arguments} label={fix.label} primary={index === 0} />
+        {fixes.map((fix) => (
+          <ActionButton id={fix.action} values={fix.arguments} label={fix.label} primary={fix.is_primary} />
         ))}
         {page && (
           <a class="button" href={linkTo(page)} aria-label={`Show ${check.code}`}>

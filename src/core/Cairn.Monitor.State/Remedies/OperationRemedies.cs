@@ -1,0 +1,85 @@
+using System.Globalization;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Health;
+using static Cairn.Monitor.State.Remedies.RemedyFactory;
+
+namespace Cairn.Monitor.State.Remedies;
+
+/// <summary>The remedies for long operations that have failed, were interrupted, or are waiting.</summary>
+internal sealed class OperationRemedies(HealthInput input, PgRemedies pgs)
+{
+    public IEnumerable<Remedy> ForFailed(string id)
+    {
+        OperationRecord operation = Find(id);
+        if (operation.IsHalted)
+        {
+            return [Resume(operation), .. Cancel(operation)];
+        }
+
+        RemedyStep wait = WaitFor(WaitEvent.Retry, "The operation is being retried");
+        return [Safe($"Remove the cause of the error in operation {id}", wait)];
+    }
+
+    public IEnumerable<Remedy> ForStalled(string id)
+    {
+        Remedy unblock = Safe(
+            $"Unblock operation {id}",
+            Manually("Resolve what it is waiting for"),
+            Run("operation wait", id)
+        );
+        return [.. pgs.ForBlockedRecovery(), unblock, .. Cancel(Find(id))];
+    }
+
+    private OperationRecord Find(string id) =>
+        input.State.Operations.Find(ulong.Parse(id, CultureInfo.InvariantCulture))!;
+
+    private static Remedy Resume(OperationRecord operation) =>
+        Safe($"Resume operation {operation.Id}", GetResumeStep(operation));
+
+    private static RemedyStep GetResumeStep(OperationRecord operation)
+    {
+        string id = $"{operation.Id}";
+        if (operation.Undoing || operation.Request.Successor != OperationSuccessor.None)
+        {
+            return Run("operation resume", id);
+        }
+
+        if (operation is { Kind: OperationKind.Mirror, HasJob: true })
+        {
+            return WaitFor(WaitEvent.Retry, "The next synchronization repeats it, unless the source was renamed");
+        }
+
+        if (operation.Kind == OperationKind.Flatten)
+        {
+            return Run("volume flatten", operation.Request.Volume.Path);
+        }
+
+        string place = $"As {operation.Owner} on {operation.Runner?.Host}";
+        if (operation.IsFileTransfer && operation.Request.File.Length > 0 && operation.Runner is not null)
+        {
+            // The recorded file name is not advised, because anyone with the owner's key can have chosen it.
+            RemedyArgument file = Placeholder("FILE", operation.Kind == OperationKind.Export ? "--to" : "--from");
+            return Run("operation resume", id, file).Noting($"{place}, with the file of the original command");
+        }
+
+        if (operation.Request.BackupTarget.Length > 0 && operation.Runner is not null)
+        {
+            return Run("operation resume", id).Noting(place);
+        }
+
+        return Manually("Repeat its command");
+    }
+
+    /// <summary>An operation that is being undone has already been canceled.</summary>
+    private static IEnumerable<Remedy> Cancel(OperationRecord operation)
+    {
+        if (operation.Undoing)
+        {
+            return [];
+        }
+
+        Remedy cancel = Safe($"Cancel operation {operation.Id}", Run("operation cancel", $"{operation.Id}"));
+        return [cancel.If("you want to undo it")];
+    }
+}

@@ -1,0 +1,201 @@
+using System.Globalization;
+using Cairn.Maps;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Stats;
+using static Cairn.Monitor.State.Remedies.RemedyFactory;
+
+namespace Cairn.Monitor.State.Remedies;
+
+/// <summary>
+/// Gives the remedies for an OSD that is down or whose disk is failing, to every check that concerns it.
+/// </summary>
+/// <remarks>The PGs are examined at most once for each report, however many OSDs it is about.</remarks>
+internal sealed class OsdRemedies(HealthInput input)
+{
+    private PgCondition? _pgCondition;
+
+    /// <summary>The condition of the worst PG without the OSDs that are down, from best to worst.</summary>
+    private enum PgCondition
+    {
+        Clean,
+        Active,
+
+        /// <summary>The PG has all of its data, but too few replicas to become active.</summary>
+        Inactive,
+
+        /// <summary>The PG cannot show that it has all of its data, so any OSD that is down may hold some.</summary>
+        NeedsDownOsds,
+    }
+
+    private PgCondition WorstPg => _pgCondition ??= input.Pgs.Select(GetCondition).DefaultIfEmpty().Max();
+
+    /// <summary>Returns the OSD with a name such as "osd.3".</summary>
+    public static OsdId Parse(string name) => new(int.Parse(name["osd.".Length..], CultureInfo.InvariantCulture));
+
+    /// <summary>Returns the remedies for an OSD, safest first.</summary>
+    public IEnumerable<Remedy> For(OsdId osd)
+    {
+        OsdState? state = input.Map.GetOsd(osd);
+        if (state is null)
+        {
+            return [];
+        }
+
+        if (state.Destroyed)
+        {
+            return [Safe($"Give {osd} a new disk", InstallDisk(osd)), .. RecoverElsewhere(osd, state)];
+        }
+
+        if (state.Up)
+        {
+            return ForFailingDisk(osd, state);
+        }
+
+        return [.. Start(osd), .. RecoverElsewhere(osd, state), ReplaceLostDisk(osd, state)];
+    }
+
+    /// <summary>Returns the remedies for the OSDs that are down but in.</summary>
+    public IEnumerable<Remedy> ForDownOsds() => ForEach(FindOsds(static osd => osd is { Up: false, In: true }), For);
+
+    /// <summary>
+    /// Returns the remedies for the OSDs that PGs may be waiting for, beginning with those that the PGs name. An OSD
+    /// that is out may still have data, and a destroyed one that is in keeps a replica missing.
+    /// </summary>
+    public IEnumerable<Remedy> ForAwaitedOsds()
+    {
+        HashSet<int> blockers = [.. input.Pgs.SelectMany(static view => view.Stat?.BlockedBy ?? [])];
+        IEnumerable<OsdId> down = FindOsds(static osd => !osd.Up && (osd.In || !(osd.Destroyed || osd.New)));
+        return ForEach(down.OrderByDescending(osd => blockers.Contains(osd.Value)).ToArray(), For);
+    }
+
+    /// <summary>Returns the remedy that drains a running OSD before its disk is replaced.</summary>
+    public Remedy DrainAndReplace(OsdId osd) => Safe($"Replace {osd}", Run("osd replace", $"{osd}"), InstallDisk(osd));
+
+    /// <summary>Returns the remedy that discards a running OSD's data, although no other OSD may have it.</summary>
+    public Remedy Discard(OsdId osd)
+    {
+        RemedyStep[] steps =
+        [
+            DaemonSteps.ForOsd(input.Map, osd).Stop(),
+            Run("osd down", $"{osd}"),
+            Run("osd destroy", $"{osd}", Confirmation),
+            InstallDisk(osd),
+        ];
+        return Risky(RemedyRisk.LosesData, $"Discard the data on {osd}", steps)
+            .If(ConditionKind.DataExpendable, "you do not need the writes that only it has", $"{osd}");
+    }
+
+    private IEnumerable<OsdId> FindOsds(Func<OsdState, bool> predicate) =>
+        Enumerable
+            .Range(0, input.Map.Osds.Length)
+            .Where(id => input.Map.Osds[id] is OsdState osd && predicate(osd))
+            .Select(static id => new OsdId(id));
+
+    private IEnumerable<Remedy> Start(OsdId osd)
+    {
+        DaemonSteps daemon = DaemonSteps.ForOsd(input.Map, osd);
+        yield return Safe($"Start {osd}", daemon.ReadLog(), daemon.Start());
+
+        if (input.Map.Flags.HasFlag(OsdMapFlags.NoUp))
+        {
+            yield return PgRemedies.Unset("noup");
+        }
+    }
+
+    /// <summary>Returns the ways to recover the data of a down OSD on others, which only active PGs can do.</summary>
+    private IEnumerable<Remedy> RecoverElsewhere(OsdId osd, OsdState state)
+    {
+        if (!state.In || WorstPg > PgCondition.Active)
+        {
+            yield break;
+        }
+
+        if (input.MarkOutForecasts.Any(forecast => forecast.Osd == osd && forecast.Blocker is null))
+        {
+            RemedyStep wait = WaitFor(WaitEvent.MarkOut, "The cluster then recovers its data on other OSDs");
+            yield return Safe($"Wait until {osd} is marked out", wait);
+        }
+
+        yield return MarkOut(osd);
+    }
+
+    private static Remedy MarkOut(OsdId osd) =>
+        Safe($"Mark {osd} out", Run("osd out", $"{osd}")).If("other OSDs can take its data");
+
+    private Remedy ReplaceLostDisk(OsdId osd, OsdState state)
+    {
+        List<RemedyStep> steps = [];
+
+        // The replacement waits while a PG is inactive, unless the OSD has been marked lost.
+        if (WorstPg >= PgCondition.Inactive && !state.IsMarkedLost)
+        {
+            steps.Add(Run("osd lost", $"{osd}", Confirmation));
+        }
+
+        // The replacement of an OSD that was stopped on purpose is refused without --now.
+        bool isDownOnPurpose = input.State.GetOsdRecord(osd).DownByCommand || input.State.InMaintenance.Contains(osd);
+        steps.Add(isDownOnPurpose ? Run("osd replace", $"{osd}", Flag("--now")) : Run("osd replace", $"{osd}"));
+        steps.Add(InstallDisk(osd));
+
+        // An OSD that has never started has no data.
+        if (WorstPg == PgCondition.NeedsDownOsds && !state.New)
+        {
+            return Risky(RemedyRisk.LosesData, $"Give up the data on {osd}", [.. steps])
+                .If(ConditionKind.DownOsdsLost, "no OSD that is down can ever be started again", $"{osd}");
+        }
+
+        RemedyRisk risk = WorstPg == PgCondition.Clean ? RemedyRisk.None : RemedyRisk.ReducesRedundancy;
+        return Risky(risk, $"Replace {osd}", [.. steps])
+            .If(ConditionKind.DiskLost, "its disk is permanently lost", $"{osd}");
+    }
+
+    /// <summary>The monitors refuse or delay each of these while a PG needs the OSD, so none loses data.</summary>
+    private IEnumerable<Remedy> ForFailingDisk(OsdId osd, OsdState state)
+    {
+        RemedyStep check = DaemonSteps
+            .ForOsd(input.Map, osd)
+            .Create(HostAction.Inspect, "look for errors, and for other users of the disk", "smartctl -a DISK");
+        yield return Safe($"Check the disk of {osd}", check);
+
+        if (state.In)
+        {
+            yield return MarkOut(osd);
+        }
+
+        yield return DrainAndReplace(osd).If("its disk is failing");
+
+        RemedyStep[] steps = [Run("osd replace", $"{osd}", Flag("--now")), InstallDisk(osd)];
+        yield return Risky(RemedyRisk.ReducesRedundancy, $"Replace {osd} without draining it", steps)
+            .If(ConditionKind.LastResort, "no other OSD can take its data", $"{osd}");
+    }
+
+    private RemedyStep InstallDisk(OsdId osd) =>
+        DaemonSteps
+            .ForOsd(input.Map, osd)
+            .Create(
+                HostAction.ReplaceDisk,
+                $"recreate {osd} on an empty disk",
+                $"cairn-bootstrap-osd --id {osd.Value} --block DISK"
+            );
+
+    private PgCondition GetCondition(PgView view)
+    {
+        // An OSD that is down may have the only good replica of an inconsistent object.
+        bool isKnown = view.Stat is not null && !view.States.HasFlag(PgStates.Stale);
+        if (!isKnown || view.Stat!.ObjectsUnfound > 0 || view.Stat.ScrubErrors > 0)
+        {
+            return PgCondition.NeedsDownOsds;
+        }
+
+        if (view.States.HasFlag(PgStates.Active))
+        {
+            return view.States.HasFlag(PgStates.Clean) ? PgCondition.Clean : PgCondition.Active;
+        }
+
+        // One complete replica has all of the data, but one shard does not.
+        bool isReplicated = input.Map.Pools[view.Pg.Pool].Type == PoolType.Replicated;
+        bool hasAllData = isReplicated && view.States.HasFlag(PgStates.Peered) && view.CompleteReplicas.Any();
+        return hasAllData ? PgCondition.Inactive : PgCondition.NeedsDownOsds;
+    }
+}

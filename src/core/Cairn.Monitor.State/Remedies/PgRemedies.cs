@@ -1,0 +1,141 @@
+using Cairn.Maps;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Stats;
+using static Cairn.Monitor.State.Remedies.RemedyFactory;
+
+namespace Cairn.Monitor.State.Remedies;
+
+/// <summary>The remedies for PGs that are unavailable, degraded, damaged or not scrubbed.</summary>
+internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
+{
+    private const OsdMapFlags RecoveryFlags = OsdMapFlags.NoRecover | OsdMapFlags.NoBackfill | OsdMapFlags.NoRebalance;
+
+    public static Remedy Unset(string flag) =>
+        Safe($"Unset {flag}", Run("osd unset", flag)).If("the work for which it was set is finished");
+
+    public IEnumerable<Remedy> ForUnavailable()
+    {
+        Remedy[] forOsds = [.. osds.ForAwaitedOsds()];
+        bool isPeering = input.Pgs.Any(static view => view.States.HasFlag(PgStates.Peering));
+        if (forOsds.Length > 0 && !isPeering)
+        {
+            return forOsds;
+        }
+
+        Remedy wait = Safe("Wait for peering", WaitFor(WaitEvent.Peering, "This normally takes a few seconds"));
+        return [wait, .. forOsds, .. AddOsdsIfUndersized()];
+    }
+
+    public IEnumerable<Remedy> ForDegraded()
+    {
+        Remedy[] obstacles = [.. ForBlockedRecovery(), .. AddOsdsIfUndersized()];
+        if (obstacles.Length > 0)
+        {
+            return obstacles;
+        }
+
+        RemedyStep wait = WaitFor(WaitEvent.Recovery, "The number of degraded objects should be decreasing");
+        return [Safe("Wait for recovery", wait)];
+    }
+
+    /// <summary>Returns the remedies for whatever keeps data from moving: flags, down OSDs and full OSDs.</summary>
+    public IEnumerable<Remedy> ForBlockedRecovery()
+    {
+        const PgStates TooFull = PgStates.BackfillTooFull | PgStates.RecoveryTooFull;
+        bool lacksSpace = input.Pgs.Any(static view => (view.States & TooFull) != PgStates.None);
+        return [.. UnsetFlags(RecoveryFlags), .. osds.ForDownOsds(), .. lacksSpace ? SpaceRemedies.ForShortage() : []];
+    }
+
+    public IEnumerable<Remedy> ForDamaged(string[] pgs)
+    {
+        IEnumerable<PgView> withUnfound = input.Pgs.Where(static view => view.States.HasFlag(PgStates.RecoveryUnfound));
+        string[] unfound = [.. withUnfound.Take(pgs.Length).Select(static view => $"{view.Pg}")];
+        IEnumerable<Remedy> repairs = ForEach(pgs.Except(unfound), static pg => [Repair($"Repair PG {pg}", pg)]);
+        return unfound.Length == 0 ? repairs : [.. repairs, .. ForUnfound(unfound)];
+    }
+
+    public IEnumerable<Remedy> ForUnfound(string[] pgs) => [.. osds.ForAwaitedOsds(), .. ForEach(pgs, GiveUpUnfound)];
+
+    public IEnumerable<Remedy> ForScrubErrors(string[] osdNames)
+    {
+        if (osdNames.Length == 0)
+        {
+            RemedyStep wait = WaitFor(WaitEvent.Retry, "It traces the errors to their OSDs");
+            return [Safe("Wait for the pending deep scrub", wait)];
+        }
+
+        return ForEach(osdNames, osd => [Repair($"Repair the PGs of {osd}", osd), .. osds.For(OsdRemedies.Parse(osd))]);
+    }
+
+    public IEnumerable<Remedy> ForOverdueScrubs(string[] pgs) =>
+        [.. UnsetFlags(OsdMapFlags.NoScrub), Safe("Scrub now", Run("scrub", [.. pgs]))];
+
+    public IEnumerable<Remedy> ForOverdueDeepScrubs(string[] pgs) =>
+        [
+            .. UnsetFlags(OsdMapFlags.NoScrub | OsdMapFlags.NoDeepScrub),
+            Safe("Deep scrub now", Run("scrub", [.. pgs, Flag("--deep")])),
+            Safe("Allow more time for deep scrubs", Run("config set", "osd", "osd_deep_scrub_interval", "28d"))
+                .If("the disks are too large or too busy to keep up"),
+        ];
+
+    public static IEnumerable<Remedy> ForSlowOps(string osd) =>
+        [
+            Safe(
+                $"Find what the requests on {osd} are waiting for",
+                Run("osd ops", osd, Flag("--slow")),
+                Manually("Follow the remedies of the check that reports that PG or disk")
+            ),
+        ];
+
+    public IEnumerable<Remedy> ForUnavailableCatalog() =>
+        [
+            .. UnsetFlags(OsdMapFlags.Pause | OsdMapFlags.Full),
+            Safe(
+                "Make the PG of the catalog writable",
+                Run("osd map", Placeholder("POOL"), "volumes"),
+                Manually("Follow the remedies of the check that reports that PG, or a full OSD of it")
+            ),
+        ];
+
+    public IEnumerable<Remedy> ForTooFewOsds()
+    {
+        IEnumerable<OsdId> acting = input.Pgs.SelectMany(static view => view.Mapping.Acting);
+        OsdId[] outOsds = [.. acting.Where(osd => input.Map.GetOsd(osd) is { In: false }).Distinct().Order()];
+        IEnumerable<Remedy> markIn = ForEach(outOsds, static osd =>
+            [Safe($"Mark {osd} in", Run("osd in", $"{osd}")).If("its disk is healthy")]
+        );
+        return [SpaceRemedies.AddHost(), SpaceRemedies.AddDisk(), .. markIn];
+    }
+
+    /// <summary>If no OSD that is in is down, a PG can have too few OSDs only because CRUSH finds no more.</summary>
+    private IEnumerable<Remedy> AddOsdsIfUndersized()
+    {
+        if (input.Map.Osds.Any(static osd => osd is { Up: false, In: true }) || !input.Pgs.Any(HasTooFewOsds))
+        {
+            return [];
+        }
+
+        return [.. osds.ForAwaitedOsds(), .. ForTooFewOsds()];
+    }
+
+    private bool HasTooFewOsds(PgView view) =>
+        view.Mapping.Up.Count(static osd => osd.IsValid) < input.Map.Pools[view.Pg.Pool].Size;
+
+    private IEnumerable<Remedy> UnsetFlags(OsdMapFlags flags) =>
+        OsdMapFlagNames.GetNames(input.Map.Flags & flags).Select(Unset);
+
+    private static Remedy Repair(string title, string target) => Safe(title, Run("scrub", target, Flag("--repair")));
+
+    private static IEnumerable<Remedy> GiveUpUnfound(string pg)
+    {
+        RemedyStep list = Run("pg query", pg).Noting("Note which objects are affected");
+        RemedyStep revert = Run("pg mark-unfound-lost", pg, "revert", Confirmation);
+        yield return Risky(RemedyRisk.LosesData, $"Revert the unfound objects of PG {pg}", list, revert)
+            .If(ConditionKind.DownOsdsLost, "no OSD that is down can ever be started again");
+
+        RemedyStep delete = Run("pg mark-unfound-lost", pg, "delete", Confirmation);
+        yield return Risky(RemedyRisk.LosesData, $"Delete the unfound objects of PG {pg}", delete)
+            .If(ConditionKind.LastResort, "they cannot be reverted");
+    }
+}

@@ -1,0 +1,112 @@
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Health;
+using static Cairn.Monitor.State.Remedies.RemedyFactory;
+
+namespace Cairn.Monitor.State.Remedies;
+
+/// <summary>
+/// Derives the remedies of a health check from its code, its subjects and the state of the cluster. The check's text is
+/// never used, because daemons and clients contribute to it.
+/// </summary>
+internal sealed class RemedyCatalog
+{
+    private readonly OsdRemedies _osds;
+    private readonly PgRemedies _pgs;
+    private readonly SpaceRemedies _space;
+    private readonly DaemonRemedies _daemons;
+    private readonly ServiceRemedies _services;
+    private readonly KeyRemedies _keys;
+    private readonly OperationRemedies _operations;
+
+    public RemedyCatalog(HealthInput input)
+    {
+        _osds = new OsdRemedies(input);
+        _pgs = new PgRemedies(input, _osds);
+        _space = new SpaceRemedies(input);
+        _daemons = new DaemonRemedies(input, _osds);
+        _services = new ServiceRemedies(input);
+        _keys = new KeyRemedies(input, _osds);
+        _operations = new OperationRemedies(input, _pgs);
+    }
+
+    /// <summary>Returns the remedies of a check, safest first.</summary>
+    public Remedy[] For(HealthCheck check) => [.. List(check).Distinct().OrderBy(static remedy => remedy.Risk)];
+
+    /// <summary>Lists the remedies of a check. Those with the same risk are in order of preference.</summary>
+    private IEnumerable<Remedy> List(HealthCheck check)
+    {
+        string[] names = [.. check.Subjects.Select(static subject => subject.Name)];
+        return check.Code switch
+        {
+            "PG_AVAILABILITY" => _pgs.ForUnavailable(),
+            "PG_DEGRADED" => _pgs.ForDegraded(),
+            "PG_DAMAGED" => _pgs.ForDamaged(names),
+            "OBJECT_UNFOUND" => _pgs.ForUnfound(names),
+            "OSD_SCRUB_ERRORS" => _pgs.ForScrubErrors(names),
+            "PG_NOT_SCRUBBED" => _pgs.ForOverdueScrubs(names),
+            "PG_NOT_DEEP_SCRUBBED" => _pgs.ForOverdueDeepScrubs(names),
+            "SLOW_OPS" => ForEach(names, PgRemedies.ForSlowOps),
+            "VOLUME_CATALOG_UNAVAILABLE" => _pgs.ForUnavailableCatalog(),
+            "OSDMAP_FLAGS" => ForEach(names, static flag => [PgRemedies.Unset(flag)]),
+
+            "OSD_DOWN" or "OSD_SLOW_DISK" or "OSD_TOO_MANY_REPAIRS" => ForEach(names, _daemons.ForFailed),
+            "FAILED_DAEMON" or "MON_DOWN" => ForEach(names, _daemons.ForFailed),
+            "OSD_NEVER_STARTED" => ForEach(names, _daemons.ForNeverStarted),
+            "OSD_NOT_IN_CRUSH_MAP" => ForEach(names, _daemons.ForUnplaced),
+            "OSD_NOT_REPORTING" => DaemonRemedies.ForSilentOsds(),
+            "OSD_HOST_DOWN" => [.. ForEach(names, DaemonRemedies.ForDownHost), .. _osds.ForDownOsds()],
+            "OSD_SLOW_PING_TIME_FRONT" or "OSD_SLOW_PING_TIME_BACK" => DaemonRemedies.ForSlowNetwork(),
+            "OSD_FLAGS" => ForEach(names, DaemonRemedies.ForNoOut),
+            "HOST_IN_MAINTENANCE" => ForEach(names, DaemonRemedies.ForMaintenance),
+            "RECENT_CRASH" => DaemonRemedies.ForCrashes(names),
+            "DAEMON_OLD_VERSION" => DaemonRemedies.ForMixedVersions(),
+            "MON_CLOCK_SKEW" => DaemonRemedies.ForClockSkew(),
+            "MON_DISK_LOW" or "MON_DISK_CRIT" => ForEach(names, _daemons.ForFullMonitorDisk),
+            "MON_NOT_JOINED" => ForEach(names, _daemons.ForJoiningMonitor),
+            "MON_NO_REDUNDANCY" => DaemonRemedies.ForTooFewMonitors(),
+            "MON_HISTORY_LOST" => _daemons.ForLostHistory(names),
+            "OSD_DIVERGENT_HISTORY" => ForEach(names, _daemons.ForDivergentOsd),
+            "PG_ORPHANED" => ForEach(names, _daemons.ForOrphanedPgs),
+
+            "OSD_NEARFULL" or "OSD_BACKFILLFULL" or "POOL_BACKFILLFULL" => SpaceRemedies.ForShortage(),
+            "PG_BACKFILL_FULL" or "LOW_RECOVERY_SPACE" => SpaceRemedies.ForShortage(),
+            "OSD_FULL" or "PG_RECOVERY_FULL" => _space.ForFullOsds(),
+            "POOL_FULL" or "POOL_NEAR_FULL" => ForEach(check.Subjects, SpaceRemedies.ForQuota),
+            "POOL_NO_REDUNDANCY" => ForEach(names, SpaceRemedies.ForSingleReplica),
+            "POOL_WEAK_FAILURE_DOMAIN" => ForEach(names, _space.ForWeakRule),
+            "POOL_NEAR_MAP_LIMIT" or "TOO_MANY_SNAPSHOTS" => SpaceRemedies.ForTooMuchMetadata(),
+            "TOO_FEW_OSDS" => _pgs.ForTooFewOsds(),
+            "TOO_MANY_PGS" => SpaceRemedies.ForTooManyPgs(),
+            "VOLUME_IO_BLOCKED" => SpaceRemedies.ForBlockedVolumes(),
+            "VOLUME_DAMAGED" => ForEach(names, SpaceRemedies.ForDamagedVolume),
+
+            "OPERATION_FAILED" => ForEach(names, _operations.ForFailed),
+            "OPERATION_STALLED" => ForEach(names, _operations.ForStalled),
+
+            "SERVICE_DOWN" => ForEach(names, _services.ForDown),
+            "GATEWAY_ERROR" => ServiceRemedies.ForGatewayErrors(),
+            "BACKUP_FAILING" => ServiceRemedies.ForFailingBackups(),
+            "BACKUP_SERVICE_DOWN" => ServiceRemedies.ForMissingBackupService(),
+            "DAEMON_METRICS_UNAVAILABLE" => ForEach(check.Subjects, ServiceRemedies.ForUnavailableMetrics),
+            "CLIENT_CONNECTIONS_REJECTED" => ServiceRemedies.ForRejectedClients(),
+
+            "DAEMON_CERTIFICATE_EXPIRING" or "CLIENT_CERTIFICATE_EXPIRING" or "SERVICE_CERTIFICATE_EXPIRING" => ForEach(
+                check.Subjects,
+                KeyRemedies.ForExpiringCertificate
+            ),
+            "CA_CERTIFICATE_EXPIRING" => KeyRemedies.ForExpiringCa(),
+            "CA_ROTATION_INCOMPLETE" => KeyRemedies.ForCaRotation(),
+            "MON_CA_KEY_MISSING" => [KeyRemedies.RestoreCaKey()],
+            "NETWORK_UNENCRYPTED" => KeyRemedies.ForUnencryptedNetwork(),
+            "RECOVERY_KEY_UNCONFIRMED" => KeyRemedies.ForUnconfirmedRecoveryKey(),
+            "OSD_KEY_MISSING" => ForEach(names, _keys.ForMissingDiskKey),
+            "OSD_KEY_ROTATION_PENDING" => ForEach(names, _keys.ForOldDiskKey),
+            "OSD_UNENCRYPTED" => ForEach(names, _keys.ForUnencryptedOsd),
+            "SERVICE_KEY_LOST" => KeyRemedies.ForLostServiceKey(),
+            "SECRET_STORE_FULL" => ForEach(names, KeyRemedies.ForTooManySecrets),
+
+            // RemedyTests fails for a code that is missing above. A monitor must still report the check.
+            _ => [],
+        };
+    }
+}

@@ -1,0 +1,159 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Monitors;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Remedies;
+using Cairn.Monitor.State.Stats;
+
+namespace Cairn.Monitor.State.Tests;
+
+/// <summary>Typical situations for each health check, from which the remedies in the health guide are derived.</summary>
+internal static class RemedyExamples
+{
+    private const string Degraded = "active+undersized+degraded";
+    private const string ServiceId = "5f3a9c01";
+
+    private static readonly HealthSubject Osd = Subject(HealthSubjectKind.Osd, "osd.1");
+    private static readonly HealthSubject Monitor = Subject(HealthSubjectKind.Monitor, "mon.host1");
+    private static readonly HealthSubject Client = Subject(HealthSubjectKind.Client, "client.app");
+    private static readonly HealthSubject Service = Subject(HealthSubjectKind.Service, ServiceId);
+    private static readonly HealthSubject Pg = Subject(HealthSubjectKind.Pg, "1.0");
+    private static readonly HealthSubject Pool = Subject(HealthSubjectKind.Pool, "data");
+    private static readonly HealthSubject Host = Subject(HealthSubjectKind.Host, "host1");
+    private static readonly HealthSubject Operation = Subject(HealthSubjectKind.Operation, "3");
+
+    /// <summary>Returns the remedies of a check in each of its situations.</summary>
+    public static IEnumerable<Remedy[]> For(string code) =>
+        GetSituations(code)
+            .Select(input =>
+                new RemedyCatalog(input).For(new HealthCheck { Code = code, Subjects = { GetSubjects(code) } })
+            );
+
+    public static World CreateWorld()
+    {
+        World world = World.WithOsds(3);
+        world.CreatePool("data");
+        return world;
+    }
+
+    /// <summary>Returns an input in which the only PG has a state, and a complete replica on each running OSD.</summary>
+    public static HealthInput CreateInput(World world, string pgState)
+    {
+        PgId pg = new(world.Map.Pools.Keys.First(), 0);
+        PgMapping mapping = world.Map.MapPg(pg);
+        PgStat stat = new()
+        {
+            State = pgState,
+            ObjectsUnfound = pgState.Contains("unfound", StringComparison.Ordinal) ? 1u : 0u,
+            CompleteReplicas = { mapping.Acting.Select(static osd => osd.Value) },
+        };
+        PgView view = new(pg, stat, pgState, PgStateNames.Parse(pgState), mapping);
+        return new HealthInput(world.State, world.Map, [view], new ClusterStats(), ["a"], ["a"], 3, 60_000);
+    }
+
+    private static HealthInput[] GetSituations(string code) =>
+        code switch
+        {
+            "PG_AVAILABILITY" => [Running("peering"), Down("undersized+degraded+peered"), Down("down")],
+            "OBJECT_UNFOUND" => [Down("active+recovery_unfound")],
+            "PG_DEGRADED" => [Running("active+recovering+degraded"), Down(Degraded)],
+            "OSD_DOWN" => [Down(Degraded), Down("down")],
+            "OSD_HOST_DOWN" or "FAILED_DAEMON" => [Down(Degraded)],
+            "TOO_FEW_OSDS" => [WithDataOnOutOsd()],
+            "POOL_WEAK_FAILURE_DOMAIN" => [Running(), WithErasurePool()],
+            "MON_NOT_JOINED" => [Running(), WithMovingMonitor()],
+            "SERVICE_DOWN" => [WithService()],
+            "OPERATION_STALLED" => [WithOperation(OperationKind.Import)],
+            "OPERATION_FAILED" =>
+            [
+                WithOperation(OperationKind.Import),
+                WithOperation(OperationKind.Export),
+                WithOperation(OperationKind.Flatten),
+            ],
+            _ => [Running()],
+        };
+
+    private static HealthSubject[] GetSubjects(string code) =>
+        code switch
+        {
+            "PG_DAMAGED" or "OBJECT_UNFOUND" or "PG_NOT_SCRUBBED" or "PG_NOT_DEEP_SCRUBBED" => [Pg],
+            "MON_DOWN" or "MON_DISK_LOW" or "MON_DISK_CRIT" or "MON_NOT_JOINED" => [Monitor],
+            "OSD_HOST_DOWN" or "HOST_IN_MAINTENANCE" => [Host],
+            "POOL_NO_REDUNDANCY" or "POOL_WEAK_FAILURE_DOMAIN" => [Pool],
+            "POOL_FULL" or "POOL_NEAR_FULL" => [Subject(HealthSubjectKind.ByteQuota, "data")],
+            "OPERATION_FAILED" or "OPERATION_STALLED" => [Operation],
+            "CLIENT_CERTIFICATE_EXPIRING" or "SECRET_STORE_FULL" => [Client],
+            "SERVICE_CERTIFICATE_EXPIRING" => [Service, Client],
+            "SERVICE_DOWN" => [Service],
+            "DAEMON_METRICS_UNAVAILABLE" => [Osd, Client],
+            "OSDMAP_FLAGS" => [Subject(HealthSubjectKind.ClusterFlag, "noout")],
+            "VOLUME_DAMAGED" => [Subject(HealthSubjectKind.Volume, "vms/db")],
+            "RECENT_CRASH" => [Subject(HealthSubjectKind.Crash, "osd.1-20261222-111238")],
+            _ => [Osd],
+        };
+
+    private static HealthSubject Subject(HealthSubjectKind kind, string name) => new() { Kind = kind, Name = name };
+
+    private static HealthInput Running(string pgState = "active+clean") => CreateInput(CreateWorld(), pgState);
+
+    private static HealthInput Down(string pgState)
+    {
+        World world = CreateWorld();
+        world.MarkDown(1);
+        return CreateInput(world, pgState) with { MarkOutForecasts = [new(new OsdId(1), 60_000, Blocker: null)] };
+    }
+
+    private static HealthInput WithDataOnOutOsd()
+    {
+        HealthInput input = Running();
+        OsdState outOsd = input.Map.Osds[1]! with { Weight = 0 };
+        return input with { Map = input.Map with { Osds = input.Map.Osds.SetItem(1, outOsd) } };
+    }
+
+    private static HealthInput WithErasurePool()
+    {
+        World world = World.WithOsds(4);
+        world.CreateErasurePool("data", k: 2, m: 2);
+        return CreateInput(world, "active+clean");
+    }
+
+    private static HealthInput WithMovingMonitor()
+    {
+        HealthInput input = Running();
+        MonitorEntry member = new("host1", "10.0.0.1:3300", "10.0.0.1:3301");
+        return input with { Map = input.Map with { Monitors = input.Map.Monitors with { Members = [member] } } };
+    }
+
+    private static HealthInput WithService()
+    {
+        HealthInput input = Running();
+        ServiceInstance instance = new()
+        {
+            Id = ServiceId,
+            Kind = ServiceKind.S3,
+            Host = "host1",
+        };
+        return input with { State = input.State with { Services = input.State.Services.With(instance) } };
+    }
+
+    private static HealthInput WithOperation(OperationKind kind)
+    {
+        HealthInput input = Running();
+        OperationRecord operation = new()
+        {
+            Id = 3,
+            Kind = kind,
+            Phase = OperationPhase.Failed,
+            Owner = "client.admin",
+            Runner = new() { Host = "host1" },
+            Request = new()
+            {
+                File = "db.img",
+                Volume = new() { Path = "vms/db" },
+            },
+        };
+        return input with { State = input.State with { Operations = OperationTable.Empty.With(operation) } };
+    }
+}

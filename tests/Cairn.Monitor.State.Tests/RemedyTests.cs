@@ -1,0 +1,127 @@
+using System.Text.RegularExpressions;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Health;
+
+namespace Cairn.Monitor.State.Tests;
+
+public sealed partial class RemedyTests
+{
+    private static readonly string Root = FindRoot(AppContext.BaseDirectory);
+    private static readonly string[] Codes = [.. HealthCodes.All.Keys, "CLIENT_CERTIFICATE_EXPIRING"];
+
+    /// <summary>Returns the remedies of a check as the command line shows them.</summary>
+    public static string Render(HealthCheck check) =>
+        string.Join('\n', new RemedyListFormatter().Format(check.Code, check.Remedies));
+
+    [Fact]
+    public void Every_check_has_remedies_and_lists_the_safest_first() => Assert.All(Codes, static code =>
+        {
+            foreach (Remedy[] remedies in RemedyExamples.For(code))
+            {
+                RemedyRisk[] risks = [.. remedies.Select(static remedy => remedy.Risk)];
+                Assert.NotEmpty(remedies);
+                Assert.Equal(risks.Order(), risks);
+                Assert.All(remedies, static remedy => Assert.NotEmpty(remedy.Steps));
+            }
+        });
+
+    [Fact]
+    public void The_guide_lists_the_remedies_of_each_check()
+    {
+        string path = Path.Combine(Root, "docs/health.md");
+        string guide = File.ReadAllText(path);
+        RemedyListFormatter formatter = new();
+
+        string expected = Section().Replace(guide, section => RenderSection(section, formatter));
+
+        if (Environment.GetEnvironmentVariable("CAIRN_REWRITE_DOCS") == "1")
+        {
+            File.WriteAllText(path, expected);
+            return;
+        }
+
+        Assert.True(expected == guide, "docs/health.md is out of date; run this test with CAIRN_REWRITE_DOCS=1");
+    }
+
+    /// <summary>RemedyCommandTests parses the commands in the guide, so a command without an example escapes it.</summary>
+    [Fact]
+    public void Every_command_in_the_source_has_an_example()
+    {
+        IEnumerable<string> inSource = Directory
+            .GetFiles(Path.Combine(Root, "src/core/Cairn.Monitor.State/Remedies"))
+            .SelectMany(static file => CommandName().Matches(File.ReadAllText(file)))
+            .Select(static match => match.Groups[1].Value);
+        IEnumerable<string?> inExamples = Codes
+            .SelectMany(RemedyExamples.For)
+            .SelectMany(static remedies => remedies.SelectMany(static remedy => remedy.Steps))
+            .Select(static step => step.Command?.Name);
+
+        Assert.Empty(inSource.Except(inExamples));
+    }
+
+    [Theory]
+    [InlineData("active+clean", RemedyRisk.None, false)]
+    [InlineData("active+undersized+degraded", RemedyRisk.ReducesRedundancy, false)]
+    [InlineData("undersized+degraded+peered", RemedyRisk.ReducesRedundancy, true)]
+    [InlineData("down", RemedyRisk.LosesData, true)]
+    [InlineData("incomplete", RemedyRisk.LosesData, true)]
+    [InlineData("stale+active+clean", RemedyRisk.LosesData, true)]
+    [InlineData("active+recovery_unfound+degraded", RemedyRisk.LosesData, true)]
+    public void Replacing_a_down_OSD_comes_last_and_its_risk_follows_the_PGs(string pgs, RemedyRisk risk, bool isLost)
+    {
+        World world = RemedyExamples.CreateWorld();
+        world.MarkDown(1);
+
+        HealthCheck check = Evaluate(RemedyExamples.CreateInput(world, pgs), "OSD_DOWN");
+
+        Assert.Equal("Start osd.1", check.Remedies[0].Title);
+        Remedy last = check.Remedies[^1];
+        string?[] commands = [.. last.Steps.Select(static step => step.Command?.Name)];
+        Assert.Contains("osd replace", commands);
+        Assert.Equal(isLost, commands.Contains("osd lost"));
+        Assert.Equal(risk, last.Risk);
+        Assert.NotNull(last.Condition);
+    }
+
+    [Fact]
+    public void With_many_OSDs_down_the_list_is_bounded_and_offers_to_start_each_one_that_is_named()
+    {
+        World world = World.WithOsds(60);
+        world.CreatePool("data");
+        for (int osd = 0; osd < 55; osd++)
+        {
+            world.MarkDown(osd);
+        }
+
+        HealthCheck check = Evaluate(RemedyExamples.CreateInput(world, "down"), "OSD_DOWN");
+
+        IEnumerable<Remedy> safe = check.Remedies.TakeWhile(static remedy => remedy.Risk == RemedyRisk.None);
+        Assert.Equal(check.Subjects.Select(static osd => $"Start {osd.Name}"), safe.Select(static r => r.Title));
+        Assert.Equal(53, check.Remedies.Count);
+    }
+
+    private static HealthCheck Evaluate(HealthInput input, string code) =>
+        HealthEvaluator.Evaluate(input).Checks.Single(check => check.Code == code);
+
+    private static string RenderSection(Match section, RemedyListFormatter formatter)
+    {
+        string code = section.Groups["code"].Value;
+        IEnumerable<Remedy> all = RemedyExamples.For(code).SelectMany(static remedies => remedies);
+        IEnumerable<Remedy> distinct = all.Distinct().OrderBy(static remedy => remedy.Risk);
+        string list = string.Join('\n', formatter.Format(code, distinct));
+
+        const string Marker = "<!-- remedies: generated by RemedyTests -->";
+        string prose = section.Value.Split(Marker)[0].TrimEnd();
+        string separator = section.Value.EndsWith("\n\n", StringComparison.Ordinal) ? "\n" : "";
+        return $"{prose}\n\n{Marker}\n\n```text\n{list}\n```\n{separator}";
+    }
+
+    private static string FindRoot(string directory) =>
+        File.Exists(Path.Combine(directory, "Cluster.sln")) ? directory : FindRoot(Path.GetDirectoryName(directory)!);
+
+    [GeneratedRegex(@"^### (?<code>[A-Z_]+)\n.*?(?=^##|\z)", RegexOptions.Multiline | RegexOptions.Singleline)]
+    private static partial Regex Section();
+
+    [GeneratedRegex(@"\bRun\(\s*""([^""]+)""")]
+    private static partial Regex CommandName();
+}
