@@ -72,8 +72,14 @@ public sealed class HealthTests
 
         world.Reboot(0, incarnation: 1);
         Assert.Contains("kept down until it and osd.1 on host1, osd.2 on host2", GetDetail(), StringComparison.Ordinal);
+        Assert.Equal(HostAction.RepairLinks, GetCheck().Remedies[0].Steps[0].Task.Action);
 
-        string GetDetail() => Evaluate(world).Checks.Single(static check => check.Code == "OSD_DOWN").Detail[0];
+        world.Command(new Command { OsdOut = new OsdOut { Osds = { 0 } } });
+        Assert.Contains("kept down", GetDetail(), StringComparison.Ordinal);
+
+        HealthCheck GetCheck() => Evaluate(world).Checks.Single(static check => check.Code == "OSD_DOWN");
+
+        string GetDetail() => GetCheck().Detail[0];
     }
 
     [Fact]

@@ -53,7 +53,8 @@ internal static class OsdHealth
         return (double)(stat.CapacityBytes - availableBytes) / stat.CapacityBytes;
     }
 
-    // As in Ceph, an OSD that is out is not reported, because the cluster no longer depends on it.
+    // As in Ceph, an OSD that is out is not reported, because the cluster no longer depends on it. One that is held
+    // is still reported, because it shows a fault in the network.
     private static void CheckDownOsds(HealthInput input, HealthCheckCollector checks)
     {
         OsdMap map = input.Map;
@@ -62,13 +63,14 @@ internal static class OsdHealth
         for (int id = 0; id < map.Osds.Length; id++)
         {
             OsdState? osd = map.Osds[id];
-            if (osd is { Up: false, In: true })
+            bool isHeld = osd is { Destroyed: false, Hold.IsConfirmed: true };
+            if (osd is { Up: false } && (osd.In || isHeld))
             {
                 HealthSubjectKind kind = osd.Destroyed ? HealthSubjectKind.DestroyedOsd : HealthSubjectKind.Osd;
                 string detail = DescribeDownOsd(map, id, osd);
-                if (osd is { Destroyed: false, Hold.IsConfirmed: true })
+                if (isHeld)
                 {
-                    detail += $". {DescribeHold(map, osd.Hold)}";
+                    detail += $". {DescribeHold(map, osd.Hold!)}";
                 }
 
                 if (forecasts.TryGetValue(new OsdId(id), out MarkOutForecast? forecast))
@@ -86,8 +88,8 @@ internal static class OsdHealth
     private static string DescribeHold(OsdMap map, OsdHold hold)
     {
         IEnumerable<string> witnesses = hold.Witnesses.Select(osd => DescribeWitness(map, osd));
-        return $"It tried to boot, but is kept down until it and {string.Join(", ", witnesses)} can connect to each "
-            + "other; repair the network or the firewall between them";
+        string names = string.Join(", ", witnesses);
+        return $"It tried to boot, but is kept down until it and {names} can connect to each other";
     }
 
     private static string DescribeWitness(OsdMap map, OsdId osd)

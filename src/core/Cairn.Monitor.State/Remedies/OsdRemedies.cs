@@ -52,7 +52,13 @@ internal sealed class OsdRemedies(HealthInput input)
             return ForFailingDisk(osd, state);
         }
 
-        return [.. Start(osd), .. RecoverElsewhere(osd, state), ReplaceLostDisk(osd, state)];
+        return
+        [
+            .. RepairLinks(osd, state),
+            .. Start(osd),
+            .. RecoverElsewhere(osd, state),
+            ReplaceLostDisk(osd, state),
+        ];
     }
 
     /// <summary>Returns the remedies for the OSDs that are down but in.</summary>
@@ -91,6 +97,19 @@ internal sealed class OsdRemedies(HealthInput input)
             .Range(0, input.Map.Osds.Length)
             .Where(id => input.Map.Osds[id] is OsdState osd && predicate(osd))
             .Select(static id => new OsdId(id));
+
+    private IEnumerable<Remedy> RepairLinks(OsdId osd, OsdState state)
+    {
+        if (state.Hold is not { IsConfirmed: true } hold)
+        {
+            yield break;
+        }
+
+        string instruction =
+            $"repair the network or the firewall between {osd} and {string.Join(", ", hold.Witnesses)}";
+        RemedyStep repair = DaemonSteps.ForOsd(input.Map, osd).Create(HostAction.RepairLinks, instruction);
+        yield return Safe($"Reconnect {osd}", repair);
+    }
 
     private IEnumerable<Remedy> Start(OsdId osd)
     {
