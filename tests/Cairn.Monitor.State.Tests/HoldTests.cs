@@ -111,6 +111,42 @@ public sealed class HoldTests
         Assert.Equal(0, markDown.Osd);
     }
 
+    [Fact]
+    public void An_OSD_cannot_take_down_every_peer_that_restarts()
+    {
+        _world.State = World.WithOsds(6).State;
+        Hold(1, witnesses: [0]);
+        Hold(2, witnesses: [0]);
+        _world.MarkDown(3);
+        Assert.True(Boot(3, NewProcess));
+
+        OsdMarkDown markDown = Assert.Single(KeepReporting(reporter: 3, target: 0, isTargetRunning: true));
+        Assert.Equal(0, markDown.Osd);
+    }
+
+    [Fact]
+    public void A_hold_counts_against_its_only_witness_before_it_is_confirmed()
+    {
+        _world.State = World.WithOsds(4).State;
+        MarkDown(1, witnesses: [0]);
+
+        OsdMarkDown markDown = Assert.Single(KeepReporting(reporter: 0, target: 2, isTargetRunning: true));
+        Assert.Equal(0, markDown.Osd);
+    }
+
+    [Fact]
+    public void A_new_disk_does_not_inherit_the_hold_of_the_old_one()
+    {
+        Hold(0, witnesses: [1]);
+        _world.Command(
+            new Command
+            {
+                OsdDestroy = new OsdDestroy { Osd = 0, Confirm = true },
+            }
+        );
+        Assert.Null(_world.Osd(0).Hold);
+    }
+
     /// <summary>Repeats a failure report for 15 seconds, and returns the first decision that the leader makes.</summary>
     private OsdMarkDown[] KeepReporting(int reporter, int target, bool isTargetRunning)
     {

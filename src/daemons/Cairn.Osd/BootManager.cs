@@ -38,6 +38,7 @@ internal sealed class BootManager(
     private readonly CancellationTokenSource _stopping = new();
     private readonly TaskCompletionSource _markedDown = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly LogThrottle _refusalLogThrottle = new();
+    private readonly LogThrottle _holdLogThrottle = new();
     private SharedMapCache? _maps;
     private HostPort _adminAddress;
 
@@ -211,7 +212,7 @@ internal sealed class BootManager(
         OsdId[] reached = await prober.ProbeAsync(map, peers, cancellationToken);
 
         OsdId[] unreachable = [.. peers.Except(reached).Where(map.IsUp)];
-        if (unreachable.Length > 0)
+        if (unreachable.Length > 0 && _holdLogThrottle.ShouldLog(monitors.Time))
         {
             string addresses = clusterAddress is null ? $"{dataAddress}" : $"{dataAddress} and {clusterAddress}";
             logger.UnreachableByPeers(addresses, string.Join(", ", unreachable));

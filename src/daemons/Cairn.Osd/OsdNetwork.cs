@@ -66,8 +66,8 @@ internal sealed class OsdNetwork : IAsyncDisposable
         Prober = new PeerProber(options.Id, networkConnector, addressSelector);
 
         // The same endpoint serves the public address and, if there is one, the address in the cluster network.
-        var prober = new DialBackProber(networkConnector, maps, addressSelector);
-        var endpoint = new DataPlaneEndpoint(options.Id, shards, maps, clients, clock, prober, requestMap, logger);
+        var dialBack = new DialBackProber(networkConnector, maps, addressSelector);
+        var endpoint = new DataPlaneEndpoint(options.Id, shards, maps, clients, clock, dialBack, requestMap, logger);
         RequestBudget = new ReceiveBudget(options.MaxRequestBytes, options.MaxRequests, clock.Time);
         _listener = CreateListener(options.DataAddress, dataPlane, endpoint);
         if (clusterAddress is not null)

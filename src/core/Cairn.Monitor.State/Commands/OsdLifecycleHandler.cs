@@ -75,7 +75,7 @@ internal static class OsdLifecycleHandler
         }
 
         OsdState state = draft.Map.GetOsd(osd)!;
-        draft.SetOsd(osd, state with { Destroyed = true, New = true });
+        draft.SetOsd(osd, state with { Destroyed = true, New = true, Hold = null });
         KeyRevocationHandler.RevokeOnRemoval(draft, osd.ToString());
         return ChangeResult.Ok($"destroyed {osd}; its ID and CRUSH location are reserved for a replacement disk");
     }

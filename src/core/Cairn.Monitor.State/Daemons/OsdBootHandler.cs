@@ -172,6 +172,11 @@ internal static class OsdBootHandler
     /// <summary>Whether the leader has chosen allies for a held OSD, and its choice still applies.</summary>
     private static bool CanTakeOver(Draft draft, OsdBooted boot)
     {
+        if (boot.Allies.Count == 0)
+        {
+            return false;
+        }
+
         // An OSD cannot come up and go down in the same epoch.
         if (draft.Map.Osds.Any(state => state is { Up: true } && state.UpFrom == draft.NextEpoch))
         {

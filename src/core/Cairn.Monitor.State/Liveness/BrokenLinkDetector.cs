@@ -15,6 +15,12 @@ namespace Cairn.Monitor.State.Liveness;
 /// </remarks>
 internal sealed class BrokenLinkDetector
 {
+    /// <summary>Bounds the time of one evaluation. The next one continues with the links that remain.</summary>
+    private const int MaxMarkDowns = 16;
+
+    /// <summary>A witness that already keeps OSDs down on this many hosts is more suspect than any newcomer.</summary>
+    private const int SuspectHeldHosts = 2;
+
     private readonly SortedDictionary<(OsdId Reporter, OsdId Target), Observation> _observations = [];
 
     /// <param name="FirstReportMs">When the leader first saw the failure report.</param>
@@ -66,7 +72,7 @@ internal sealed class BrokenLinkDetector
         // The links of one fault qualify a few seconds apart, so the choice considers all reports.
         Dictionary<OsdId, HashSet<OsdId>> conflicts = GetConflicts(map, reports);
         var changes = ImmutableArray.CreateBuilder<OsdMarkDown>();
-        while (broken.Count > 0)
+        while (broken.Count > 0 && changes.Count < MaxMarkDowns)
         {
             OsdId loser = ChooseLoser(map, broken, conflicts);
             HashSet<OsdId> peers = conflicts[loser];
@@ -102,33 +108,53 @@ internal sealed class BrokenLinkDetector
             AddConflict(conflicts, report.Target, report.Reporter);
         }
 
+        // The OSDs that a witness keeps down count as its conflicts. An OSD whose links fail one after another could
+        // otherwise have all of its peers marked down, and so could a stolen key.
+        ILookup<OsdId, OsdId> heldByWitness = ListHolds(map).ToLookup(static h => h.Witness, static h => h.Held);
         foreach ((OsdId osd, HashSet<OsdId> peers) in conflicts)
         {
-            uint latestBoot = peers.Max(peer => map.GetOsd(peer)!.UpFrom.Value);
-            peers.UnionWith(FindOsdsHeldBy(map, osd, since: new Epoch(latestBoot)));
+            peers.UnionWith(SelectHoldsToCount(map, [.. heldByWitness[osd]], peers));
         }
 
         return conflicts;
     }
 
     /// <summary>
-    /// Returns the OSDs that a witness keeps down. They count as its conflicts, because an OSD whose links fail one
-    /// after another could otherwise have all of its peers marked down, and so could a stolen key.
+    /// Lists each hold with each of its witnesses. An unconfirmed hold with several witnesses is left out, because it
+    /// usually stems from a crash.
     /// </summary>
-    /// <param name="since">
-    /// The latest boot among the witness's current opponents. Older holds do not count, so that a newcomer does not
-    /// displace the witness. Three OSDs that cannot reach each other would otherwise take turns.
-    /// </param>
-    private static IEnumerable<OsdId> FindOsdsHeldBy(OsdMap map, OsdId witness, Epoch since)
+    private static IEnumerable<(OsdId Witness, OsdId Held)> ListHolds(OsdMap map)
     {
         for (int id = 0; id < map.Osds.Length; id++)
         {
-            OsdState? state = map.Osds[id];
-            if (state?.Hold is { IsConfirmed: true } hold && hold.Witnesses.Contains(witness) && state.DownAt > since)
+            OsdHold? hold = map.Osds[id]?.Hold;
+            if (hold is null || (!hold.IsConfirmed && hold.Witnesses.Length > 1))
             {
-                yield return new OsdId(id);
+                continue;
+            }
+
+            foreach (OsdId witness in hold.Witnesses)
+            {
+                yield return (witness, new OsdId(id));
             }
         }
+    }
+
+    /// <summary>
+    /// Chooses the held OSDs that count against their witness. Unless it is suspect, holds from before the latest boot
+    /// of its opponents do not, so that a newcomer does not displace it. Three OSDs that cannot reach each other would
+    /// otherwise take turns.
+    /// </summary>
+    private static OsdId[] SelectHoldsToCount(OsdMap map, OsdId[] held, HashSet<OsdId> opponents)
+    {
+        int heldHosts = held.DistinctBy(osd => HoldPolicy.GetHost(map, osd)).Count();
+        if (heldHosts >= SuspectHeldHosts)
+        {
+            return held;
+        }
+
+        uint latestBoot = opponents.Max(opponent => map.GetOsd(opponent)!.UpFrom.Value);
+        return Array.FindAll(held, osd => map.GetOsd(osd)!.DownAt.Value > latestBoot);
     }
 
     private static void AddConflict(Dictionary<OsdId, HashSet<OsdId>> conflicts, OsdId osd, OsdId peer)

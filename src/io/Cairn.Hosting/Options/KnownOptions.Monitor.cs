@@ -75,7 +75,7 @@ public static partial class KnownOptions
                 OptionKind.Ratio,
                 "0.3",
                 "Minimum fraction of OSDs that must be up for failure reports to mark an OSD down. "
-                    + "If fewer OSDs are up, the reports are ignored, "
+                    + "If fewer OSDs are up, they count only against an OSD that is still running behind a broken link, "
                     + "because the reporting OSDs are more likely to be at fault."
             )
             {
