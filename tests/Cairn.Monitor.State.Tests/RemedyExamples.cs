@@ -53,6 +53,19 @@ internal static class RemedyExamples
         return new HealthInput(world.State, world.Map, [view], new ClusterStats(), ["a"], ["a"], 3, 60_000);
     }
 
+    public static HealthInput WithOrphanedPgs()
+    {
+        HealthInput input = Running();
+        OsdStat report = new()
+        {
+            Osd = 1,
+            UpFrom = input.Map.GetOsd(new OsdId(1))!.UpFrom.Value,
+            OrphanedPgs = 1,
+        };
+        input.Stats.Record(input.Map, report, [], nowMs: 0);
+        return input;
+    }
+
     private static HealthInput[] GetSituations(string code) =>
         code switch
         {
@@ -61,6 +74,7 @@ internal static class RemedyExamples
             "PG_DEGRADED" => [Running("active+recovering+degraded"), Down(Degraded)],
             "OSD_DOWN" => [Down(Degraded), Down("down")],
             "OSD_HOST_DOWN" or "FAILED_DAEMON" => [Down(Degraded)],
+            "PG_ORPHANED" => [WithOrphanedPgs()],
             "TOO_FEW_OSDS" => [WithDataOnOutOsd()],
             "POOL_WEAK_FAILURE_DOMAIN" => [Running(), WithErasurePool()],
             "MON_NOT_JOINED" => [Running(), WithMovingMonitor()],

@@ -100,6 +100,29 @@ public sealed partial class RemedyTests
         Assert.Equal(53, check.Remedies.Count);
     }
 
+    [Fact]
+    public void A_PG_whose_OSDs_have_left_the_map_is_not_told_to_wait()
+    {
+        HealthInput input = RemedyExamples.CreateInput(RemedyExamples.CreateWorld(), "incomplete");
+
+        Remedy remedy = Assert.Single(Evaluate(input, "PG_AVAILABILITY").Remedies);
+
+        Assert.Equal("pg query", remedy.Steps[0].Command.Name);
+    }
+
+    [Fact]
+    public void Replacing_an_OSD_with_orphaned_PGs_loses_data_whichever_check_advises_it()
+    {
+        HealthInput input = RemedyExamples.WithOrphanedPgs();
+        var check = new HealthCheck { Code = "OSD_SLOW_DISK", Subjects = { new HealthSubject { Name = "osd.1" } } };
+
+        Remedy[] replacements = Array.FindAll(new Remedies.RemedyCatalog(input).For(check), IsReplacement);
+
+        Assert.Equal([RemedyRisk.LosesData, RemedyRisk.LosesData], replacements.Select(static r => r.Risk));
+
+        static bool IsReplacement(Remedy remedy) => remedy.Steps[0].Command?.Name == "osd replace";
+    }
+
     private static HealthCheck Evaluate(HealthInput input, string code) =>
         HealthEvaluator.Evaluate(input).Checks.Single(check => check.Code == code);
 

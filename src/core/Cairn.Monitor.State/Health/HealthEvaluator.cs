@@ -38,13 +38,21 @@ public static class HealthEvaluator
         OverdueScrubHealth.Check(input, checks);
         MapHistoryHealth.Check(input, checks);
 
+        if (input.IncludesRemedies)
+        {
+            AddRemedies(input, checks);
+        }
+
+        return CreateReport(checks.All, input.State);
+    }
+
+    private static void AddRemedies(HealthInput input, HealthCheckCollector checks)
+    {
         RemedyCatalog remedies = new(input);
         foreach (HealthCheck check in checks.All)
         {
             check.Remedies.AddRange(remedies.For(check));
         }
-
-        return CreateReport(checks.All, input.State);
     }
 
     /// <summary>Lists the checks, most severe first. The status is the highest severity that is not muted.</summary>

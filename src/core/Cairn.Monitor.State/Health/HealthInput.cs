@@ -84,6 +84,9 @@ public sealed record HealthInput(
     /// <summary>The long operations that have made no progress for some time.</summary>
     public IReadOnlyList<(ulong Id, string Blocker)> StalledOperations { get; init; } = [];
 
+    /// <summary>Whether the checks get their remedies, for which the PGs may have to be examined again.</summary>
+    public bool IncludesRemedies { get; init; } = true;
+
     /// <summary>When each OSD that is down but in will be marked out, or why it will not.</summary>
     public IReadOnlyList<MarkOutForecast> MarkOutForecasts { get; init; } = [];
 

@@ -77,6 +77,7 @@ internal sealed class DaemonRemedies(HealthInput input, OsdRemedies osds)
         [
             Safe(
                 "Synchronize the clocks",
+                Run("mon stat").Noting("Compare the clocks of the monitors"),
                 Manually("On each affected host, enable time synchronization", "timedatectl set-ntp true"),
                 Manually("Correct the clock at once", "chronyc makestep")
             ),
@@ -118,7 +119,7 @@ internal sealed class DaemonRemedies(HealthInput input, OsdRemedies osds)
         return
         [
             Risky(RemedyRisk.InterruptsIo, "Restore the monitors' newest data", stop, restore),
-            Risky(RemedyRisk.ReducesRedundancy, "Rebuild one monitor from the OSDs' maps", stop, promote)
+            Risky(RemedyRisk.LosesData, "Rebuild one monitor from the OSDs' maps", stop, promote)
                 .If("the newest data directories are lost"),
             .. ForEach(reporters, osd => [osds.Discard(OsdRemedies.Parse(osd))]),
         ];
@@ -139,9 +140,7 @@ internal sealed class DaemonRemedies(HealthInput input, OsdRemedies osds)
     {
         yield return Safe($"Find out which pools {osd} retains", GetOsd(osd).ReadLog());
 
-        // A drain moves only the PGs of pools that are in the map.
         Remedy replace = osds.DrainAndReplace(OsdRemedies.Parse(osd));
-        replace.Risk = RemedyRisk.LosesData;
         yield return replace.If(ConditionKind.DataExpendable, "those pools are no longer needed", osd);
     }
 

@@ -106,8 +106,7 @@ internal sealed class KeyRemedies(HealthInput input, OsdRemedies osds)
             return osds.For(osd);
         }
 
-        Remedy replace = osds.DrainAndReplace(osd);
-        replace.Steps[^1].Task.ShellCommand += " --encrypt";
+        Remedy replace = osds.DrainAndReplace(osd, encrypt: true);
         replace.Steps.Add(Manually("Overwrite the old disk, which still has unencrypted data"));
         return [replace];
     }
@@ -119,7 +118,11 @@ internal sealed class KeyRemedies(HealthInput input, OsdRemedies osds)
                 Run("secret check"),
                 Manually("Follow its advice for each access key and target, and run it again")
             ),
-            Risky(RemedyRisk.InterruptsIo, "Restore the key", Manually("Restore the monitors from that backup"))
+            Risky(
+                    RemedyRisk.LosesData,
+                    "Restore the key",
+                    Manually("Restore the monitors from that backup, which discards later secrets and settings")
+                )
                 .If("a backup of the monitors has it"),
         ];
 

@@ -7,7 +7,7 @@ using static Cairn.Monitor.State.Remedies.RemedyFactory;
 namespace Cairn.Monitor.State.Remedies;
 
 /// <summary>The remedies for long operations that have failed, were interrupted, or are waiting.</summary>
-internal sealed class OperationRemedies(HealthInput input, PgRemedies pgs)
+internal sealed class OperationRemedies(HealthInput input)
 {
     public IEnumerable<Remedy> ForFailed(string id)
     {
@@ -28,7 +28,7 @@ internal sealed class OperationRemedies(HealthInput input, PgRemedies pgs)
             Manually("Resolve what it is waiting for"),
             Run("operation wait", id)
         );
-        return [.. pgs.ForBlockedRecovery(), unblock, .. Cancel(Find(id))];
+        return [unblock, .. Cancel(Find(id))];
     }
 
     private OperationRecord Find(string id) =>

@@ -42,6 +42,12 @@ internal sealed class OsdRemedies(HealthInput input)
             return [];
         }
 
+        // The monitors' map cannot be trusted then. An OSD that it shows as down may be serving, and could not boot again.
+        if (input.LostHistory is { IsConfirmed: true })
+        {
+            return [Safe("Repair the monitors first", Manually("Follow the remedies of MON_HISTORY_LOST"))];
+        }
+
         if (state.Destroyed)
         {
             return [Safe($"Give {osd} a new disk", InstallDisk(osd)), .. RecoverElsewhere(osd, state)];
@@ -76,7 +82,11 @@ internal sealed class OsdRemedies(HealthInput input)
     }
 
     /// <summary>Returns the remedy that drains a running OSD before its disk is replaced.</summary>
-    public Remedy DrainAndReplace(OsdId osd) => Safe($"Replace {osd}", Run("osd replace", $"{osd}"), InstallDisk(osd));
+    public Remedy DrainAndReplace(OsdId osd, bool encrypt = false)
+    {
+        RemedyStep[] steps = [Run("osd replace", $"{osd}"), InstallDisk(osd, encrypt)];
+        return Risky(GetRiskOfReplacing(osd, RemedyRisk.None), $"Replace {osd}", steps);
+    }
 
     /// <summary>Returns the remedy that discards a running OSD's data, although no other OSD may have it.</summary>
     public Remedy Discard(OsdId osd)
@@ -90,6 +100,13 @@ internal sealed class OsdRemedies(HealthInput input)
         ];
         return Risky(RemedyRisk.LosesData, $"Discard the data on {osd}", steps)
             .If(ConditionKind.DataExpendable, "you do not need the writes that only it has", $"{osd}");
+    }
+
+    /// <summary>PGs of pools that are missing from the map are neither drained nor recovered elsewhere.</summary>
+    private RemedyRisk GetRiskOfReplacing(OsdId osd, RemedyRisk usualRisk)
+    {
+        bool hasOrphanedPgs = input.Stats.GetOsdStat(osd) is { OrphanedPgs: > 0 };
+        return hasOrphanedPgs ? RemedyRisk.LosesData : usualRisk;
     }
 
     private IEnumerable<OsdId> FindOsds(Func<OsdState, bool> predicate) =>
@@ -169,7 +186,7 @@ internal sealed class OsdRemedies(HealthInput input)
             .If(ConditionKind.DiskLost, "its disk is permanently lost", $"{osd}");
     }
 
-    /// <summary>The monitors refuse or delay each of these while a PG needs the OSD, so none loses data.</summary>
+    /// <summary>The monitors refuse or delay each of these while a PG of a known pool needs the OSD.</summary>
     private IEnumerable<Remedy> ForFailingDisk(OsdId osd, OsdState state)
     {
         RemedyStep check = DaemonSteps
@@ -185,17 +202,18 @@ internal sealed class OsdRemedies(HealthInput input)
         yield return DrainAndReplace(osd).If("its disk is failing");
 
         RemedyStep[] steps = [Run("osd replace", $"{osd}", Flag("--now")), InstallDisk(osd)];
-        yield return Risky(RemedyRisk.ReducesRedundancy, $"Replace {osd} without draining it", steps)
+        RemedyRisk risk = GetRiskOfReplacing(osd, RemedyRisk.ReducesRedundancy);
+        yield return Risky(risk, $"Replace {osd} without draining it", steps)
             .If(ConditionKind.LastResort, "no other OSD can take its data", $"{osd}");
     }
 
-    private RemedyStep InstallDisk(OsdId osd) =>
+    private RemedyStep InstallDisk(OsdId osd, bool encrypt = false) =>
         DaemonSteps
             .ForOsd(input.Map, osd)
             .Create(
                 HostAction.ReplaceDisk,
                 $"recreate {osd} on an empty disk",
-                $"cairn-bootstrap-osd --id {osd.Value} --block DISK"
+                $"cairn-bootstrap-osd --id {osd.Value} --block DISK{(encrypt ? " --encrypt" : "")}"
             );
 
     private PgCondition GetCondition(PgView view)

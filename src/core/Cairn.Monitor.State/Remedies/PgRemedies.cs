@@ -11,20 +11,32 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
 {
     private const OsdMapFlags RecoveryFlags = OsdMapFlags.NoRecover | OsdMapFlags.NoBackfill | OsdMapFlags.NoRebalance;
 
+    /// <summary>The states of a PG that lacks data without which it cannot become active.</summary>
+    private const PgStates StuckStates = PgStates.Down | PgStates.Incomplete;
+
     public static Remedy Unset(string flag) =>
         Safe($"Unset {flag}", Run("osd unset", flag)).If("the work for which it was set is finished");
 
     public IEnumerable<Remedy> ForUnavailable()
     {
+        List<Remedy> remedies = [];
         Remedy[] forOsds = [.. osds.ForAwaitedOsds()];
+        PgView? stuck = input.Pgs.FirstOrDefault(static view => (view.States & StuckStates) != PgStates.None);
         bool isPeering = input.Pgs.Any(static view => view.States.HasFlag(PgStates.Peering));
-        if (forOsds.Length > 0 && !isPeering)
+        bool hasOtherCause = forOsds.Length > 0 || stuck is not null;
+        if (isPeering || !hasOtherCause)
         {
-            return forOsds;
+            remedies.Add(Safe("Wait for peering", WaitFor(WaitEvent.Peering, "This normally takes a few seconds")));
         }
 
-        Remedy wait = Safe("Wait for peering", WaitFor(WaitEvent.Peering, "This normally takes a few seconds"));
-        return [wait, .. forOsds, .. AddOsdsIfUndersized()];
+        remedies.AddRange(forOsds);
+        if (stuck is not null)
+        {
+            remedies.Add(FindFormerOsds(stuck.Pg));
+        }
+
+        remedies.AddRange(AddOsdsIfUndersized());
+        return remedies;
     }
 
     public IEnumerable<Remedy> ForDegraded()
@@ -69,13 +81,16 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
     }
 
     public IEnumerable<Remedy> ForOverdueScrubs(string[] pgs) =>
-        [.. UnsetFlags(OsdMapFlags.NoScrub), Safe("Scrub now", Run("scrub", [.. pgs]))];
+        [.. UnsetFlags(OsdMapFlags.NoScrub), Safe("Scrub the listed PGs now", Run("scrub", [.. pgs]))];
 
     public IEnumerable<Remedy> ForOverdueDeepScrubs(string[] pgs) =>
         [
             .. UnsetFlags(OsdMapFlags.NoScrub | OsdMapFlags.NoDeepScrub),
-            Safe("Deep scrub now", Run("scrub", [.. pgs, Flag("--deep")])),
-            Safe("Allow more time for deep scrubs", Run("config set", "osd", "osd_deep_scrub_interval", "28d"))
+            Safe("Deep scrub the listed PGs now", Run("scrub", [.. pgs, Flag("--deep")])),
+            Safe(
+                    "Allow more time for deep scrubs",
+                    Run("config set", "osd", "osd_deep_scrub_interval", Placeholder("DURATION"))
+                )
                 .If("the disks are too large or too busy to keep up"),
         ];
 
@@ -124,6 +139,14 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
 
     private IEnumerable<Remedy> UnsetFlags(OsdMapFlags flags) =>
         OsdMapFlagNames.GetNames(input.Map.Flags & flags).Select(Unset);
+
+    /// <summary>The OSDs that have a PG's data may have been removed from the map, so no other remedy names them.</summary>
+    private static Remedy FindFormerOsds(PgId pg) =>
+        Safe(
+            $"Find the data of PG {pg}",
+            Run("pg query", $"{pg}").Noting("List the OSDs that had it"),
+            Manually("Start one of them, or export the PG from its disk and import it into a stopped OSD")
+        );
 
     private static Remedy Repair(string title, string target) => Safe(title, Run("scrub", target, Flag("--repair")));
 

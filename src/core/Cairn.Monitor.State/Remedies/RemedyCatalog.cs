@@ -26,7 +26,7 @@ internal sealed class RemedyCatalog
         _daemons = new DaemonRemedies(input, _osds);
         _services = new ServiceRemedies(input);
         _keys = new KeyRemedies(input, _osds);
-        _operations = new OperationRemedies(input, _pgs);
+        _operations = new OperationRemedies(input);
     }
 
     /// <summary>Returns the remedies of a check, safest first.</summary>
@@ -81,7 +81,7 @@ internal sealed class RemedyCatalog
             "VOLUME_DAMAGED" => ForEach(names, SpaceRemedies.ForDamagedVolume),
 
             "OPERATION_FAILED" => ForEach(names, _operations.ForFailed),
-            "OPERATION_STALLED" => ForEach(names, _operations.ForStalled),
+            "OPERATION_STALLED" => [.. _pgs.ForBlockedRecovery(), .. ForEach(names, _operations.ForStalled)],
 
             "SERVICE_DOWN" => ForEach(names, _services.ForDown),
             "GATEWAY_ERROR" => ServiceRemedies.ForGatewayErrors(),

@@ -40,7 +40,8 @@ internal sealed class HealthReportBuilder(
         OsdMap map,
         IReadOnlyList<PgView> pgs,
         bool isProvisional,
-        (string Name, long EndsUnixMs) caller
+        (string Name, long EndsUnixMs) caller,
+        bool includesRemedies
     )
     {
         long now = time.GetUtcNow().ToUnixTimeMilliseconds();
@@ -51,7 +52,13 @@ internal sealed class HealthReportBuilder(
             (stats, statsNowMs) =>
             {
                 HealthInput input = BuildHealthInput(state, map, pgs, stats, statsNowMs, now);
-                return HealthEvaluator.Evaluate(input with { Caller = hasCertificateExpiry ? caller : null });
+                return HealthEvaluator.Evaluate(
+                    input with
+                    {
+                        Caller = hasCertificateExpiry ? caller : null,
+                        IncludesRemedies = includesRemedies,
+                    }
+                );
             }
         );
         report.IsProvisional = isProvisional;
@@ -75,7 +82,7 @@ internal sealed class HealthReportBuilder(
         long nowUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         HealthInput input = BuildHealthInput(state, map, pgs, stats, statsNowMs, nowUnixMs);
         HealthInput inputWithLoads = input with { VolumeLoads = volumes.GetLoads(state) };
-        HealthReport report = HealthEvaluator.Evaluate(input);
+        HealthReport report = HealthEvaluator.Evaluate(input with { IncludesRemedies = false });
         return ClusterMetrics.Collect(inputWithLoads, report, settings.Current.Name, statsNowMs);
     }
 

@@ -46,7 +46,7 @@ internal sealed class StatusRpcHandler(
         StatusReply reply = new()
         {
             Fsid = WireGuid.Write(map.Fsid),
-            Health = health.Build(state, map, views, IsProvisional, caller),
+            Health = health.Build(state, map, views, IsProvisional, caller, includesRemedies: false),
             Monitors = monitors.GetMonStat(),
             Epoch = map.Epoch.Value,
             Osds = (uint)map.Osds.Count(o => o is not null),
@@ -81,7 +81,14 @@ internal sealed class StatusRpcHandler(
     {
         await ConfirmLeadershipAsync(cancellationToken);
         (MonitorState state, OsdMap map) = GetCurrentState();
-        HealthReport report = health.Build(state, map, GetPgViews(map), IsProvisional, caller);
+        HealthReport report = health.Build(
+            state,
+            map,
+            GetPgViews(map),
+            IsProvisional,
+            caller,
+            includesRemedies: detail
+        );
         if (!detail)
         {
             RemoveDetails(report);
@@ -220,7 +227,6 @@ internal sealed class StatusRpcHandler(
         {
             check.Detail.Clear();
             check.Subjects.Clear();
-            check.Remedies.Clear();
         }
     }
 
