@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Liveness;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Tests.Operations;
 using Cairn.Monitor.State.Wire;
 
@@ -178,6 +179,26 @@ public sealed class AutoOutPolicyTests
         OsdMarkOut[] candidates = [new() { Osd = 0 }];
 
         Assert.Empty(MarkOutCapacityPolicy.FindBlockers(cluster.World.Map, candidates, cluster.Observe()));
+    }
+
+    /// <summary>Without a spare host the PGs cannot become clean, so an OSD that gets another shard keeps its old one.</summary>
+    [Fact]
+    public void A_shard_that_moves_to_another_OSD_of_its_PG_needs_room_there()
+    {
+        OperationWorld cluster = new(4, prepare: static world => world.CreateErasurePool("e", k: 2, m: 2))
+        {
+            Report = static osd => new OsdStat
+            {
+                Osd = osd,
+                UsedBytes = 89,
+                CapacityBytes = 100,
+            },
+        };
+        ClusterObservation seen = cluster.Observe();
+        seen = seen with { Pgs = [.. seen.Pgs.Where(view => cluster.World.Map.Pools[view.Pg.Pool].Name == "e")] };
+        OsdMarkOut[] candidates = [new() { Osd = 0 }];
+
+        Assert.NotEmpty(MarkOutCapacityPolicy.FindBlockers(cluster.World.Map, candidates, seen));
     }
 
     private static IReadOnlyDictionary<OsdId, string> FailAndFindBlockers(OperationWorld cluster, params int[] osds)

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Stats;
@@ -97,7 +98,7 @@ internal static class CapacityChecker
             .Osds.Where(static stat => stat.CapacityBytes > 0)
             .ToDictionary(static stat => new OsdId(stat.Osd));
         Dictionary<OsdId, double> logicalBytesByOsd = SumLogicalBytesByOsd(map, seen.Pgs);
-        Func<PgId, OsdId[]> getEventualOsds = SafetyPolicy.GetEventualPlacement(map);
+        OsdMap eventualMap = SafetyPolicy.GetEventualMap(map);
 
         // Each PG is charged to the OSDs that will hold it. Those that do not have a complete replica yet are
         // receivers.
@@ -108,10 +109,11 @@ internal static class CapacityChecker
             // A replica's size on disk is estimated as the PG's share, by logical size, of its holders' used space.
             OsdId[] holders = [.. view.CompleteReplicas];
             double replicaBytes = EstimateReplicaBytes(GetLogicalBytes(map, view), holders, stats, logicalBytesByOsd);
-            foreach (OsdId target in getEventualOsds(view.Pg).Where(stats.ContainsKey))
+            var copies = ListEventualCopies(eventualMap, view, holders);
+            foreach ((OsdId target, bool isNew) in copies.Where(copy => stats.ContainsKey(copy.Osd)))
             {
                 eventualBytes[target] = eventualBytes.GetValueOrDefault(target) + replicaBytes;
-                if (!holders.Contains(target))
+                if (isNew)
                 {
                     receivers.Add(target);
                 }
@@ -119,6 +121,34 @@ internal static class CapacityChecker
         }
 
         return receivers.ToDictionary(static osd => osd, osd => eventualBytes[osd] / stats[osd].CapacityBytes);
+    }
+
+    /// <summary>Lists the replicas or shards that a PG will have, and whether each has yet to be written.</summary>
+    private static List<(OsdId Osd, bool IsNew)> ListEventualCopies(OsdMap eventualMap, PgView view, OsdId[] holders)
+    {
+        ImmutableArray<OsdId> up = eventualMap.MapPg(view.Pg).Up;
+        if (eventualMap.Pools[view.Pg.Pool].Type == PoolType.Replicated)
+        {
+            return [.. up.Select(osd => (osd, IsNew: !holders.Contains(osd)))];
+        }
+
+        // Each position has a different shard. A PG with a vacant position cannot become clean, and until then its old
+        // shards are not removed, so one OSD may hold two.
+        bool keepsOldShards = up.Any(static osd => !osd.IsValid);
+        ImmutableArray<OsdId> acting = view.Mapping.Acting;
+        List<(OsdId Osd, bool IsNew)> copies = [];
+        for (int shard = 0; shard < up.Length; shard++)
+        {
+            OsdId? holder = shard < acting.Length && holders.Contains(acting[shard]) ? acting[shard] : null;
+            bool moves = holder != up[shard];
+            copies.Add((up[shard], IsNew: moves));
+            if (moves && keepsOldShards && holder is not null)
+            {
+                copies.Add((holder.Value, IsNew: false));
+            }
+        }
+
+        return copies;
     }
 
     /// <summary>

@@ -243,10 +243,19 @@ public static class SafetyPolicy
     /// </summary>
     internal static Func<PgId, OsdId[]> GetEventualPlacement(OsdMap map)
     {
+        OsdMap recovered = GetEventualMap(map);
+        return pg => GetUpOsds(recovered, pg);
+    }
+
+    /// <summary>Returns the map as it will be once all OSDs that can come back have done so.</summary>
+    internal static OsdMap GetEventualMap(OsdMap map)
+    {
         static OsdState? MarkUpUnlessDestroyed(OsdState? osd) => osd is null ? null : osd with { Up = !osd.Destroyed };
 
-        OsdMap recovered = map with { Osds = [.. map.Osds.Select(MarkUpUnlessDestroyed)] };
-        return pg => GetUpOsds(recovered, pg);
+        return map with
+        {
+            Osds = [.. map.Osds.Select(MarkUpUnlessDestroyed)],
+        };
     }
 
     /// <summary>
