@@ -39,6 +39,9 @@ public sealed record OsdState
     /// <summary>What keeps the OSD from booting, or null. An OSD that is up has no hold.</summary>
     public OsdHold? Hold { get; init; }
 
+    /// <summary>Whether the OSD has tried to boot since it was marked down, but could not reach its witnesses.</summary>
+    public bool IsKeptDown => Hold is { IsConfirmed: true };
+
     public Epoch LostAt { get; init; }
 
     /// <summary>Whether an administrator has given up the OSD's data, and the OSD has not started again since.</summary>

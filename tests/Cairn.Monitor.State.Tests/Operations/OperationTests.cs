@@ -327,6 +327,23 @@ public sealed class OperationTests
     }
 
     [Fact]
+    public void An_OSD_behind_a_broken_link_is_replaced_without_a_drain_only_on_request()
+    {
+        OperationWorld cluster = new(4);
+        var markDown = new Wire.OsdMarkDown
+        {
+            Osd = 3,
+            UpFrom = cluster.World.Osd(3).UpFrom.Value,
+            Witnesses = { 1 },
+        };
+        cluster.World.Apply(new Wire.Change { OsdMarkDown = markDown });
+        cluster.World.Reboot(3, incarnation: 1);
+
+        ResultAssert.Is(ErrorCode.OsdDown, cluster.Submit(Start(Replace, 3))[0], "network", "--now");
+        Assert.Null(cluster.Submit(Start(Replace, 3, now: true))[0].Code);
+    }
+
+    [Fact]
     public void Marking_a_healthy_OSD_down_does_not_make_a_replacement_skip_the_drain()
     {
         Command down = new() { OsdDown = new() { Osds = { 3 } } };

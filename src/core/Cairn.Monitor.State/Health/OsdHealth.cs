@@ -63,7 +63,7 @@ internal static class OsdHealth
         for (int id = 0; id < map.Osds.Length; id++)
         {
             OsdState? osd = map.Osds[id];
-            bool isHeld = osd is { Destroyed: false, Hold.IsConfirmed: true };
+            bool isHeld = osd is { IsKeptDown: true };
             if (osd is { Up: false } && (osd.In || isHeld))
             {
                 HealthSubjectKind kind = osd.Destroyed ? HealthSubjectKind.DestroyedOsd : HealthSubjectKind.Osd;

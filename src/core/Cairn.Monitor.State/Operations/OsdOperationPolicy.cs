@@ -309,12 +309,15 @@ public static class OsdOperationPolicy
 
     /// <summary>
     /// Whether an OSD has failed while it was drained for replacement, and therefore has nothing more to contribute. An
-    /// OSD that is in maintenance or was marked down by a command has not failed, and will be back.
+    /// OSD that is in maintenance, was marked down by a command or is behind a broken link has not failed, and will be
+    /// back.
     /// </summary>
     private static bool HasReplacedOsdFailed(MonitorState state, OperationRecord operation, OsdId[] osds)
     {
         bool MayBeHealthy(OsdId osd) =>
-            state.RequireMap().IsUp(osd) || state.InMaintenance.Contains(osd) || state.GetOsdRecord(osd).DownByCommand;
+            state.RequireMap().GetOsd(osd) is { Up: true } or { IsKeptDown: true }
+            || state.InMaintenance.Contains(osd)
+            || state.GetOsdRecord(osd).DownByCommand;
 
         return operation.Kind == OperationKind.Replace && !osds.Any(MayBeHealthy);
     }
@@ -370,6 +373,15 @@ public static class OsdOperationPolicy
                 $"{osd} was marked down by a command, and its disk may be healthy. Nothing was changed; "
                     + "let it rejoin so that it can be drained (see 'cairn health detail'), "
                     + "or use --now to replace it without draining"
+            );
+        }
+
+        if (state.RequireMap().GetOsd(osd) is { IsKeptDown: true })
+        {
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osd} is kept down because it cannot reach other OSDs, and its disk may be healthy. Nothing was "
+                    + "changed; repair the network so that it can be drained, or use --now to replace it without draining"
             );
         }
 
