@@ -101,7 +101,7 @@ public sealed partial class RemedyTests
     }
 
     [Fact]
-    public void A_PG_whose_OSDs_have_left_the_map_is_not_told_to_wait()
+    public void A_PG_whose_OSDs_have_left_the_map_gets_a_way_to_find_them()
     {
         HealthInput input = RemedyExamples.CreateInput(RemedyExamples.CreateWorld(), "incomplete");
 
@@ -121,6 +121,37 @@ public sealed partial class RemedyTests
         Assert.Equal([RemedyRisk.LosesData, RemedyRisk.LosesData], replacements.Select(static r => r.Risk));
 
         static bool IsReplacement(Remedy remedy) => remedy.Steps[0].Command?.Name == "osd replace";
+    }
+
+    [Fact]
+    public void Unfound_objects_of_an_erasure_coded_PG_can_only_be_deleted()
+    {
+        World world = World.WithOsds(4);
+        world.CreateErasurePool("data", k: 2, m: 2);
+        HealthInput input = RemedyExamples.CreateInput(world, "active+recovery_unfound+degraded");
+
+        Remedy remedy = Assert.Single(Evaluate(input, "OBJECT_UNFOUND").Remedies);
+
+        Assert.StartsWith("Delete", remedy.Title, StringComparison.Ordinal);
+        Assert.Equal("pg query", remedy.Steps[0].Command.Name);
+        Assert.DoesNotContain(Evaluate(input, "PG_DEGRADED").Remedies, static r => r.Title == "Wait for recovery");
+    }
+
+    [Fact]
+    public void A_destroyed_OSD_can_be_marked_out_while_PGs_are_inactive()
+    {
+        World world = RemedyExamples.CreateWorld();
+        world.MarkDown(1);
+        world.Command(
+            new Maps.Commands.Command
+            {
+                OsdDestroy = new() { Osd = 1, Confirm = true },
+            }
+        );
+
+        HealthCheck check = Evaluate(RemedyExamples.CreateInput(world, "undersized+degraded+peered"), "OSD_DOWN");
+
+        Assert.Contains(check.Remedies, static remedy => remedy.Title == "Mark osd.1 out");
     }
 
     private static HealthCheck Evaluate(HealthInput input, string code) =>

@@ -55,7 +55,10 @@ internal sealed class DaemonRemedies(HealthInput input, OsdRemedies osds)
         [Safe($"Unset noout on {osd}", Run("osd unset-group noout", osd)).If("the work on it is finished")];
 
     public static IEnumerable<Remedy> ForMaintenance(string host) =>
-        [Safe($"End the maintenance of {host}", Run("host maintenance exit", host)).If("the work on it is finished")];
+        [
+            Safe($"End the maintenance of {host}", Run("host maintenance exit", host))
+                .If("the work on it is finished, and its OSDs are up again"),
+        ];
 
     public static IEnumerable<Remedy> ForCrashes(string[] ids) =>
         [

@@ -139,10 +139,14 @@ internal sealed class OsdRemedies(HealthInput input)
         }
     }
 
-    /// <summary>Returns the ways to recover the data of a down OSD on others, which only active PGs can do.</summary>
+    /// <summary>
+    /// Returns the ways to recover the data of a down OSD on others, which only active PGs can do. A destroyed
+    /// OSD will not return, so its PGs may need other OSDs to become active at all.
+    /// </summary>
     private IEnumerable<Remedy> RecoverElsewhere(OsdId osd, OsdState state)
     {
-        if (!state.In || WorstPg > PgCondition.Active)
+        bool mayBeNeeded = !state.Destroyed && WorstPg > PgCondition.Active;
+        if (!state.In || mayBeNeeded)
         {
             yield break;
         }
@@ -169,8 +173,9 @@ internal sealed class OsdRemedies(HealthInput input)
             steps.Add(Run("osd lost", $"{osd}", Confirmation));
         }
 
-        // The replacement of an OSD that was stopped on purpose is refused without --now.
-        bool isDownOnPurpose = input.State.GetOsdRecord(osd).DownByCommand || input.State.InMaintenance.Contains(osd);
+        // The replacement of an OSD that was stopped or is kept down on purpose is refused without --now.
+        bool isDownOnPurpose =
+            state.IsKeptDown || input.State.GetOsdRecord(osd).DownByCommand || input.State.InMaintenance.Contains(osd);
         steps.Add(isDownOnPurpose ? Run("osd replace", $"{osd}", Flag("--now")) : Run("osd replace", $"{osd}"));
         steps.Add(InstallDisk(osd));
 

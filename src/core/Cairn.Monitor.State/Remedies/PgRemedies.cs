@@ -41,7 +41,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
 
     public IEnumerable<Remedy> ForDegraded()
     {
-        Remedy[] obstacles = [.. ForBlockedRecovery(), .. AddOsdsIfUndersized()];
+        Remedy[] obstacles = [.. ForBlockedRecovery(), .. AddOsdsIfUndersized(), .. ResolveUnfoundIfAny()];
         if (obstacles.Length > 0)
         {
             return obstacles;
@@ -150,15 +150,39 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
 
     private static Remedy Repair(string title, string target) => Safe(title, Run("scrub", target, Flag("--repair")));
 
-    private static IEnumerable<Remedy> GiveUpUnfound(string pg)
+    private IEnumerable<Remedy> ResolveUnfoundIfAny()
     {
-        RemedyStep list = Run("pg query", pg).Noting("Note which objects are affected");
-        RemedyStep revert = Run("pg mark-unfound-lost", pg, "revert", Confirmation);
-        yield return Risky(RemedyRisk.LosesData, $"Revert the unfound objects of PG {pg}", list, revert)
-            .If(ConditionKind.DownOsdsLost, "no OSD that is down can ever be started again");
-
-        RemedyStep delete = Run("pg mark-unfound-lost", pg, "delete", Confirmation);
-        yield return Risky(RemedyRisk.LosesData, $"Delete the unfound objects of PG {pg}", delete)
-            .If(ConditionKind.LastResort, "they cannot be reverted");
+        if (input.Pgs.Any(static view => view.Stat?.ObjectsUnfound > 0))
+        {
+            yield return Safe("Resolve the unfound objects", Manually("Follow the remedies of OBJECT_UNFOUND"));
+        }
     }
+
+    private IEnumerable<Remedy> GiveUpUnfound(string pg)
+    {
+        const string AllLost = "no OSD that is down can ever be started again";
+        Remedy delete = MarkUnfoundLost(pg, "delete", $"Delete the unfound objects of PG {pg}");
+        bool canRevert = PgId.TryParse(pg, out PgId id) && input.Map.Pools[id.Pool].Type == PoolType.Replicated;
+        if (!canRevert)
+        {
+            return [delete.If(ConditionKind.DownOsdsLost, AllLost)];
+        }
+
+        string title = $"Revert the unfound objects of PG {pg}, and delete those without an older version";
+        Remedy revert = MarkUnfoundLost(pg, "revert", title);
+        return
+        [
+            revert.If(ConditionKind.DownOsdsLost, AllLost),
+            delete.If(ConditionKind.LastResort, "the revert fails"),
+        ];
+    }
+
+    private static Remedy MarkUnfoundLost(string pg, string action, string title) =>
+        Risky(
+            RemedyRisk.LosesData,
+            title,
+            Run("pg query", pg).Noting("Save the list of the affected objects, because nothing else records them"),
+            Run("pg mark-unfound-lost", pg, action, Confirmation),
+            Manually("Restore those objects, or the volumes and S3 objects that they are part of, from backups")
+        );
 }
