@@ -95,15 +95,27 @@ public sealed class PartitionSimulation
     private void RestartOsds()
     {
         List<PartitionOsd> osds = _random.PickSome(_cluster.Osds, 0.5);
-        osds.ForEach(static osd => osd.Kill());
+        foreach (PartitionOsd osd in osds)
+        {
+            osd.Kill();
+        }
+
         _cluster.RunFor(_random.NextInRange(0, 30_000));
-        osds.ForEach(static osd => osd.Restart());
+        foreach (PartitionOsd osd in osds)
+        {
+            osd.Restart();
+        }
     }
 
     private void PauseOsds()
     {
         List<PartitionOsd> osds = _random.PickSome(_cluster.Osds, 0.5);
-        osds.ForEach(static osd => osd.IsPaused = true);
+        foreach (PartitionOsd osd in osds)
+        {
+            osd.IsPaused = true;
+        }
+
+        // They resume one after another, so that their pauses have different lengths.
         foreach (PartitionOsd osd in osds)
         {
             _cluster.RunFor(_random.NextInRange(0, 15_000));
@@ -120,7 +132,11 @@ public sealed class PartitionSimulation
         int changeCount = _cluster.Changes.Count;
         _cluster.RunFor(ObserveMs / 2);
         _cluster.ChangeLeader();
-        _random.PickSome(HeldOsds, 0.5).ForEach(static osd => osd.Restart());
+        foreach (PartitionOsd osd in _random.PickSome(HeldOsds, 0.5))
+        {
+            osd.Restart();
+        }
+
         _cluster.RunFor(ObserveMs);
         if (_cluster.Changes.Count > changeCount)
         {
