@@ -109,6 +109,6 @@ public sealed class MarkdownPageTests
 public sealed class OperationsPageTests
 {
     [Fact]
-    public Task The_commands_in_the_operations_and_volumes_guides_work() =>
-        MarkdownPageTests.RunAsync("docs/operations.md", "docs/volumes.md");
+    public Task The_commands_in_the_operations_disasters_and_volumes_guides_work() =>
+        MarkdownPageTests.RunAsync("docs/operations.md", "docs/disasters.md", "docs/volumes.md");
 }
