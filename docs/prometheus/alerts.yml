@@ -321,7 +321,7 @@ groups:
           command: "cairn health detail"
       - alert: CairnHostLossNotTolerated
         expr: >-
-          (ceph_health_detail{name=~"LOW_RECOVERY_SPACE|MON_NO_REDUNDANCY|POOL_WEAK_FAILURE_DOMAIN"} == 1)
+          (ceph_health_detail{name=~"LOW_RECOVERY_SPACE|MON_NO_REDUNDANCY|POOL_WEAK_REDUNDANCY"} == 1)
           unless on (cluster, name) cairn_health_muted
         for: 1h
         labels: { severity: warning }

@@ -152,7 +152,8 @@ public sealed class AutoscaleTests
             new Command
             {
                 PoolCreate = new PoolCreate { Name = name, PgNum = pgNum },
-            }
+            },
+            _world.Map
         );
         Assert.Equal(CommandStatus.Ok, _world.Command(create).Status);
         _stored[name] = stored;

@@ -46,9 +46,9 @@ public sealed class HostLossHealthTests
 
     [Theory]
     [InlineData(1, false)]
-    [InlineData(2, false)]
+    [InlineData(2, true)]
     [InlineData(3, true)]
-    public void A_rule_that_ignores_hosts_is_reported_once_there_are_enough_of_them(int hosts, bool isReported)
+    public void A_rule_that_ignores_hosts_is_reported_once_there_are_several(int hosts, bool isReported)
     {
         World world = World.WithOsds(3 * hosts, perHost: 3);
         CreateRule(world, "byosd", "osd");
@@ -61,7 +61,7 @@ public sealed class HostLossHealthTests
         };
         Assert.Equal(CommandStatus.Ok, world.Command(new Command { PoolCreate = create }).Status);
 
-        Assert.Equal(isReported, GetDetail(world, "POOL_WEAK_FAILURE_DOMAIN").Length > 0);
+        Assert.Equal(isReported, GetDetail(world, "POOL_WEAK_REDUNDANCY").Length > 0);
     }
 
     [Fact]
@@ -71,15 +71,15 @@ public sealed class HostLossHealthTests
         world.CreatePool("data");
         CreateRule(world, "byosd", "osd");
         SetRule(world, "byosd");
-        Assert.Single(GetDetail(world, "POOL_WEAK_FAILURE_DOMAIN"));
+        Assert.Single(GetDetail(world, "POOL_WEAK_REDUNDANCY"));
         HealthReport report = HealthEvaluator.Evaluate(RemedyExamples.CreateInput(world, "active+clean"));
-        string remedies = RemedyTests.Render(report.Checks.Single(static c => c.Code == "POOL_WEAK_FAILURE_DOMAIN"));
-        ErrorAssert.Mentions(remedies, "create-replicated by-host-1 default host", "cairn pool set data crush_rule");
+        string remedies = RemedyTests.Render(report.Checks.Single(static c => c.Code == "POOL_WEAK_REDUNDANCY"));
+        ErrorAssert.Mentions(remedies, "cairn pool widen data");
 
         CreateRule(world, "byhost", "host");
         SetRule(world, "byhost");
 
-        Assert.Empty(GetDetail(world, "POOL_WEAK_FAILURE_DOMAIN"));
+        Assert.Empty(GetDetail(world, "POOL_WEAK_REDUNDANCY"));
     }
 
     [Theory]

@@ -173,11 +173,12 @@ public sealed class PoolTests
     /// level.
     /// </summary>
     [Fact]
-    public void The_options_are_those_of_the_oldest_feature_level() =>
+    public void The_options_are_those_of_the_latest_feature_level() =>
         Assert.Equal(
             [
                 "size",
                 "min_size",
+                "desired_size",
                 "pg_num",
                 "pgp_num",
                 "pg_autoscale_mode",

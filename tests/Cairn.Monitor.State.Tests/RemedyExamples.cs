@@ -76,7 +76,6 @@ internal static class RemedyExamples
             "OSD_HOST_DOWN" or "FAILED_DAEMON" => [Down(Degraded)],
             "PG_ORPHANED" => [WithOrphanedPgs()],
             "TOO_FEW_OSDS" => [WithDataOnOutOsd()],
-            "POOL_WEAK_FAILURE_DOMAIN" => [Running(), WithErasurePool()],
             "MON_NOT_JOINED" => [Running(), WithMovingMonitor()],
             "SERVICE_DOWN" => [WithService()],
             "OPERATION_STALLED" => [WithOperation(OperationKind.Import)],
@@ -95,7 +94,7 @@ internal static class RemedyExamples
             "PG_DAMAGED" or "OBJECT_UNFOUND" or "PG_NOT_SCRUBBED" or "PG_NOT_DEEP_SCRUBBED" => [Pg],
             "MON_DOWN" or "MON_DISK_LOW" or "MON_DISK_CRIT" or "MON_NOT_JOINED" => [Monitor],
             "OSD_HOST_DOWN" or "HOST_IN_MAINTENANCE" => [Host],
-            "POOL_NO_REDUNDANCY" or "POOL_WEAK_FAILURE_DOMAIN" => [Pool],
+            "POOL_NO_REDUNDANCY" or "POOL_WEAK_REDUNDANCY" => [Pool],
             "POOL_FULL" or "POOL_NEAR_FULL" => [Subject(HealthSubjectKind.ByteQuota, "data")],
             "OPERATION_FAILED" or "OPERATION_STALLED" => [Operation],
             "CLIENT_CERTIFICATE_EXPIRING" or "SECRET_STORE_FULL" => [Client],
@@ -124,13 +123,6 @@ internal static class RemedyExamples
         HealthInput input = Running();
         OsdState outOsd = input.Map.Osds[1]! with { Weight = 0 };
         return input with { Map = input.Map with { Osds = input.Map.Osds.SetItem(1, outOsd) } };
-    }
-
-    private static HealthInput WithErasurePool()
-    {
-        World world = World.WithOsds(4);
-        world.CreateErasurePool("data", k: 2, m: 2);
-        return CreateInput(world, "active+clean");
     }
 
     private static HealthInput WithMovingMonitor()

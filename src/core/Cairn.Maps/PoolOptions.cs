@@ -36,6 +36,13 @@ public static class PoolOptions
         Getter = static (p, _) => IsAutoscaled(p) ? "on" : "off",
     };
 
+    /// <summary>The size of a pool that was created in a small cluster, once it has been widened completely.</summary>
+    public static readonly PoolOption DesiredSize = new(
+        "desired_size",
+        PoolOptionUnit.None,
+        "Number of replicas up to which 'cairn pool widen' raises the size (0 keeps the size)."
+    );
+
     /// <summary>All options, in display order.</summary>
     public static readonly ImmutableArray<PoolOption> All =
     [
@@ -47,6 +54,7 @@ public static class PoolOptions
         {
             Getter = static (p, _) => Format(p.MinSize),
         },
+        DesiredSize,
         new("pg_num", PoolOptionUnit.None, "Number of placement groups. Cannot be decreased.")
         {
             Getter = static (p, _) => Format(p.PgNum),

@@ -53,6 +53,7 @@ public sealed class PoolAdmin
             Size = layout.Size ?? 0,
             MinSize = layout.MinSize ?? 0,
             CrushRule = layout.CrushRule ?? "",
+            FailureDomain = layout.FailureDomain ?? "",
             Force = force,
         };
 
@@ -82,7 +83,6 @@ public sealed class PoolAdmin
         create.Kind = PoolKind.Erasure;
         create.DataShards = (uint)erasure.DataShards;
         create.StripeUnitBytes = (uint)(erasure.UnitBytes ?? 0);
-        create.FailureDomain = erasure.FailureDomain ?? "";
     }
 
     /// <summary>Lists the pools by ID.</summary>
@@ -136,6 +136,21 @@ public sealed class PoolAdmin
         CommandResult result = await _monitors.ExecuteCommandAsync(command, cancellationToken);
         await Task.Delay(VolumeReply.GetLeaseWait(result.Volume), _monitors.Time, cancellationToken);
         return CommandOutcome.From(result);
+    }
+
+    /// <summary>
+    /// Gives pools the best failure domain and number of replicas that the cluster now allows. The data moves in the
+    /// background, and a pool that cannot be widened is left as it is.
+    /// </summary>
+    /// <param name="force">Whether to proceed even if the data may not fit.</param>
+    public Task<CommandOutcome> WidenAsync(
+        IEnumerable<string> pools,
+        bool force = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        PoolWiden widen = new() { Pools = { pools }, Force = force };
+        return _monitors.ApplyAsync(new Command { PoolWiden = widen }, cancellationToken);
     }
 
     /// <summary>Renames a pool.</summary>
@@ -299,21 +314,19 @@ public sealed record PoolLayout(uint? PgNum = null, int? Size = null, int? MinSi
 {
     /// <summary>Null for a replicated pool.</summary>
     public ErasureProfile? Erasure { get; init; }
+
+    /// <summary>
+    /// The type of CRUSH bucket that holds at most one replica or shard of an object, instead of a rule. The default is
+    /// "host", or "osd" if the cluster has a single host.
+    /// </summary>
+    public string? FailureDomain { get; init; }
 }
 
 /// <summary>How an erasure-coded pool stores objects. It cannot be changed later.</summary>
 /// <param name="DataShards">k, from 2 to 16.</param>
 /// <param name="ParityShards">m, from 1 to 8: how many shards can be lost.</param>
 /// <param name="UnitBytes">The stripe unit, a power of two from 4 KiB to 1 MiB. The default is 16 KiB.</param>
-/// <param name="FailureDomain">
-/// The type of CRUSH bucket that holds at most one shard of an object. The default is "host".
-/// </param>
-public sealed record ErasureProfile(
-    int DataShards,
-    int ParityShards,
-    int? UnitBytes = null,
-    string? FailureDomain = null
-)
+public sealed record ErasureProfile(int DataShards, int ParityShards, int? UnitBytes = null)
 {
     /// <summary>Parses a profile such as "4+2".</summary>
     /// <exception cref="AdminException">The text has another form.</exception>

@@ -18,6 +18,7 @@ internal static class PoolCommands
             DefineRename(),
             DefineSet(),
             DefineGet(),
+            DefineWiden(),
             DefineAutoscaleStatus()
         );
 
@@ -112,6 +113,15 @@ internal static class PoolCommands
         await cli.Show(settings, static all => all.Select(static entry => $"{entry.Key}: {entry.Value}"));
     }
 
+    private static Command DefineWiden() =>
+        Define(
+            "widen",
+            "Spread pools over the hosts and add replicas, as far as the cluster has grown.",
+            Texts("pools", "Pool names."),
+            Force("Proceed even if the data may not fit."),
+            (cli, pools, force) => cli.ShowAsync(cli.Admin.Pools.WidenAsync(pools, force, cli.Token))
+        );
+
     private static Command DefineAutoscaleStatus() =>
         Define(
             "autoscale-status",
@@ -142,7 +152,7 @@ internal static class PoolCommands
         );
         Parameter<int?> size = Value<int?>(
             "--size",
-            "Number of replicas of each object. Default: osd_pool_default_size."
+            "Number of replicas of each object. Default: osd_pool_default_size, or as many as the cluster allows."
         );
         Parameter<int?> minSize = Value<int?>(
             "--min-size",
@@ -150,12 +160,16 @@ internal static class PoolCommands
                 + "Default: half the size, rounded up, or K+1 (K if M is 1)."
         );
         Parameter<string> rule = Text("--rule", "CRUSH rule name.");
+        Parameter<string> domain = Text(
+            "--failure-domain TYPE",
+            "Type of bucket that holds at most one replica or shard. Default: host, or osd on a single host."
+        );
         Parameter<ErasureProfile?> erasure = Erasure();
 
-        return Combine([pgs, size, minSize, rule, erasure], cli =>
+        return Combine([pgs, size, minSize, rule, domain, erasure], cli =>
         {
             PoolLayout layout = new(pgs.Get(cli), size.Get(cli), minSize.Get(cli), rule.Get(cli));
-            return layout with { Erasure = erasure.Get(cli) };
+            return layout with { FailureDomain = domain.Get(cli), Erasure = erasure.Get(cli) };
         });
     }
 
@@ -172,26 +186,20 @@ internal static class PoolCommands
             "Stripe unit of an erasure-coded pool. Default: 16KiB.",
             static text => (int)Math.Clamp(ParseBytes(text), 1, MaxStripeUnit)
         );
-        Parameter<string> domain = Text(
-            "--failure-domain TYPE",
-            "Type of bucket that holds at most one shard. Default: host."
-        );
 
-        return Combine([profile, unit, domain], cli =>
-            CompleteProfile(profile.Get(cli), unit.Get(cli), domain.Get(cli))
-        );
+        return Combine([profile, unit], cli => CompleteProfile(profile.Get(cli), unit.Get(cli)));
     }
 
-    private static ErasureProfile? CompleteProfile(ErasureProfile? profile, int? unitBytes, string? failureDomain)
+    private static ErasureProfile? CompleteProfile(ErasureProfile? profile, int? unitBytes)
     {
         if (profile is not null)
         {
-            return profile with { UnitBytes = unitBytes, FailureDomain = failureDomain };
+            return profile with { UnitBytes = unitBytes };
         }
 
-        if (unitBytes is not null || !string.IsNullOrEmpty(failureDomain))
+        if (unitBytes is not null)
         {
-            throw Usage("--unit and --failure-domain require --erasure");
+            throw Usage("--unit requires --erasure");
         }
 
         return null;

@@ -5,6 +5,7 @@ using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Redundancy;
 using Cairn.Monitor.State.Secrets;
 using Cairn.Monitor.State.Services;
 
@@ -44,6 +45,7 @@ internal static class CommandDispatcher
             Command.ActionOneofCase.PoolRemove => PoolHandler.Remove(draft, command.PoolRemove),
             Command.ActionOneofCase.PoolRename => PoolHandler.Rename(draft, command.PoolRename),
             Command.ActionOneofCase.PoolSet => PoolSetHandler.Set(draft, command.PoolSet),
+            Command.ActionOneofCase.PoolWiden => PoolWidenHandler.Widen(draft, command.PoolWiden),
 
             Command.ActionOneofCase.PgTempSet => PgOverrideHandler.SetPgTemp(draft, command.PgTempSet),
             Command.ActionOneofCase.PrimaryTempSet => PgOverrideHandler.SetPrimaryTemp(draft, command.PrimaryTempSet),

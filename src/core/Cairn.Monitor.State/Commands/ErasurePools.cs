@@ -31,7 +31,7 @@ internal static class ErasurePools
         command.CrushRule.Length > 0 ? command.CrushRule : $"erasure-{GetDomain(command)}";
 
     /// <summary>
-    /// Returns the refusal if the shard counts, stripe unit or placement of a new pool are invalid, or null.
+    /// Returns the refusal if the shard counts or the stripe unit of a new pool are invalid, or null.
     /// </summary>
     public static ChangeResult? CheckProfile(PoolCreate command)
     {
@@ -52,11 +52,6 @@ internal static class ErasurePools
         if (!BitOperations.IsPow2(unit) || unit > MaxUnitBytes || isTooSmall)
         {
             return ChangeResult.Invalid("the stripe unit must be a power of two from 4 KiB to 1 MiB");
-        }
-
-        if (command.CrushRule.Length > 0 && command.FailureDomain.Length > 0)
-        {
-            return ChangeResult.Invalid("specify either a CRUSH rule or a failure domain");
         }
 
         return null;

@@ -3,6 +3,7 @@ using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Redundancy;
 using Google.Protobuf;
 
 namespace Cairn.Monitor.State.Commands;
@@ -27,6 +28,11 @@ internal static class PoolCreateHandler
         if (draft.Map.FindPool(command.Name) is not null)
         {
             return ChangeResult.Exists(ErrorCode.PoolExists, $"pool '{command.Name}' already exists");
+        }
+
+        if (command.CrushRule.Length > 0 && command.FailureDomain.Length > 0)
+        {
+            return ChangeResult.Invalid("specify either a CRUSH rule or a failure domain");
         }
 
         return command.Kind switch
@@ -62,7 +68,26 @@ internal static class PoolCreateHandler
     private static ChangeResult CreateReplicated(Draft draft, PoolCreate command, ByteString commandId)
     {
         Pool pool = BuildPool(draft, command, PoolLimits.GetDefaultMinSize(command.Size));
-        return AddPool(draft, draft.Map, pool, command, commandId);
+        pool = PoolOptions.DesiredSize.SetValue(pool, command.DesiredSize);
+
+        CrushRule? rule = FindRule(draft.Map, command.CrushRule);
+        if (rule is null || command.FailureDomain.Length == 0)
+        {
+            return AddPool(draft, draft.Map, pool, rule, command, commandId);
+        }
+
+        SimpleRule? defaultRule = SimpleRule.Parse(draft.Map.Crush, rule);
+        if (defaultRule is null)
+        {
+            return ChangeResult.Invalid(
+                $"cannot change the failure domain of the default CRUSH rule '{rule.Name}', which has custom steps; "
+                    + "create a rule, and specify that instead"
+            );
+        }
+
+        SimpleRule wanted = defaultRule with { FailureDomain = command.FailureDomain };
+        OsdMap map = draft.Map with { Crush = wanted.AddIfMissing(draft.Map.Crush) };
+        return AddPool(draft, map, pool, wanted.Find(map.Crush), command, commandId);
     }
 
     /// <summary>
@@ -93,7 +118,8 @@ internal static class PoolCreateHandler
             DataShards = dataShards,
             StripeUnitBytes = ErasurePools.GetUnitBytes(command),
         };
-        return AddPool(draft, map, pool, command, commandId);
+        CrushRule? rule = FindRule(map, ErasurePools.GetRuleName(command));
+        return AddPool(draft, map, pool, rule, command, commandId);
     }
 
     /// <summary>Builds a replicated pool from the command's settings, without a rule and without validation.</summary>
@@ -116,7 +142,15 @@ internal static class PoolCreateHandler
     /// Validates the pool, assigns its rule, and adds it to <paramref name="map"/>. That map may have a new rule for
     /// the pool, so it replaces the draft's map only if the pool is accepted.
     /// </summary>
-    private static ChangeResult AddPool(Draft draft, OsdMap map, Pool pool, PoolCreate command, ByteString commandId)
+    /// <param name="rule">Null if the rule does not exist.</param>
+    private static ChangeResult AddPool(
+        Draft draft,
+        OsdMap map,
+        Pool pool,
+        CrushRule? rule,
+        PoolCreate command,
+        ByteString commandId
+    )
     {
         string? error = PoolLimits.ValidateSize(pool.Size, pool.MinSize, pool.DataShards);
         error ??= PoolLimits.ValidatePgCounts(pool.PgNum, pool.PgpNum);
@@ -125,10 +159,6 @@ internal static class PoolCreateHandler
             return ChangeResult.Invalid(error);
         }
 
-        // The name differs from the command's only for an erasure-coded pool's default rule, which the caller has added
-        // if it was missing.
-        string ruleName = pool.Type == PoolType.Erasure ? ErasurePools.GetRuleName(command) : command.CrushRule;
-        CrushRule? rule = FindRule(map, ruleName);
         if (rule is null)
         {
             return CreateRuleNotFoundError(command.CrushRule);
@@ -149,7 +179,33 @@ internal static class PoolCreateHandler
         draft.Map = map with { MaxPoolId = pool.Id, Pools = map.Pools.SetItem(pool.Id, pool) };
         AssignIdentity(draft, pool.Id, commandId);
         Volumes.CatalogLoader.OnPoolCreated(draft, pool.Id);
-        return ChangeResult.Ok($"created pool '{pool.Name}'") with { Pool = pool.Id };
+        return ChangeResult.Ok($"created pool '{pool.Name}'{DescribeLimits(map, pool, command)}") with
+        {
+            Pool = pool.Id,
+        };
+    }
+
+    /// <summary>
+    /// Returns the end of the reply for a pool that has less redundancy than users expect; otherwise an empty string.
+    /// </summary>
+    private static string DescribeLimits(OsdMap map, Pool pool, PoolCreate command)
+    {
+        bool isNarrowed = command.DesiredSize > 0 || command.FailureDomain == RedundancyPolicy.OsdDomain;
+        SimpleRule? rule = SimpleRule.Parse(map.Crush, map.Crush.Rules[pool.CrushRule]);
+        if (!isNarrowed || rule is null)
+        {
+            return "";
+        }
+
+        if (pool.Size == 1)
+        {
+            return " with 1 replica; the loss of a disk loses data";
+        }
+
+        string layout = $" with {new PoolPlacement(rule, pool.Size).Describe()}";
+        return rule.FailureDomain == RedundancyPolicy.OsdDomain
+            ? $"{layout}; it survives the loss of a disk, but not of a host"
+            : $"{layout}, because the cluster has only {pool.Size} hosts";
     }
 
     /// <summary>Gives a new pool its entry in <see cref="OsdMap.PoolIdentities"/>.</summary>

@@ -9,8 +9,7 @@ namespace Cairn.Monitor.State.Commands;
 internal static class PoolLimits
 {
     public const uint MaxPgNum = 65_536;
-
-    private const int MaxSize = 16;
+    public const int MaxSize = 16;
 
     /// <summary>Returns the min_size of a replicated pool for which none was specified.</summary>
     public static int GetDefaultMinSize(int size) => size - (size / 2);

@@ -4,6 +4,7 @@ using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Redundancy;
 
 namespace Cairn.Monitor.State.Commands;
 
@@ -118,8 +119,10 @@ internal static class PoolSetHandler
             );
         }
 
+        // The administrator has chosen this size, so health must no longer offer a larger one.
+        Pool changed = PoolOptions.DesiredSize.SetValue(pool with { Size = size, MinSize = minSize }, 0);
+
         // Only a larger size can exceed what the OSDs can accommodate.
-        Pool changed = pool with { Size = size, MinSize = minSize };
         return size > pool.Size ? AcceptIfPlaceable(draft, changed, command) : PoolUpdate.Accept(changed);
     }
 
@@ -136,7 +139,10 @@ internal static class PoolSetHandler
             return PoolUpdate.Refuse(ChangeResult.Invalid(error));
         }
 
-        return PoolUpdate.Accept(pool with { MinSize = minSize });
+        // Setting min_size is the last step in widening a pool. Afterward, MinSizePolicy must leave the pool alone.
+        Pool changed = pool with { MinSize = minSize };
+        bool hasDesiredSize = pool.Size == RedundancyPolicy.GetDesiredSize(pool);
+        return PoolUpdate.Accept(hasDesiredSize ? PoolOptions.DesiredSize.SetValue(changed, 0) : changed);
     }
 
     /// <summary>

@@ -65,7 +65,7 @@ public static class HealthCodes
         "POOL_NEAR_FULL",
         "POOL_NEAR_MAP_LIMIT",
         "POOL_NO_REDUNDANCY",
-        "POOL_WEAK_FAILURE_DOMAIN",
+        "POOL_WEAK_REDUNDANCY",
         "RECENT_CRASH",
         "SLOW_OPS",
         "TOO_FEW_OSDS",

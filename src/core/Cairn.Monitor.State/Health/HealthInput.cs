@@ -13,9 +13,7 @@ namespace Cairn.Monitor.State.Health;
 /// <param name="Pgs">A view of every PG in the map.</param>
 /// <param name="Monitors">The names of all monitors.</param>
 /// <param name="MonitorsInQuorum">The names of the monitors that the leader can reach, including itself.</param>
-/// <param name="DefaultPoolSize">
-/// <c>osd_pool_default_size</c>. With fewer OSDs, a default pool cannot place all of its replicas.
-/// </param>
+/// <param name="DefaultPoolSize"><c>osd_pool_default_size</c>.</param>
 /// <param name="LeaderForMs">
 /// How long this monitor has been the leader. A new leader has not received reports for every PG yet, which does not
 /// indicate a problem.

@@ -2,6 +2,7 @@ using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Balancing;
+using Cairn.Monitor.State.Redundancy;
 using Cairn.Monitor.State.Safety;
 
 namespace Cairn.Monitor.State.Health;
@@ -17,15 +18,16 @@ internal static class HostLossHealth
     /// <summary>The fewest hosts on which monitors can keep a majority when any one of them fails.</summary>
     private const int MinHostsForQuorum = 3;
 
-    /// <summary>The CRUSH type of the devices, below all buckets.</summary>
-    private const int OsdType = 0;
-
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         CheckMonitors(input, checks);
+        CheckPools(input.Map, checks);
+        CheckSpace(input, checks);
+    }
 
+    private static void CheckSpace(HealthInput input, HealthCheckCollector checks)
+    {
         OsdMap map = input.Map;
-        List<Finding> weakPools = [];
         List<string> spaceShortages = [];
         foreach (IGrouping<int, Pool> pools in map.Pools.Values.GroupBy(static pool => pool.CrushRule))
         {
@@ -35,7 +37,6 @@ internal static class HostLossHealth
             }
 
             List<RuleHost> hosts = ListHosts(map, rule);
-            weakPools.AddRange(FindWeakPools(pools, rule, hosts.Count));
 
             // A pool with a replica on every host waits for the host or its replacement, and needs no spare room.
             bool recoversElsewhere = pools.Any(pool => pool.Size > 1 && pool.Size < hosts.Count);
@@ -46,9 +47,6 @@ internal static class HostLossHealth
             }
         }
 
-        checks.AddIfAny("POOL_WEAK_FAILURE_DOMAIN", HealthSeverity.HealthWarn, weakPools, count =>
-            $"{count} pool(s) may not survive the loss of a host"
-        );
         checks.AddIfAny("LOW_RECOVERY_SPACE", HealthSeverity.HealthWarn, spaceShortages, _ =>
             "too little free space to recover from the loss of a host"
         );
@@ -96,26 +94,27 @@ internal static class HostLossHealth
         return string.IsNullOrEmpty(host) ? $"the host of mon.{monitor}" : host;
     }
 
-    /// <summary>Finds the pools whose rule ignores hosts, although each replica or shard could have its own.</summary>
-    private static IEnumerable<Finding> FindWeakPools(IEnumerable<Pool> pools, CrushRule rule, int hostCount)
+    /// <summary>Reports the pools that <c>cairn pool widen</c> would change.</summary>
+    private static void CheckPools(OsdMap map, HealthCheckCollector checks)
     {
-        bool choosesBuckets = rule.Steps.Any(static step => step.IsChoose && step.Arg2 != OsdType);
-        bool takesSeveralBuckets = rule.Steps.Count(static step => step.Op == CrushOp.Take) > 1;
-        if (choosesBuckets || takesSeveralBuckets)
+        List<Finding> findings = [];
+        foreach (Pool pool in map.Pools.Values)
         {
-            return [];
+            PoolPlacement? wider = RedundancyPolicy.FindWider(map, pool);
+            if (wider is null)
+            {
+                continue;
+            }
+
+            SimpleRule rule = SimpleRule.Parse(map.Crush, map.Crush.Rules[pool.CrushRule])!;
+            string current = new PoolPlacement(rule, pool.Size).Describe();
+            string detail = $"pool '{pool.Name}' has {current}, but could have {wider.Describe()}";
+            findings.Add(new Finding(HealthSubjectKind.Pool, pool.Name, detail));
         }
 
-        return pools
-            .Where(pool => pool.Size > 1 && pool.Size <= hostCount)
-            .Select(pool => DescribeWeakPool(pool, rule));
-    }
-
-    private static Finding DescribeWeakPool(Pool pool, CrushRule rule)
-    {
-        string detail =
-            $"pool '{pool.Name}' uses the rule '{rule.Name}', which can put all copies of an object on one host";
-        return new Finding(HealthSubjectKind.Pool, pool.Name, detail);
+        checks.AddIfAny("POOL_WEAK_REDUNDANCY", HealthSeverity.HealthWarn, findings, count =>
+            $"{count} pool(s) have less redundancy than the cluster allows"
+        );
     }
 
     /// <summary>

@@ -285,12 +285,15 @@ internal static class OsdHealth
         );
     }
 
-    /// <summary>Reports that there are too few OSDs for a default pool, or for the pools that exist.</summary>
+    /// <summary>Reports that there are too few OSDs for any redundancy, or for the pools that exist.</summary>
     private static void CheckOsdCount(HealthInput input, HealthCheckCollector checks)
     {
         OsdMap map = input.Map;
         int osds = map.Osds.Count(osd => osd is { Destroyed: false });
-        if (osds < input.DefaultPoolSize)
+
+        // A new pool gets as many replicas as there are OSDs, so two are enough unless an existing pool needs more.
+        bool isRedundancyPossible = osds >= 2 && map.Pools.Values.All(pool => pool.Size <= osds);
+        if (osds < input.DefaultPoolSize && !isRedundancyPossible)
         {
             string summary = $"OSD count {osds} < osd_pool_default_size {input.DefaultPoolSize}";
             checks.Add("TOO_FEW_OSDS", HealthSeverity.HealthWarn, summary, count: 1, detail: []);

@@ -113,6 +113,7 @@ public static class CommandPolicy
             or Action.PoolCreate
             or Action.PoolRemove
             or Action.PoolRename
+            or Action.PoolWiden
             or Action.CrushSetMap
             or Action.CrushSetTunables
             or Action.PgTempSet

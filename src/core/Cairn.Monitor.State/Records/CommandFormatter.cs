@@ -66,6 +66,7 @@ public static partial class CommandFormatter
             Action.PoolRemove => FormatPoolRemove(command.PoolRemove),
             Action.PoolRename => FormatPoolRename(command.PoolRename),
             Action.PoolSet => FormatPoolSet(command.PoolSet),
+            Action.PoolWiden => FormatPoolWiden(command.PoolWiden),
 
             Action.HealthMute => FormatMute(command.HealthMute),
             Action.HealthUnmute => $"health unmute {command.HealthUnmute.Code}",
@@ -87,7 +88,8 @@ public static partial class CommandFormatter
                 ? $"--erasure {pool.DataShards}+{pool.Size - pool.DataShards}"
                 : $"--size {pool.Size}";
         string pgNum = pool.Autoscale ? "" : $" --pg-num {pool.PgNum}";
-        return $"pool create {pool.Name} {redundancy}{pgNum}{FormatForceFlag(pool.Force)}";
+        string domain = pool.FailureDomain.Length > 0 ? $" --failure-domain {pool.FailureDomain}" : "";
+        return $"pool create {pool.Name} {redundancy}{domain}{pgNum}{FormatForceFlag(pool.Force)}";
     }
 
     private static string FormatPoolRemove(PoolRemove remove) =>
@@ -102,6 +104,9 @@ public static partial class CommandFormatter
         string suffix = isFromAutoscaler ? $" (autoscaler: {set.AutoscalerReason})" : FormatForceFlag(set.Force);
         return $"pool set {set.Pool} {set.Variable} {set.Value}{suffix}";
     }
+
+    private static string FormatPoolWiden(PoolWiden widen) =>
+        $"pool widen {string.Join(' ', widen.Pools)}{FormatForceFlag(widen.Force)}";
 
     private static string FormatMute(Maps.Commands.HealthMute mute)
     {

@@ -1,8 +1,8 @@
 using System.Globalization;
-using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Redundancy;
 using static Cairn.Monitor.State.Remedies.RemedyFactory;
 
 namespace Cairn.Monitor.State.Remedies;
@@ -63,25 +63,39 @@ internal sealed class SpaceRemedies(HealthInput input)
         return [Safe(title, Run("pool set", quota.Name, setting, Placeholder("VALUE"))), DeleteData()];
     }
 
-    /// <summary>A size of 3 would raise min_size to 2, which is refused until the second replica is complete.</summary>
-    public static IEnumerable<Remedy> ForSingleReplica(string pool) =>
-        [Safe($"Replicate {pool}", Run("pool set", pool, "size", "2"))];
-
-    public IEnumerable<Remedy> ForWeakRule(string poolName)
+    public IEnumerable<Remedy> ForSingleReplica(string name)
     {
-        OsdMap map = input.Map;
-        Pool pool = map.Pools.Values.First(pool => pool.Name == poolName);
-        int root = map.Crush.Rules[pool.CrushRule].Steps.First(static step => step.Op == CrushOp.Take).Arg1;
+        Pool pool = input.Map.FindPool(name)!;
+        if (RedundancyPolicy.FindWider(input.Map, pool) is not null)
+        {
+            return ForWeakPools([name]);
+        }
 
-        // A rule for one device class starts from a shadow bucket, which has a name such as "default~ssd".
-        string[] rootAndClass = map.Crush.Tree.GetName(root).Split('~');
-        string rule = $"by-host-{pool.Id}";
-        RemedyArgument[] arguments = [rule, rootAndClass[0], "host", .. rootAndClass[1..]];
-        RemedyStep create =
-            pool.Type == PoolType.Replicated
-                ? Run("osd crush rule create-replicated", arguments)
-                : Run("osd crush rule create-erasure", arguments);
-        return [Safe($"Spread {poolName} over the hosts", create, Run("pool set", poolName, "crush_rule", rule))];
+        // The pool was created with one replica only because the cluster had no second disk.
+        if (RedundancyPolicy.GetDesiredSize(pool) > 1)
+        {
+            return [AddDisk(), AddHost()];
+        }
+
+        RemedyStep setDesiredSize = Run("pool set", name, "desired_size", $"{Math.Max(input.DefaultPoolSize, 2)}");
+        return [Safe($"Replicate {name}", setDesiredSize, Run("pool widen", name))];
+    }
+
+    /// <summary>Returns the one command that widens all of the pools.</summary>
+    public IEnumerable<Remedy> ForWeakPools(string[] names)
+    {
+        // On two hosts, a pool that had three replicas on different disks keeps only two.
+        Pool[] pools = [.. names.Select(name => input.Map.FindPool(name)!)];
+        bool dropsReplicas = pools.Any(pool => RedundancyPolicy.FindWider(input.Map, pool)?.Size < pool.Size);
+
+        RemedyStep widen = Run("pool widen", [.. names]);
+        string title = names.Length == 1 ? $"Widen {names[0]}" : $"Widen {names.Length} pools";
+        if (dropsReplicas)
+        {
+            return [AddHost(), Risky(RemedyRisk.ReducesRedundancy, $"{title}, with one replica on each host", widen)];
+        }
+
+        return [Safe(title, widen)];
     }
 
     public static IEnumerable<Remedy> ForTooMuchMetadata() =>

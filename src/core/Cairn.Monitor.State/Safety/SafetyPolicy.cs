@@ -79,6 +79,7 @@ public static class SafetyPolicy
             Action.OperationCancel => CheckedUnless(command.OperationCancel.Force),
             Action.PoolRemove => CheckedUnless(command.PoolRemove.Confirm || command.PoolRemove.Force),
             Action.PoolSet when AffectsPgs(command.PoolSet) => CheckedUnless(command.PoolSet.Force),
+            Action.PoolWiden => CheckedUnless(command.PoolWiden.Force),
             Action.CrushAdd => CheckedUnless(command.CrushAdd.Force),
             Action.CrushCreateOrMove => CheckedUnless(command.CrushCreateOrMove.Force),
             Action.CrushMove => CheckedUnless(command.CrushMove.Force),

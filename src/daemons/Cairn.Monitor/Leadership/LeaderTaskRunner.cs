@@ -14,6 +14,7 @@ using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Quotas;
+using Cairn.Monitor.State.Redundancy;
 using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Volumes;
@@ -194,7 +195,7 @@ internal sealed class LeaderTaskRunner(
         List<Change> changes = [];
         AddMarkDowns(changes, map);
         AddMonitorChanges(changes, state, map, nowMs);
-        AddPgpNumChanges(changes, map);
+        AddPoolFollowUps(changes, map);
         AddOsdFeatureLevelChanges(changes, state, map);
         AddPoolChanges(changes, map);
         changes.AddRange(leaderState.FindSilentServices(state.Services, map));
@@ -240,9 +241,12 @@ internal sealed class LeaderTaskRunner(
         }
     }
 
-    private void AddPgpNumChanges(List<Change> changes, OsdMap map)
+    /// <summary>Adds the second step of a split or of a widening, once a pool's PGs are ready for it.</summary>
+    private void AddPoolFollowUps(List<Change> changes, OsdMap map)
     {
-        foreach (Command command in PgpNumPolicy.Evaluate(map, () => GetPgViews(map)))
+        ImmutableArray<Command> splits = PgpNumPolicy.Evaluate(map, () => GetPgViews(map));
+        ImmutableArray<Command> widenings = MinSizePolicy.Evaluate(map, () => GetPgViews(map));
+        foreach (Command command in splits.Concat(widenings))
         {
             command.Id = WireGuid.Write(Guid.NewGuid());
             changes.Add(new Change { Command = command });

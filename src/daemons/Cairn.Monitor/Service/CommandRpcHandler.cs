@@ -118,7 +118,7 @@ internal sealed class CommandRpcHandler(
             return reply.ToWire();
         }
 
-        Change change = new() { Command = settings.Current.Pools.ApplyTo(command), Sender = sender };
+        Change change = new() { Command = settings.Current.Pools.ApplyTo(command, GetMap()), Sender = sender };
 
         // If the state changes between the safety check and the commit, the command is not applied and is checked
         // again.

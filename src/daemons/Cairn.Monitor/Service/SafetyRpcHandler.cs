@@ -139,7 +139,7 @@ internal sealed class SafetyRpcHandler(
     /// </summary>
     private PreviewReply BuildPreview(Command command, MonitorState state, ClusterObservation observation)
     {
-        Command withDefaults = settings.Current.Pools.ApplyTo(command);
+        Command withDefaults = settings.Current.Pools.ApplyTo(command, state.Map!);
         CommandPreview preview = CommandPreviewer.Preview(state, withDefaults, observation);
         PreviewReply reply = new()
         {

@@ -1,0 +1,234 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Commands;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Redundancy;
+using Cairn.Monitor.State.Stats;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Tests;
+
+public sealed class RedundancyTests
+{
+    private readonly World _world = World.WithOsds(0);
+
+    private Pool Data => _world.Map.FindPool("data")!;
+
+    [Theory]
+    [InlineData("a", 1, "1 replica; the loss of a disk loses data")]
+    [InlineData("aa", 2, "2 replicas on different disks; it survives the loss of a disk, but not of a host")]
+    [InlineData("aaaa", 3, "3 replicas on different disks")]
+    [InlineData("aab", 2, "2 replicas on different hosts, because the cluster has only 2 hosts")]
+    [InlineData("abc", 3, "created pool 'data'")]
+    public void A_new_pool_gets_the_best_redundancy_and_says_so(string hostOfEachDisk, int size, string message)
+    {
+        AddDisks(hostOfEachDisk);
+
+        ChangeResult result = CreatePool("data");
+
+        ErrorAssert.Mentions(result.Message, message);
+        Assert.Equal(size, Data.Size);
+        Assert.All(MapPgs(), osds => Assert.Equal(size, osds.Length));
+        Assert.Null(FindCheck("POOL_WEAK_REDUNDANCY"));
+        Assert.Equal(size == 1, FindCheck("TOO_FEW_OSDS") is not null);
+    }
+
+    [Fact]
+    public void A_host_that_is_out_does_not_weaken_a_new_pool()
+    {
+        AddDisks("abc");
+        _world.Command(new Command { OsdOut = new() { Osds = { 2 } } });
+
+        CreatePool("data");
+
+        Assert.Equal(3, Data.Size);
+    }
+
+    [Theory]
+    [InlineData("aa")]
+    [InlineData("aab")]
+    public void A_size_that_was_asked_for_is_never_reduced(string hostOfEachDisk)
+    {
+        AddDisks(hostOfEachDisk);
+        Assert.Equal(ErrorCode.PlacementImpossible, CreatePool("data", new PoolCreate { Size = 3 }).Code);
+    }
+
+    [Theory]
+    [InlineData("a", "aa", "b", "c")]
+    [InlineData("a", "bc")]
+    [InlineData("aa", "b", "b", "cd")]
+    [InlineData("aaa", "bbbccc")]
+    [InlineData("ab", "c")]
+    public void Following_health_leads_to_three_replicas_on_three_hosts(string firstDisks, params string[] additions)
+    {
+        AddDisks(firstDisks);
+        CreatePool("data");
+        foreach (string disks in additions)
+        {
+            AddDisks(disks);
+            int minSize = Data.MinSize;
+
+            WidenIfHealthAdvises();
+
+            Assert.True(Data.MinSize <= minSize, "widening must not block I/O");
+            Assert.Null(FindCheck("POOL_WEAK_REDUNDANCY"));
+            RunMinSizePolicy(completeReplicas: Data.Size);
+        }
+
+        Assert.Equal((3, 2), (Data.Size, Data.MinSize));
+        Assert.Equal(0ul, PoolOptions.DesiredSize.GetNumericValue(Data));
+        Assert.All(MapPgs(), osds => Assert.Equal(3, osds.Select(GetHost).Distinct().Count()));
+    }
+
+    [Fact]
+    public void The_minimum_size_rises_only_when_the_new_replicas_are_complete()
+    {
+        AddDisks("a");
+        CreatePool("data");
+        AddDisks("bc");
+        Widen("data");
+
+        RunMinSizePolicy(completeReplicas: 1);
+        Assert.Equal(1, Data.MinSize);
+
+        RunMinSizePolicy(completeReplicas: 3);
+        Assert.Equal(2, Data.MinSize);
+
+        Set("min_size", "1");
+        RunMinSizePolicy(completeReplicas: 3);
+        Assert.Equal(1, Data.MinSize);
+    }
+
+    [Fact]
+    public void Health_says_that_widening_to_two_hosts_drops_the_third_replica()
+    {
+        AddDisks("aaa");
+        CreatePool("data");
+        AddDisks("b");
+
+        Remedy widen = FindCheck("POOL_WEAK_REDUNDANCY")!.Remedies[^1];
+
+        Assert.Equal(RemedyRisk.ReducesRedundancy, widen.Risk);
+    }
+
+    [Fact]
+    public void A_size_that_the_administrator_has_set_is_left_alone()
+    {
+        AddDisks("ab");
+        CreatePool("data");
+        Set("size", "2");
+        AddDisks("c");
+
+        Assert.Null(FindCheck("POOL_WEAK_REDUNDANCY"));
+    }
+
+    [Fact]
+    public void An_erasure_coded_pool_moves_to_hosts_once_each_shard_can_have_one()
+    {
+        AddDisks("aaa");
+        PoolCreate erasure = new()
+        {
+            Kind = PoolKind.Erasure,
+            Size = 3,
+            DataShards = 2,
+        };
+        ErrorAssert.Mentions(CreatePool("data", erasure).Message, "3 shards on different disks");
+
+        AddDisks("b");
+        Assert.Null(FindCheck("POOL_WEAK_REDUNDANCY"));
+
+        AddDisks("c");
+        WidenIfHealthAdvises();
+        Assert.All(MapPgs(), osds => Assert.Equal(3, osds.Select(GetHost).Distinct().Count()));
+    }
+
+    [Fact]
+    public void Several_pools_are_widened_together_or_not_at_all()
+    {
+        AddDisks("aaa");
+        CreatePool("data");
+        CreatePool("logs");
+        AddDisks("bc");
+        Pool before = Data;
+
+        Assert.Equal(ErrorCode.PoolNotFound, Widen("data", "typo").Code);
+        Assert.Equal(before, Data);
+
+        WidenIfHealthAdvises();
+        Assert.Null(FindCheck("POOL_WEAK_REDUNDANCY"));
+    }
+
+    /// <summary>Adds one OSD for each letter, on the host with that name.</summary>
+    private void AddDisks(string hostOfEachDisk)
+    {
+        foreach (char host in hostOfEachDisk)
+        {
+            int osd = _world.Map.Osds.Length;
+            _world.Command(new Command { OsdCreate = new() { Uuid = WireGuid.Write(World.GetUuid(osd)) } });
+            _world.Apply(new Change { OsdBooted = World.CreateBoot(osd, host: $"{host}") });
+        }
+    }
+
+    private ChangeResult CreatePool(string name, PoolCreate? create = null)
+    {
+        create ??= new PoolCreate();
+        create.Name = name;
+        PoolDefaults defaults = new(Size: 3, MinSize: 0, PgNum: 8);
+        return _world.Command(defaults.ApplyTo(new Command { PoolCreate = create }, _world.Map));
+    }
+
+    private void Set(string variable, string value)
+    {
+        PoolSet set = new()
+        {
+            Pool = "data",
+            Variable = variable,
+            Value = value,
+        };
+        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { PoolSet = set }).Status);
+    }
+
+    private ChangeResult Widen(params string[] pools) =>
+        _world.Command(new Command { PoolWiden = new() { Pools = { pools } } });
+
+    private void WidenIfHealthAdvises()
+    {
+        HealthCheck? check = FindCheck("POOL_WEAK_REDUNDANCY");
+        if (check is null)
+        {
+            return;
+        }
+
+        RemedyCommand command = Assert.Single(check.Remedies[^1].Steps).Command;
+        Assert.Equal("pool widen", command.Name);
+        Assert.Equal(CommandStatus.Ok, Widen([.. command.Arguments.Select(static a => a.Value)]).Status);
+    }
+
+    private void RunMinSizePolicy(int completeReplicas)
+    {
+        List<PgView> views = [];
+        foreach (PgId pg in _world.Map.EnumeratePgs())
+        {
+            PgMapping mapping = _world.Map.MapPg(pg);
+            PgStat stat = new() { CompleteReplicas = { mapping.Acting.Take(completeReplicas).Select(o => o.Value) } };
+            views.Add(new PgView(pg, stat, "active+clean", PgStates.Active | PgStates.Clean, mapping));
+        }
+
+        foreach (Command command in MinSizePolicy.Evaluate(_world.Map, () => views))
+        {
+            Assert.Equal(CommandStatus.Ok, _world.Command(command).Status);
+        }
+    }
+
+    private HealthCheck? FindCheck(string code)
+    {
+        HealthReport report = HealthEvaluator.Evaluate(RemedyExamples.CreateInput(_world, "active+clean"));
+        return report.Checks.SingleOrDefault(check => check.Code == code);
+    }
+
+    private IEnumerable<OsdId[]> MapPgs() => _world.Map.EnumeratePgs().Select(pg => _world.Map.MapPg(pg).Up.ToArray());
+
+    private int GetHost(OsdId osd) => _world.Map.Crush.Tree.GetParents(osd.Value)[0];
+}
