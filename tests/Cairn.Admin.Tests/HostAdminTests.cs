@@ -20,7 +20,7 @@ public sealed class HostAdminTests(ClusterFixture fixture)
             ErrorCode.UnsafeToStop,
             ["host", "maintenance", "enter", "host2"]
         );
-        ErrorAssert.Mentions(error, "host1");
+        ErrorAssert.Mentions(error, "host1", "$ cairn host maintenance exit host1");
         Assert.Matches(@"host1 .* maintenance +1\n", await Cluster.CairnAsync("host", "ls"));
         string health = await Cluster.CairnAsync("health", "detail");
         ErrorAssert.Mentions(health, "HOST_IN_MAINTENANCE", "maintenance exit host1");
@@ -41,7 +41,8 @@ public sealed class HostAdminTests(ClusterFixture fixture)
         await AssertUnsafeAsync(ErrorCode.OsdHasPgs, "osd", "safe-to-destroy", "0");
         await AssertUnsafeAsync(ErrorCode.QuorumAtRisk, "mon", "ok-to-stop", "a");
         await Cluster.AssertRefusedAsync(ErrorCode.InsufficientCapacity, "host", "rm", "host2");
-        await Cluster.AssertRefusedAsync(ErrorCode.InsufficientCapacity, "osd", "replace", "2");
+        string error = await Cluster.AssertRefusedAsync(ErrorCode.InsufficientCapacity, "osd", "replace", "2");
+        ErrorAssert.Mentions(error, "[reduces redundancy]", "$ cairn osd replace osd.2 --now");
     }
 
     [Fact]

@@ -31,6 +31,29 @@ internal static class RemedyExamples
                 new RemedyCatalog(input).For(new HealthCheck { Code = code, Subjects = { GetSubjects(code) } })
             );
 
+    /// <summary>Returns the remedies of typical errors, each with its code.</summary>
+    public static (string Code, Remedy[] Remedies)[] ForErrors()
+    {
+        Command stop = new() { OsdDown = new() };
+        Command destroy = new() { OsdDestroy = new() };
+        Command replace = new()
+        {
+            OperationStart = new() { Kind = OperationKind.Replace, Osds = { 1 } },
+        };
+        return
+        [
+            Refusal(ErrorCode.UnsafeToStop, stop, Down(Degraded)),
+            Refusal(ErrorCode.UnsafeToStop, stop, Running()),
+            Refusal(ErrorCode.UnsafeToDestroy, destroy, Down(Degraded)),
+            Refusal(ErrorCode.InsufficientCapacity, replace, Running()),
+            (ErrorCode.MonitorUnreachable.GetName(), QuorumRemedies.For(["host1"], ["host2", "host3"])),
+            (ErrorCode.MonitorUnreachable.GetName(), QuorumRemedies.For([], [])),
+        ];
+
+        static (string, Remedy[]) Refusal(ErrorCode code, Command command, HealthInput input) =>
+            (code.GetName(), new RemedyCatalog(input).ForRefusal(command, code));
+    }
+
     public static World CreateWorld()
     {
         World world = World.WithOsds(3);

@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Maps.Stats;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -173,6 +174,25 @@ public sealed record QuorumProbeResult(IReadOnlyList<MonitorProbeResult> Monitor
 
         return ExplainMisconfiguration(reachable, unreachable) ?? ExplainMissingQuorum(reachable, unreachable);
     }
+
+    /// <summary>
+    /// Returns the remedies for a missing quorum, safest first. There are none if the monitors are misconfigured, for
+    /// which the reason itself has the advice.
+    /// </summary>
+    public Remedy[] GetRemedies()
+    {
+        MonitorProbeResult[] reachable = [.. Monitors.Where(static m => m.IsReachable)];
+        MonitorProbeResult[] unreachable = [.. Monitors.Where(static m => !m.IsReachable)];
+        if (reachable.Any(static m => m.HasLeader) || ExplainMisconfiguration(reachable, unreachable) is not null)
+        {
+            return [];
+        }
+
+        return QuorumRemedies.For(GetNames(reachable), GetNames(unreachable));
+    }
+
+    private static string[] GetNames(MonitorProbeResult[] monitors) =>
+        [.. monitors.Select(static m => m.Name.Length > 0 ? m.Name : "NAME")];
 
     /// <summary>
     /// Explains a monitor that is running but cannot be used, for which starting it would be the wrong advice. Returns

@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using Cairn.Client;
+using Cairn.Maps.Stats;
 using Grpc.Core;
 
 namespace Cairn.Control;
@@ -15,6 +16,9 @@ public sealed class AdminException(ErrorCode reason, string message, Exception? 
 {
     /// <summary><see cref="CairnException.Code"/> as an enum.</summary>
     public ErrorCode Reason => reason;
+
+    /// <summary>What to do about the error, safest first. Empty unless it depends on the state of the cluster.</summary>
+    public IReadOnlyList<Remedy> Remedies { get; init; } = [];
 
     /// <summary>Whether the cause is a call that the caller canceled.</summary>
     public bool IsCancellation => InnerException is RpcException { StatusCode: StatusCode.Cancelled };

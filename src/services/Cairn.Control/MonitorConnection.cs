@@ -159,7 +159,7 @@ internal sealed class MonitorConnection(
         CommandResult result = await SubmitAsync(command, cancellationToken);
         if (result.Status != CommandStatus.Ok)
         {
-            throw new AdminException(result.Code, result.Message);
+            throw new AdminException(result.Code, result.Message) { Remedies = result.Remedies };
         }
 
         return result;

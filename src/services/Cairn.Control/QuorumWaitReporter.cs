@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Hosting;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
 using Grpc.Core;
 
@@ -23,6 +24,9 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
     /// <summary>The reason in the latest notice, or null if the monitors have responded since then.</summary>
     private string? _reportedReason;
 
+    /// <summary>The remedies for <see cref="_reportedReason"/>.</summary>
+    private Remedy[] _remedies = [];
+
     /// <summary>Probes each monitor directly, for when no leader can report on all of them.</summary>
     public Task<QuorumProbeResult> ProbeAsync(CancellationToken cancellationToken) =>
         QuorumProbe.ProbeAsync(
@@ -40,7 +44,7 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
     {
         using CancellationTokenSource responded = new();
 
-        // If this task prints a notice, it stores the reason in _reportedReason, which the catch filters read.
+        // If this task prints a notice, it stores the reason in _reportedReason, which the catch filter reads.
         Task notice = WarnIfNoQuorumAsync(responded.Token);
         try
         {
@@ -50,13 +54,9 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
             _reportedReason = null;
             return result;
         }
-        catch (MonitorException e) when (e.Status == StatusCode.Unavailable && _reportedReason is not null)
+        catch (Exception e) when (IsUnreachable(e) && _reportedReason is not null)
         {
-            throw new MonitorException(e.Status, _reportedReason, e);
-        }
-        catch (CairnException e) when (e.Status == CairnStatus.Unreachable && _reportedReason is not null)
-        {
-            throw new CairnException(e.Status, _reportedReason, e);
+            throw new AdminException(ErrorCode.MonitorUnreachable, _reportedReason, e) { Remedies = _remedies };
         }
         finally
         {
@@ -64,6 +64,11 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
             await notice;
         }
     }
+
+    private static bool IsUnreachable(Exception error) =>
+        error
+            is MonitorException { Status: StatusCode.Unavailable }
+                or CairnException { Status: CairnStatus.Unreachable };
 
     /// <summary>
     /// Repeats the probe if this process was busy. While starting on a loaded host, the process can miss its own
@@ -122,7 +127,7 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
                 }
 
                 // A notice without the names is not final, so the probing then continues.
-                NotifyUnlessRedundant(reason, areNamesKnown);
+                NotifyUnlessRedundant(reason, probeResult.GetRemedies(), areNamesKnown);
 
                 if (areNamesKnown)
                 {
@@ -137,12 +142,13 @@ internal sealed class QuorumWaitReporter(MonitorConnection monitors)
     }
 
     /// <summary>Notifies the user of the missing quorum, unless that would add nothing to an earlier notice.</summary>
-    private void NotifyUnlessRedundant(string reason, bool areNamesKnown)
+    private void NotifyUnlessRedundant(string reason, Remedy[] remedies, bool areNamesKnown)
     {
         // If the first notice lacked the names because the monitors were too slow, a second one corrects it.
         bool isFirstNotice = _reportedReason is null;
         if (isFirstNotice || areNamesKnown)
         {
+            _remedies = remedies;
             _reportedReason = reason;
             monitors.Notify($"{reason}; waiting for the monitors");
         }

@@ -1,5 +1,6 @@
 using System.Net;
 using Cairn.Admin.Osds;
+using Cairn.Admin.Status;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting;
@@ -39,6 +40,7 @@ public sealed class MonitorAdmin
         {
             Monitors = [.. quorum.Monitors.Select(m => m with { Reachable = IsReachable(probe, m) })],
             Problem = probe.GetNoQuorumReason(),
+            Remedies = HealthRemedy.From(probe.GetRemedies()),
         };
     }
 

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Cairn.Admin.Status;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Monitors;
@@ -19,6 +20,9 @@ public sealed record QuorumStatus(
     /// </summary>
     [JsonIgnore]
     public string? Problem { get; init; }
+
+    /// <summary>What to do if there is no quorum, safest first.</summary>
+    public IReadOnlyList<HealthRemedy> Remedies { get; init; } = [];
 
     internal static QuorumStatus From(MonStatReply reply)
     {

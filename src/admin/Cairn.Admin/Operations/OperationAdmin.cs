@@ -2,6 +2,7 @@ using Cairn.Admin.Auth;
 using Cairn.Admin.Connection;
 using Cairn.Admin.Osds;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Transfer;
 
 namespace Cairn.Admin.Operations;
@@ -310,12 +311,31 @@ public sealed class OperationAdmin
         return status.Message.Length > 0 ? $"waiting: {status.Message} ({done})" : $"running ({done})";
     }
 
+    private static AdminException CreateTimeoutError(OperationStatus status, TimeSpan timeout)
+    {
+        ulong id = status.Record.Id;
+        string state = status.Message.Length > 0 ? status.Message : DescribeProgress(status);
+        string message =
+            $"timed out after {UnitFormatter.FormatDuration(timeout)}: {state}. "
+            + $"The operation continues; run 'cairn operation wait {id}' or 'cairn operation cancel {id}'";
+        return new AdminException(ErrorCode.TimedOut, message) { Remedies = status.Remedies };
+    }
+
+    private void ReportRemedies(OperationStatus status)
+    {
+        foreach (string line in RemedyListFormatter.Format(status.Remedies))
+        {
+            _monitors.Notify($"  {line}");
+        }
+    }
+
     /// <summary>Waits until an operation has ended or needs a person.</summary>
     private async Task<OperationStatus> WaitUntilStoppedAsync(ulong id, TimeSpan timeout, CancellationToken token)
     {
         long started = _monitors.Time.GetTimestamp();
         TimeSpan nextReportAfter = ReportInterval;
         bool wasWaiting = false;
+        IEnumerable<Remedy> reportedRemedies = [];
         while (true)
         {
             OperationStatus status = await _channel.GetAsync(id, token);
@@ -327,20 +347,23 @@ public sealed class OperationAdmin
             TimeSpan waited = _monitors.Time.GetElapsedTime(started);
             if (timeout > TimeSpan.Zero && waited > timeout)
             {
-                string state = status.Message.Length > 0 ? status.Message : DescribeProgress(status);
-                throw new AdminException(
-                    ErrorCode.TimedOut,
-                    $"timed out after {UnitFormatter.FormatDuration(timeout)}: {state}. "
-                        + $"The operation continues; run 'cairn operation wait {id}' or 'cairn operation cancel {id}'"
-                );
+                throw CreateTimeoutError(status, timeout);
             }
 
             // An operation is normally queued only for a moment, so that is left to the periodic report.
             bool isWaiting = status.Message.Length > 0 && status.Record.Phase != OperationPhase.Queued;
-            if (waited >= nextReportAfter || (isWaiting && !wasWaiting))
+            bool isPeriodicReport = waited >= nextReportAfter;
+            if (isPeriodicReport || (isWaiting && !wasWaiting))
             {
                 _monitors.Notify($"operation {id} is {DescribeProgress(status)}");
                 nextReportAfter = waited + ReportInterval;
+            }
+
+            // Most obstacles, such as peering, end by themselves before the first periodic report.
+            if (isPeriodicReport && !status.Remedies.SequenceEqual(reportedRemedies))
+            {
+                reportedRemedies = status.Remedies;
+                ReportRemedies(status);
             }
 
             wasWaiting = isWaiting;

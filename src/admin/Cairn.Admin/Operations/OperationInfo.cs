@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Cairn.Admin.Status;
 using Cairn.Maps.Commands;
 
 namespace Cairn.Admin.Operations;
@@ -162,6 +163,9 @@ public sealed record OperationInfo(
     /// <summary>Whether the cluster can continue it without its caller's process and files.</summary>
     public bool HasSuccessor { get; init; }
 
+    /// <summary>What to do if it needs a person, safest first.</summary>
+    public IReadOnlyList<HealthRemedy> Remedies { get; init; } = [];
+
     internal static OperationInfo From(OperationStatus status)
     {
         OperationRecord record = status.Record;
@@ -183,6 +187,7 @@ public sealed record OperationInfo(
             Runner = record.Runner is null ? "" : $"{record.Runner.Name} on {record.Runner.Host}",
             Bytes = status.Bytes,
             IsStalled = status.Stalled,
+            Remedies = HealthRemedy.From(status.Remedies),
             ErrorCode = ErrorCodes.FromNumber(record.ErrorNumber)?.GetName(),
             HasSuccessor = record.IsRunByLeader || record.Request.Successor != OperationSuccessor.None,
         };

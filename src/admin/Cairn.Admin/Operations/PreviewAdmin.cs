@@ -2,6 +2,7 @@ using Cairn.Admin.Connection;
 using Cairn.Admin.Osds;
 using Cairn.Admin.Pools;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 
 namespace Cairn.Admin.Operations;
@@ -119,7 +120,7 @@ public sealed class PreviewAdmin
     {
         PreviewReply reply = await AskAsync(command, cancellationToken);
         string? refusal = reply.Refusal.Length > 0 ? reply.Refusal : null;
-        return new ChangePreview(refusal, reply.MovedPgs, reply.MovedBytes);
+        return new ChangePreview(refusal, reply.MovedPgs, reply.MovedBytes) { Remedies = reply.Remedies };
     }
 
     private Task<PreviewReply> AskAsync(Command command, CancellationToken cancellationToken) =>
@@ -131,7 +132,11 @@ public sealed class PreviewAdmin
 /// <param name="MovedBytes">
 /// An estimate of the data that OSDs would receive. It includes the holes in sparse objects.
 /// </param>
-public sealed record ChangePreview(string? Refusal, uint MovedPgs, ulong MovedBytes);
+public sealed record ChangePreview(string? Refusal, uint MovedPgs, ulong MovedBytes)
+{
+    /// <summary>What to do about the refusal, safest first.</summary>
+    public IReadOnlyList<Remedy> Remedies { get; init; } = [];
+}
 
 /// <summary>What a new pool would survive and cost.</summary>
 /// <param name="Refusal">Why the monitors would refuse to create it, or null.</param>

@@ -51,7 +51,7 @@ public sealed record ClusterHealth(HealthStatus Status, IReadOnlyList<FailedHeal
         )
         {
             Subjects = [.. check.Subjects.Select(static subject => new CheckSubject(subject.Kind, subject.Name))],
-            Remedies = [.. check.Remedies.Select(static remedy => new HealthRemedy(remedy))],
+            Remedies = HealthRemedy.From(check.Remedies),
         });
         return new ClusterHealth(ToStatus(report.Status), [.. checks]);
     }

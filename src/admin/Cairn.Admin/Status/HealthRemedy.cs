@@ -4,10 +4,10 @@ using Cairn.Maps.Stats;
 
 namespace Cairn.Admin.Status;
 
-/// <summary>One way to resolve a failed health check.</summary>
+/// <summary>One way to resolve a failed health check, an error or a waiting operation.</summary>
 public sealed class HealthRemedy
 {
-    internal HealthRemedy(Remedy source) => Source = source;
+    private HealthRemedy(Remedy source) => Source = source;
 
     /// <summary>The remedy as the monitors sent it.</summary>
     [JsonIgnore]
@@ -30,6 +30,17 @@ public sealed class HealthRemedy
 
     /// <summary>The steps as lines, for people.</summary>
     public IReadOnlyList<string> Instructions => [.. RemedyFormatter.FormatSteps(Source)];
+
+    /// <summary>Converts remedies as the monitors sent them.</summary>
+    public static IReadOnlyList<HealthRemedy> From(IEnumerable<Remedy> remedies) =>
+        [.. remedies.Select(static remedy => new HealthRemedy(remedy))];
+
+    /// <summary>Returns the remedies of an error.</summary>
+    public static IReadOnlyList<HealthRemedy> Of(AdminException error) => From(error.Remedies);
+
+    /// <summary>Renders remedies as a numbered list, for people.</summary>
+    public static IReadOnlyList<string> Format(IEnumerable<HealthRemedy> remedies) =>
+        RemedyListFormatter.Format(remedies.Select(static remedy => remedy.Source));
 
     private static HealthRemedyStep ToStep(RemedyStep step)
     {

@@ -1,4 +1,5 @@
 using Cairn.Admin.Monitors;
+using Cairn.Admin.Status;
 using Cairn.Cli.Shell;
 
 namespace Cairn.Cli.Commands;
@@ -136,7 +137,7 @@ internal static class MonitorCommands
         IEnumerable<string> table = TextTable.Format("NAME|ADDRESS|RAFT|QUORUM", quorum.Monitors, monitor =>
             [monitor.Name, monitor.Address, monitor.RaftAddress, FormatState(monitor, quorum.Leader)]
         );
-        return [headline, .. table];
+        return [headline, .. table, .. HealthRemedy.Format(quorum.Remedies)];
     }
 
     private static string FormatState(MonitorStatus monitor, string leader)

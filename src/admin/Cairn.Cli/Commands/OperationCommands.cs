@@ -1,4 +1,5 @@
 using Cairn.Admin.Operations;
+using Cairn.Admin.Status;
 using Cairn.Cli.Shell;
 using Cairn.Client;
 
@@ -285,7 +286,10 @@ internal static class OperationCommands
             ("status:", operation.Status),
             ("error:", operation.ErrorCode),
         ];
-        return fields.Where(static f => !string.IsNullOrEmpty(f.Value)).Select(static f => $"{f.Label, -11}{f.Value}");
+        IEnumerable<string> lines = fields
+            .Where(static field => !string.IsNullOrEmpty(field.Value))
+            .Select(static field => $"{field.Label, -11}{field.Value}");
+        return [.. lines, .. HealthRemedy.Format(operation.Remedies)];
     }
 
     private static string FormatState(OperationInfo operation)

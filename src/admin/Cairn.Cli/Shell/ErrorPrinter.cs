@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+using Cairn.Admin.Status;
 using Cairn.Common;
 
 namespace Cairn.Cli.Shell;
@@ -26,7 +28,7 @@ internal static class ErrorPrinter
         }
 
         AdminException failure = AdminException.From(cause);
-        int exitCode = Write(failure.Reason, failure.Message, error, isJson);
+        int exitCode = Write(failure.Reason, failure.Message, error, isJson, HealthRemedy.Of(failure));
         if (!string.IsNullOrEmpty(Environment.GetEnvironmentVariable("CAIRN_DEBUG")))
         {
             error.WriteLine(exception);
@@ -35,19 +37,29 @@ internal static class ErrorPrinter
         return exitCode;
     }
 
-    /// <summary>Prints an error with its code, and returns the exit status for it.</summary>
-    public static int Write(ErrorCode code, string message, TextWriter error, bool isJson)
+    /// <summary>Prints an error with its code and remedies, and returns the exit status for it.</summary>
+    public static int Write(
+        ErrorCode code,
+        string message,
+        TextWriter error,
+        bool isJson,
+        params IReadOnlyList<HealthRemedy> remedies
+    )
     {
         IEnumerable<string> lines = message.Split(Environment.NewLine).Select(PrintableText.Sanitize);
         string text = string.Join(Environment.NewLine, lines);
         if (isJson)
         {
-            ErrorView view = new(code.GetName(), text);
+            ErrorView view = new(code.GetName(), text, remedies.Count > 0 ? remedies : null);
             error.WriteLine(Invocation.ToJson(view));
         }
         else
         {
             error.WriteLine(code.Format($"cairn: {text}"));
+            foreach (string line in HealthRemedy.Format(remedies))
+            {
+                error.WriteLine($"  {PrintableText.Sanitize(line)}");
+            }
         }
 
         return ExitCode.FromErrorCode(code);
@@ -57,4 +69,8 @@ internal static class ErrorPrinter
         exception is OperationCanceledException || AdminException.From(exception).IsCancellation;
 }
 
-internal sealed record ErrorView(string Code, string Message);
+internal sealed record ErrorView(
+    string Code,
+    string Message,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] IReadOnlyList<HealthRemedy>? Remedies
+);

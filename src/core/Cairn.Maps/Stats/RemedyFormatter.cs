@@ -9,15 +9,15 @@ public static class RemedyFormatter
     public static string FormatHeading(Remedy remedy)
     {
         string condition = remedy.Condition is null ? "" : $", if {remedy.Condition.Text}";
-        string risk = remedy.Risk switch
-        {
-            RemedyRisk.None => "",
-            RemedyRisk.InterruptsIo => " [interrupts I/O]",
-            RemedyRisk.ReducesRedundancy => " [reduces redundancy]",
-            _ => " [LOSES DATA]",
-        };
-        return $"{remedy.Title}{condition}{risk}";
+        return $"{remedy.Title}{condition}{FormatRisk(remedy.Risk)}";
     }
+
+    /// <summary>
+    /// Returns remedies as one clause, for a message that has no room for a list: "run 'cairn operation resume 3', or
+    /// run 'cairn operation cancel 3' if you want to undo it".
+    /// </summary>
+    public static string FormatInline(IEnumerable<Remedy> remedies) =>
+        string.Join(", or ", remedies.Select(FormatInline));
 
     /// <summary>Returns the steps as lines. Those that are typed into a shell begin with "$ ".</summary>
     public static IEnumerable<string> FormatSteps(Remedy remedy)
@@ -85,6 +85,34 @@ public static class RemedyFormatter
 
         string escaped = word.Replace("'", @"'\''", StringComparison.Ordinal);
         return $"'{escaped}'";
+    }
+
+    private static string FormatRisk(RemedyRisk risk) =>
+        risk switch
+        {
+            RemedyRisk.None => "",
+            RemedyRisk.InterruptsIo => " [interrupts I/O]",
+            RemedyRisk.ReducesRedundancy => " [reduces redundancy]",
+            _ => " [LOSES DATA]",
+        };
+
+    private static string FormatInline(Remedy remedy)
+    {
+        string steps = string.Join(" and then ", remedy.Steps.Select(FormatInline));
+        string condition = remedy.Condition is null ? "" : $" if {remedy.Condition.Text}";
+        return $"{steps}{condition}{FormatRisk(remedy.Risk)}";
+    }
+
+    private static string FormatInline(RemedyStep step)
+    {
+        string commandLine = FormatCommandLine(step);
+        if (step.Description.Length == 0)
+        {
+            return $"run '{commandLine}'";
+        }
+
+        string description = char.ToLowerInvariant(step.Description[0]) + step.Description[1..];
+        return commandLine.Length == 0 ? description : $"run '{commandLine}' ({description})";
     }
 
     private static bool IsSafeInShell(char character) =>

@@ -8,6 +8,10 @@ public sealed class RemedyListFormatter
 {
     private readonly Dictionary<Remedy, string> _firstCodes = [];
 
+    /// <summary>Renders one list that stands alone, such as the remedies of an error.</summary>
+    public static List<string> Format(IEnumerable<Remedy> remedies) =>
+        new RemedyListFormatter().Format(code: "above", remedies);
+
     public List<string> Format(string code, IEnumerable<Remedy> remedies)
     {
         List<string> lines = [];

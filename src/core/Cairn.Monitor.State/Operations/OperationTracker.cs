@@ -1,5 +1,6 @@
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 
@@ -296,6 +297,7 @@ public sealed class OperationTracker
             Bytes = seen.Bytes,
             Message = GetMessage(state, operation, seen, nowMs),
             Stalled = IsStalled(state, operation, seen, nowMs),
+            Remedies = { operation.IsHalted ? OperationRemedies.ForHalted(operation) : [] },
         };
     }
 

@@ -9,12 +9,15 @@ namespace Cairn.Monitor.State.Remedies;
 /// <summary>The remedies for long operations that have failed, were interrupted, or are waiting.</summary>
 internal sealed class OperationRemedies(HealthInput input)
 {
+    /// <summary>Returns the remedies of an operation that has failed or was interrupted.</summary>
+    public static Remedy[] ForHalted(OperationRecord operation) => [Resume(operation), .. Cancel(operation)];
+
     public IEnumerable<Remedy> ForFailed(string id)
     {
         OperationRecord operation = Find(id);
         if (operation.IsHalted)
         {
-            return [Resume(operation), .. Cancel(operation)];
+            return ForHalted(operation);
         }
 
         RemedyStep wait = WaitFor(WaitEvent.Retry, "The operation is being retried");
@@ -47,7 +50,10 @@ internal sealed class OperationRemedies(HealthInput input)
 
         if (operation is { Kind: OperationKind.Mirror, HasJob: true })
         {
-            return WaitFor(WaitEvent.Retry, "The next synchronization repeats it, unless the source was renamed");
+            return WaitFor(
+                WaitEvent.Retry,
+                "Wait for the next synchronization, which repeats it unless the source was renamed"
+            );
         }
 
         if (operation.Kind == OperationKind.Flatten)
@@ -72,7 +78,7 @@ internal sealed class OperationRemedies(HealthInput input)
     }
 
     /// <summary>An operation that is being undone has already been canceled.</summary>
-    private static IEnumerable<Remedy> Cancel(OperationRecord operation)
+    public static IEnumerable<Remedy> Cancel(OperationRecord operation)
     {
         if (operation.Undoing)
         {

@@ -59,6 +59,18 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
         return [.. UnsetFlags(RecoveryFlags), .. osds.ForDownOsds(), .. lacksSpace ? SpaceRemedies.ForShortage() : []];
     }
 
+    /// <summary>
+    /// Returns the remedies for whatever keeps an operation waiting. An OSD that is down is an obstacle only while a PG
+    /// is inactive or has unfound objects, or its mark-out is pending.
+    /// </summary>
+    public IEnumerable<Remedy> ForBlockedOperation()
+    {
+        bool needsOsds = input.Pgs.Any(static view =>
+            !view.States.HasFlag(PgStates.Active) || view.Stat?.ObjectsUnfound > 0
+        );
+        return [.. ForBlockedRecovery(), .. needsOsds ? osds.ForAwaitedOsds() : [], .. AddOsdsIfUndersized()];
+    }
+
     public IEnumerable<Remedy> ForDamaged(string[] pgs)
     {
         IEnumerable<PgView> withUnfound = input.Pgs.Where(static view => view.States.HasFlag(PgStates.RecoveryUnfound));

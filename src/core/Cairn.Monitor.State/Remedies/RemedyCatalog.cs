@@ -1,3 +1,4 @@
+using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
 using static Cairn.Monitor.State.Remedies.RemedyFactory;
@@ -5,10 +6,10 @@ using static Cairn.Monitor.State.Remedies.RemedyFactory;
 namespace Cairn.Monitor.State.Remedies;
 
 /// <summary>
-/// Derives the remedies of a health check from its code, its subjects and the state of the cluster. The check's text is
-/// never used, because daemons and clients contribute to it.
+/// Derives the remedies of a health check, a refused command or a waiting operation from the state of the cluster. Their
+/// texts are never used, because daemons and clients contribute to them.
 /// </summary>
-internal sealed class RemedyCatalog
+public sealed class RemedyCatalog
 {
     private readonly OsdRemedies _osds;
     private readonly PgRemedies _pgs;
@@ -17,6 +18,7 @@ internal sealed class RemedyCatalog
     private readonly ServiceRemedies _services;
     private readonly KeyRemedies _keys;
     private readonly OperationRemedies _operations;
+    private readonly RefusalRemedies _refusals;
 
     public RemedyCatalog(HealthInput input)
     {
@@ -27,10 +29,37 @@ internal sealed class RemedyCatalog
         _services = new ServiceRemedies(input);
         _keys = new KeyRemedies(input, _osds);
         _operations = new OperationRemedies(input);
+        _refusals = new RefusalRemedies(input, _pgs, _daemons);
     }
 
     /// <summary>Returns the remedies of a check, safest first.</summary>
-    public Remedy[] For(HealthCheck check) => [.. List(check).Distinct().OrderBy(static remedy => remedy.Risk)];
+    public Remedy[] For(HealthCheck check) => Sort(List(check));
+
+    /// <summary>Whether refusals with a code depend on the state of the cluster, and therefore have remedies.</summary>
+    public static bool HasRemedies(ErrorCode refusal) => RefusalRemedies.Covers(refusal);
+
+    /// <summary>Whether an operation on OSDs is waiting, in which case <see cref="ForWaiting"/> applies to it.</summary>
+    public static bool IsWaiting(OperationStatus status)
+    {
+        OperationRecord operation = status.Record;
+        bool concernsOsds = operation.IsRunByLeader && operation.Kind != OperationKind.RotateCa;
+        return concernsOsds && !operation.HasEnded && status.Message.Length > 0;
+    }
+
+    /// <summary>Returns the remedies of a command that was refused, safest first.</summary>
+    public Remedy[] ForRefusal(Command command, ErrorCode refusal) => Sort(_refusals.For(command, refusal));
+
+    /// <summary>
+    /// Returns the remedies of an operation on OSDs, safest first. There are none while its data is moving as it should.
+    /// </summary>
+    public Remedy[] ForWaiting(OperationRecord operation)
+    {
+        Remedy[] obstacles = [.. _pgs.ForBlockedOperation()];
+        return obstacles.Length == 0 ? [] : Sort([.. obstacles, .. OperationRemedies.Cancel(operation)]);
+    }
+
+    private static Remedy[] Sort(IEnumerable<Remedy> remedies) =>
+        [.. remedies.Distinct().OrderBy(static remedy => remedy.Risk)];
 
     /// <summary>Lists the remedies of a check. Those with the same risk are in order of preference.</summary>
     private IEnumerable<Remedy> List(HealthCheck check)
@@ -81,7 +110,7 @@ internal sealed class RemedyCatalog
             "VOLUME_DAMAGED" => ForEach(names, SpaceRemedies.ForDamagedVolume),
 
             "OPERATION_FAILED" => ForEach(names, _operations.ForFailed),
-            "OPERATION_STALLED" => [.. _pgs.ForBlockedRecovery(), .. ForEach(names, _operations.ForStalled)],
+            "OPERATION_STALLED" => [.. _pgs.ForBlockedOperation(), .. ForEach(names, _operations.ForStalled)],
 
             "SERVICE_DOWN" => ForEach(names, _services.ForDown),
             "GATEWAY_ERROR" => ServiceRemedies.ForGatewayErrors(),

@@ -11,7 +11,11 @@ namespace Cairn.Monitor.State.Safety;
 /// <summary>What a command would do now.</summary>
 /// <param name="Refusal">Why it would be refused, or null.</param>
 /// <param name="After">The resulting map, which is the current one if the command would be refused.</param>
-public sealed record CommandPreview(string? Refusal, OsdMap After, int MovedPgs = 0, long MovedBytes = 0);
+public sealed record CommandPreview(string? Refusal, OsdMap After, int MovedPgs = 0, long MovedBytes = 0)
+{
+    /// <summary>The code of the refusal, or null.</summary>
+    public ErrorCode? Code { get; init; }
+}
 
 /// <summary>
 /// Runs a command's safety check and applies it to a draft, so that a preview cannot disagree with the command.
@@ -40,14 +44,14 @@ public static class CommandPreviewer
         ChangeResult? refusal = SafetyPolicy.Check(state, new Change { Command = copy }, seen);
         if (refusal is not null)
         {
-            return new CommandPreview(refusal.Message, before);
+            return new CommandPreview(refusal.Message, before) { Code = refusal.Code };
         }
 
         Draft draft = new(state, before, new Limits(), state.ActiveFeatureLevel);
         ChangeResult result = CommandDispatcher.Apply(draft, copy, entity: "");
         if (result.Status != CommandStatus.Ok)
         {
-            return new CommandPreview(result.Message, before);
+            return new CommandPreview(result.Message, before) { Code = result.Code };
         }
 
         // A new pool has no data to move.

@@ -89,10 +89,15 @@ internal sealed class CommandRpcHandler(
         else if (command.Operation is not null)
         {
             result = await operations.SubmitAsync(command, sender, cancellationToken);
+            foreach (OperationStatus operation in result.OperationReply?.Operations ?? [])
+            {
+                operation.Remedies.AddRange(status.GetRemedies(operation));
+            }
         }
         else
         {
             result = await CheckAndCommitAsync(command, caller, sender, cancellationToken);
+            result.Remedies.AddRange(status.GetRemedies(command, result.ErrorNumber));
         }
 
         result.Stamp = feed.State.Sessions.Stamp;

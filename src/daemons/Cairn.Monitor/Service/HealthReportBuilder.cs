@@ -8,6 +8,7 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Metrics;
+using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.Volumes;
 
@@ -64,6 +65,24 @@ internal sealed class HealthReportBuilder(
         report.IsProvisional = isProvisional;
         history.SetStartTimes(report, now, state.Log);
         return report;
+    }
+
+    /// <summary>Derives remedies from the same data as the health checks.</summary>
+    public Remedy[] GetRemedies(
+        MonitorState state,
+        OsdMap map,
+        IReadOnlyList<PgView> pgs,
+        Func<RemedyCatalog, Remedy[]> select
+    )
+    {
+        long nowUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        return leaderState.ReadStats(
+            (stats, statsNowMs) =>
+            {
+                HealthInput input = BuildHealthInput(state, map, pgs, stats, statsNowMs, nowUnixMs);
+                return select(new RemedyCatalog(input));
+            }
+        );
     }
 
     /// <returns>The cluster metrics, or null if this monitor has not received all reports yet.</returns>

@@ -343,7 +343,12 @@ internal sealed class MonitorRpcService(
 
         return await leader.RouteToLeaderAsync(
             context,
-            token => safety.PreviewAsync(request, token),
+            async token =>
+            {
+                PreviewReply reply = await safety.PreviewAsync(request, token);
+                reply.Remedies.AddRange(status.GetRemedies(request, reply.ErrorNumber));
+                return reply;
+            },
             (client, options) => client.PreviewAsync(request, options)
         );
     }

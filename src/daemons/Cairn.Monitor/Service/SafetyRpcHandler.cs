@@ -144,6 +144,7 @@ internal sealed class SafetyRpcHandler(
         PreviewReply reply = new()
         {
             Refusal = preview.Refusal ?? "",
+            ErrorNumber = (uint)(preview.Code ?? 0),
             MovedPgs = (uint)preview.MovedPgs,
             MovedBytes = (ulong)preview.MovedBytes,
         };

@@ -1,4 +1,6 @@
+using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
@@ -9,6 +11,7 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Autoscaling;
 using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Stats;
 
 namespace Cairn.Monitor.Service;
@@ -95,6 +98,28 @@ internal sealed class StatusRpcHandler(
         }
 
         return report;
+    }
+
+    /// <summary>Returns the remedies for a command's refusal. Most error codes have none.</summary>
+    public Remedy[] GetRemedies(Command command, uint errorNumber)
+    {
+        ErrorCode? code = ErrorCodes.FromNumber(errorNumber);
+        if (code is null || !RemedyCatalog.HasRemedies(code.Value))
+        {
+            return [];
+        }
+
+        return GetRemedies(catalog => catalog.ForRefusal(command, code.Value));
+    }
+
+    /// <summary>Returns the remedies for an operation on OSDs that is waiting, and none for any other.</summary>
+    public Remedy[] GetRemedies(OperationStatus operation) =>
+        RemedyCatalog.IsWaiting(operation) ? GetRemedies(catalog => catalog.ForWaiting(operation.Record)) : [];
+
+    private Remedy[] GetRemedies(Func<RemedyCatalog, Remedy[]> select)
+    {
+        (MonitorState state, OsdMap map) = GetCurrentState();
+        return health.GetRemedies(state, map, GetPgViews(map), select);
     }
 
     public async Task<DfReply> GetUsageAsync(CancellationToken cancellationToken)

@@ -1,3 +1,4 @@
+using Cairn.Admin.Status;
 using Cairn.Common;
 using Cairn.Web.Api;
 
@@ -12,7 +13,11 @@ internal sealed record PlanContext(CairnAdmin Admin, ActionArguments Arguments, 
 
 /// <summary>The monitors' answer to whether a change is safe now. They check again when it is made.</summary>
 /// <param name="Refusal">Why the change is not safe, or null if it is safe.</param>
-internal sealed record Verdict(string? Refusal);
+internal sealed record Verdict(string? Refusal)
+{
+    /// <summary>What to do about the refusal, safest first.</summary>
+    public IReadOnlyList<HealthRemedy> Remedies { get; init; } = [];
+}
 
 internal sealed record ActionPreview(
     string Command,

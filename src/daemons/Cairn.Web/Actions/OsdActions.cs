@@ -3,6 +3,7 @@ using Cairn.Admin.Hosts;
 using Cairn.Admin.Operations;
 using Cairn.Admin.Osds;
 using Cairn.Admin.Pgs;
+using Cairn.Admin.Status;
 using static Cairn.Web.Actions.ActionField;
 
 namespace Cairn.Web.Actions;
@@ -52,7 +53,7 @@ internal static class OsdActions
     /// <summary>Adds the monitors' verdict to a plan and, unless they refuse it, how much data would move.</summary>
     public static ActionPlan WithPreview(ActionPlan plan, ChangePreview preview)
     {
-        Verdict verdict = new(preview.Refusal);
+        Verdict verdict = new(preview.Refusal) { Remedies = HealthRemedy.From(preview.Remedies) };
         if (preview.Refusal is not null)
         {
             return plan with { Verdict = verdict };

@@ -250,8 +250,11 @@ internal sealed class ClusterSampler(
                 return null;
             }
 
+            // The banner has room for only the safest remedy.
             int responding = quorum.Monitors.Count(static monitor => monitor.Reachable == true);
-            return $"the monitors have no quorum; {responding} of {quorum.Monitors.Count} respond";
+            string problem = $"the monitors have no quorum; {responding} of {quorum.Monitors.Count} respond";
+            string advice = quorum.Remedies.Count == 0 ? "" : $". {quorum.Remedies[0].Heading}";
+            return $"{problem}{advice}. For all remedies, run 'cairn mon stat'";
         }
         catch (Exception e) when (e is AdminException or OperationCanceledException)
         {

@@ -1,5 +1,6 @@
 import { Command } from "../components/Command";
 import { Markdown } from "../components/Markdown";
+import { Remedies } from "../components/Remedies";
 import { capitalize } from "../format";
 import { linkTo } from "../routes";
 import type { Tone } from "../tone";
@@ -28,7 +29,13 @@ export function PreviewNotes(preview: Preview) {
 
 function VerdictNote({ plans, refusal, isOutage }: Preview) {
   if (refusal) {
-    return <p class={`note ${isOutage ? "warn" : "bad"}`}>{capitalize(refusal)}</p>;
+    const refused = plans.find((plan) => plan.verdict?.refusal);
+    return (
+      <>
+        <p class={`note ${isOutage ? "warn" : "bad"}`}>{capitalize(refusal)}</p>
+        <Remedies remedies={refused?.verdict?.remedies ?? []} />
+      </>
+    );
   }
   if (plans[0]?.verdict) {
     return <p class="note ok">The monitors find this safe now. They check again when you proceed.</p>;

@@ -5,6 +5,7 @@ import { Card } from "../components/Card";
 import { Loaded } from "../components/Loaded";
 import { PercentMeter } from "../components/Meter";
 import { Page } from "../components/Page";
+import { Remedies } from "../components/Remedies";
 import { formatTime } from "../format";
 import { statusColumn, type Column } from "../table/columns";
 import { Table } from "../table/Table";
@@ -40,7 +41,7 @@ function OperationsCard() {
     { title: "Type", value: (operation) => operation.type },
     { title: "Target", value: (operation) => operation.target },
     statusColumn("State", getState),
-    { title: "Status", value: describeOperation },
+    { title: "Status", value: describeOperation, render: renderStatus },
     { title: "Owner", value: (operation) => operation.owner },
     { title: "Started", value: (operation) => formatTime(operation.started_unix_ms) },
     { title: "Progress", value: (operation) => operation.progress, render: renderProgress },
@@ -80,6 +81,15 @@ function describeOperation(operation: Operation): string {
     return `The disk can be swapped. Then run '${command}' on its host.`;
   }
   return operation.status;
+}
+
+function renderStatus(operation: Operation) {
+  return (
+    <>
+      {describeOperation(operation)}
+      <Remedies remedies={operation.remedies} />
+    </>
+  );
 }
 
 function renderProgress(operation: Operation) {

@@ -2,6 +2,7 @@ import { ActionButton } from "../../actions/ActionButton";
 import type { Api } from "../../api/types";
 import { Badge } from "../../components/Badge";
 import { Markdown } from "../../components/Markdown";
+import { Remedies } from "../../components/Remedies";
 import { formatAge } from "../../format";
 import { linkTo } from "../../routes";
 import { HEALTH_TONES, type Status } from "../../tone";
@@ -18,16 +19,7 @@ export function Cause({ check, fixes, advice, page }: Api["Cause"]) {
           {check.summary}
         </h2>
         {firstDetail && !repeatsSummary && <p class="muted">{firstDetail}</p>}
-        <ol class="remedies" aria-label="Remedies, safest first">
-          {check.remedies.map((remedy, index) => (
-            <li>
-              <details open={index === 0}>
-                <summary class={remedy.risk === "loses_data" ? "loses-data" : ""}>{remedy.heading}</summary>
-                <pre>{remedy.instructions.join("\n")}</pre>
-              </details>
-            </li>
-          ))}
-        </ol>
+        <Remedies remedies={check.remedies} />
         <details>
           <summary>More about this check</summary>
           <Markdown text={advice} />

@@ -1,0 +1,116 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Safety;
+using static Cairn.Monitor.State.Remedies.RemedyFactory;
+using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
+
+namespace Cairn.Monitor.State.Remedies;
+
+/// <summary>
+/// The remedies for a command that the state of the cluster does not allow. Each one but the override changes that
+/// state, and the command is then repeated.
+/// </summary>
+internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, DaemonRemedies daemons)
+{
+    public static bool Covers(ErrorCode code) =>
+        code
+            is ErrorCode.UnsafeToStop
+                or ErrorCode.UnsafeToDestroy
+                or ErrorCode.PgUnavailable
+                or ErrorCode.OsdDown
+                or ErrorCode.QuorumAtRisk
+                or ErrorCode.PlacementImpossible
+                or ErrorCode.InsufficientCapacity;
+
+    public IEnumerable<Remedy> For(Command command, ErrorCode code) =>
+        code switch
+        {
+            ErrorCode.UnsafeToStop or ErrorCode.UnsafeToDestroy or ErrorCode.PgUnavailable =>
+            [
+                .. RestoreRedundancy(),
+                .. Override(command),
+            ],
+            ErrorCode.OsdDown => [.. RestoreOsds(), .. ReplaceWithoutDrain(command)],
+            ErrorCode.QuorumAtRisk => RestoreMonitors(),
+            ErrorCode.PlacementImpossible => [.. RestoreOsds(), .. AddSpace()],
+            ErrorCode.InsufficientCapacity => [.. RestoreOsds(), .. AddSpace(), .. ReplaceWithoutDrain(command)],
+            _ => [],
+        };
+
+    /// <summary>
+    /// Returns the ways to bring back the OSDs that are missing. Risky ones are left to health, because a refused
+    /// command does not justify a risk.
+    /// </summary>
+    private IEnumerable<Remedy> RestoreOsds() =>
+        [.. EndMaintenance(), .. pgs.ForBlockedRecovery().Where(static remedy => remedy.Risk == RemedyRisk.None)];
+
+    private List<Remedy> RestoreRedundancy()
+    {
+        List<Remedy> remedies = [.. RestoreOsds()];
+        if (input.Pgs.Any(static view => !view.States.HasFlag(PgStates.Clean)))
+        {
+            remedies.Add(Safe("Wait until all PGs are clean", Run("wait clean")));
+        }
+
+        // Nothing is missing, so the pools have too few copies for this command to be safe at any time.
+        if (remedies.Count == 0)
+        {
+            RemedyStep inspect = Run("pool ls", Flag("--long")).Noting("Find the pools whose size is their min_size");
+            RemedyStep raise = Run("pool set", Placeholder("POOL"), "size", Placeholder("VALUE"));
+            remedies.Add(Safe("Add replicas", inspect, raise).If("the cluster has the hosts for them"));
+        }
+
+        return remedies;
+    }
+
+    private IEnumerable<Remedy> RestoreMonitors()
+    {
+        IEnumerable<string> down = input.Monitors.Except(input.MonitorsInQuorum).Select(static name => $"mon.{name}");
+        Remedy[] missing = [.. EndMaintenance(), .. ForEach(down, daemons.ForFailed)];
+        return missing.Length > 0 ? missing : DaemonRemedies.ForTooFewMonitors();
+    }
+
+    private static Remedy[] AddSpace() => [SpaceRemedies.AddHost(), SpaceRemedies.AddDisk()];
+
+    /// <summary>A replacement that is refused because its OSD cannot be drained can skip the drain.</summary>
+    private static IEnumerable<Remedy> ReplaceWithoutDrain(Command command)
+    {
+        if (command.OperationStart is not { Kind: OperationKind.Replace, Osds.Count: 1 } start)
+        {
+            return [];
+        }
+
+        OsdId osd = new(start.Osds[0]);
+        RemedyStep replace = Run("osd replace", $"{osd}", Flag("--now"));
+        return [Risky(RemedyRisk.ReducesRedundancy, $"Replace {osd} without draining it", replace)];
+    }
+
+    private IEnumerable<Remedy> EndMaintenance()
+    {
+        IEnumerable<string> hosts = OsdHostResolver.GetCrushHosts(input.Map, input.State.InMaintenance);
+        return ForEach(hosts, DaemonRemedies.ForMaintenance);
+    }
+
+    /// <summary>Returns the way to skip the check, if the command has one, with the risk that the check guards.</summary>
+    private static IEnumerable<Remedy> Override(Command command)
+    {
+        switch (command.ActionCase)
+        {
+            case Action.OperationStart:
+                return [];
+
+            case Action.OsdDestroy
+            or Action.OsdRemove:
+                RemedyStep confirm = Manually("Repeat the command with --yes-i-really-mean-it");
+                Remedy discard = Risky(RemedyRisk.LosesData, "Skip the check", confirm);
+                return [discard.If(ConditionKind.DataExpendable, "you do not need the writes that only this OSD has")];
+
+            default:
+                RemedyStep force = Manually("Repeat the command with --force");
+                Remedy interrupt = Risky(RemedyRisk.InterruptsIo, "Skip the check", force);
+                return [interrupt.If(ConditionKind.LastResort, "clients can wait until the PGs are active again")];
+        }
+    }
+}
