@@ -47,6 +47,13 @@ groups:
         annotations:
           summary: "The latest version of some objects is not on any OSD that is up; start all OSDs that are down"
           command: "cairn pg dump --state recovery_unfound; cairn osd tree"
+      - alert: CairnDataLost
+        expr: (ceph_health_detail{name="DATA_LOST"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Data has been given up; restore what is affected, and acknowledge the loss"
+          command: "cairn loss ls"
       - alert: CairnHistoryLost
         expr: >-
           (ceph_health_detail{name=~"MON_HISTORY_LOST|OSD_DIVERGENT_HISTORY|PG_ORPHANED"} == 1) unless on (cluster, name) cairn_health_muted

@@ -1,11 +1,13 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Stats;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Monitor.State.Tests;
 
@@ -92,7 +94,14 @@ internal static class RemedyExamples
     private static HealthInput[] GetSituations(string code) =>
         code switch
         {
-            "PG_AVAILABILITY" => [Running("peering"), Down("undersized+degraded+peered"), Down("down")],
+            "PG_AVAILABILITY" =>
+            [
+                Running("peering"),
+                Down("undersized+degraded+peered"),
+                Down("down"),
+                WithPendingLoss(),
+            ],
+            "DATA_LOST" => [WithRecordedLoss()],
             "OBJECT_UNFOUND" => [Down("active+recovery_unfound")],
             "PG_DEGRADED" => [Running("active+recovering+degraded"), Down(Degraded)],
             "OSD_DOWN" => [Down(Degraded), Down("down")],
@@ -139,6 +148,20 @@ internal static class RemedyExamples
         World world = CreateWorld();
         world.MarkDown(1);
         return CreateInput(world, pgState) with { MarkOutForecasts = [new(new OsdId(1), 60_000, Blocker: null)] };
+    }
+
+    private static HealthInput WithPendingLoss()
+    {
+        HealthInput input = Running("incomplete");
+        input.Pgs[0].Stat!.PendingLoss = LossKind.AllObjects;
+        return input;
+    }
+
+    private static HealthInput WithRecordedLoss()
+    {
+        HealthInput input = Running();
+        LossRecord loss = new(input.Pgs[0].Pg, PgNum: 8, LossKind.AllObjects) { Epoch = new Epoch(42) };
+        return input with { Map = input.Map with { Losses = LossTable.Empty.With(loss) } };
     }
 
     private static HealthInput WithDataOnOutOsd()

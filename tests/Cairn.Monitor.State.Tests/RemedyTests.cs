@@ -135,7 +135,7 @@ public sealed partial class RemedyTests
         Remedy remedy = Assert.Single(Evaluate(input, "OBJECT_UNFOUND").Remedies);
 
         Assert.StartsWith("Delete", remedy.Title, StringComparison.Ordinal);
-        Assert.Equal("pg query", remedy.Steps[0].Command.Name);
+        Assert.Equal("loss ls", remedy.Steps[0].Command.Name);
         Assert.DoesNotContain(Evaluate(input, "PG_DEGRADED").Remedies, static r => r.Title == "Wait for recovery");
     }
 

@@ -3,6 +3,7 @@ using Cairn.Admin.Config;
 using Cairn.Admin.Crush;
 using Cairn.Admin.Encryption;
 using Cairn.Admin.Hosts;
+using Cairn.Admin.Losses;
 using Cairn.Admin.Monitors;
 using Cairn.Admin.Operations;
 using Cairn.Admin.Osds;
@@ -63,6 +64,9 @@ public sealed class CairnAdmin : IAsyncDisposable
 
     /// <summary>Placement groups and scrubs.</summary>
     public PgAdmin Pgs => new(_connection);
+
+    /// <summary>Losses of data: what they affect, and accepting and acknowledging them.</summary>
+    public LossAdmin Losses => new(_connection);
 
     /// <summary>The CRUSH map.</summary>
     public CrushAdmin Crush => new(_connection);

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Codecs;
 using Cairn.Maps.History;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
@@ -130,6 +131,7 @@ public sealed partial record OsdMap
             SnapshotTrims = ApplySnapshotTrims(SnapshotTrims, delta.SnapshotTrims),
             SnapshotSchedules = SnapshotScheduleCodec.Apply(SnapshotSchedules, delta.SnapshotSchedules),
             VolumeFences = Volumes.VolumeFences.Apply(VolumeFences, delta.VolumeFences),
+            Losses = delta.Losses is null ? Losses : LossTable.FromWire(delta.Losses),
             Revocations = delta.Keys is null ? Revocations : RevocationList.FromWire(delta.Keys),
         };
 

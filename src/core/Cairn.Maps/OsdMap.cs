@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Crush;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Monitors;
 
 namespace Cairn.Maps;
@@ -61,6 +62,9 @@ public sealed partial record OsdMap
 
     /// <summary>The certificate revocations, trusted CAs and join tokens.</summary>
     public RevocationList Revocations { get; init; } = RevocationList.Empty;
+
+    /// <summary>The losses of data that administrators have accepted.</summary>
+    public LossTable Losses { get; init; } = LossTable.Empty;
 
     /// <summary>The monitors from which newer maps can be requested.</summary>
     public MonitorMap Monitors { get; init; } = MonitorMap.None;

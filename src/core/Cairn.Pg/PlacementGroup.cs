@@ -16,6 +16,7 @@ using Cairn.Pg.Reservations;
 using Cairn.Pg.Scrub;
 using Cairn.Pg.Split;
 using Cairn.Pg.Storage;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg;
 
@@ -426,6 +427,15 @@ public sealed class PlacementGroup
         if (_mapWithoutPool is not null)
         {
             OnPoolMissing(_mapWithoutPool);
+            return;
+        }
+
+        // The copy is removed before it can send anything, so its history never mixes with that of the recreated PG.
+        Epoch recreatedIn = _core.Map.Losses.GetAcceptedIn(Id, LossKind.AllObjects);
+        if (_core.History.EpochCreated < recreatedIn)
+        {
+            _core.Clients.DropAll();
+            _core.RemoveSelf($"its loss was accepted in {recreatedIn}");
             return;
         }
 

@@ -1,3 +1,5 @@
+using LossKind = Cairn.Maps.Wire.LossKind;
+
 namespace Cairn.Pg.Tests.Cluster;
 
 /// <summary>An OSD that was marked lost returns with its disk.</summary>
@@ -32,6 +34,8 @@ public sealed class LostOsdTests
                 Osds = [.. m.Osds.Select((o, i) => i < 2 ? o! with { LostAt = m.Epoch } : o)],
             }
         );
+        cluster.RunFor(3000);
+        cluster.AcceptLoss(LossKind.RecentWrites);
         cluster.RunFor(3000);
         Assert.Equal("kept", cluster.Read("o00"));
         if (isWrittenSince)

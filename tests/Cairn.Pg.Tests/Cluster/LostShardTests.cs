@@ -1,4 +1,5 @@
 using Cairn.Pg.Messages;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Tests.Cluster;
 
@@ -75,6 +76,8 @@ public sealed class LostShardTests
         Lose(cluster, 3);
         Start(cluster, 1);
         Start(cluster, 2);
+        cluster.AcceptLoss(LossKind.RecentWrites);
+        cluster.RunFor(SettleMs);
         WriteOtherObjects(cluster, writesWhileAway);
         Assert.Equal(Original, cluster.Read("a"));
 

@@ -7,6 +7,7 @@ using Cairn.Pg.Inputs;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Peering;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Tests.Cluster;
 
@@ -39,6 +40,8 @@ public sealed class PeeredTests
         Assert.Contains("down", cluster.Primary.LastStats!.State);
 
         cluster.AdvanceMap([0], static m => m with { Osds = m.Osds.SetItem(1, m.Osds[1]! with { LostAt = m.Epoch }) });
+        cluster.RunFor(3000);
+        cluster.AcceptLoss(LossKind.RecentWrites);
         cluster.RunFor(3000);
         Assert.Contains("peered", cluster.Primary.LastStats!.State);
 

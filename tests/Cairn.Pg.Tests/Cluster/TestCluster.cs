@@ -4,6 +4,7 @@ using System.Text;
 using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Objects;
@@ -11,6 +12,7 @@ using Cairn.Objects.Operations;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Tests.Cluster;
 
@@ -253,6 +255,28 @@ internal sealed class TestCluster
         AdvanceMap(up, map => WithOsd(map, osd, map.Osds[osd]! with { Up = true, UpFrom = map.Epoch }));
         Osds[osd].Start();
     }
+
+    /// <summary>Records the loss that the primary reports, as <c>cairn loss accept</c> does.</summary>
+    public void AcceptLoss(LossKind expected)
+    {
+        Assert.Equal(expected, Primary.LastStats!.PendingLoss);
+        RecordLoss(Pg, expected);
+        Run();
+
+        // An OSD creates a PG of which it is the primary but has no copy.
+        PgId copy = GetCopy(Pg, Primary.Id.Value);
+        if (!Primary.Pgs.ContainsKey(copy))
+        {
+            Primary.CreateFromMaps(copy);
+        }
+    }
+
+    public void RecordLoss(PgId pg, LossKind kind) =>
+        AdvanceMap(change: map =>
+        {
+            var loss = new LossRecord(pg, map.Pools[PoolId].PgNum, kind) { Epoch = map.Epoch };
+            return map with { Losses = map.Losses.With(loss) };
+        });
 
     /// <summary>Runs until nothing more can happen without advancing the clock.</summary>
     public void Run(int steps = 200_000)

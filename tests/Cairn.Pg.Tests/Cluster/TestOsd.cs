@@ -94,7 +94,7 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
         IEnumerable<OsdMap> kept = Enumerable
             .Range((int)cluster.OldestEpoch.Value, (int)(cluster.Map.Epoch.Value - cluster.OldestEpoch.Value + 1))
             .Select(epoch => cluster.GetMap(new Epoch((uint)epoch)));
-        (PastIntervals past, PgHistory history) = PastIntervals.Build(pg, kept, cluster.GetMapping);
+        (PastIntervals past, PgHistory history) = PastIntervals.Build(pg, [.. kept], cluster.GetMapping);
         Pgs[pg] = PlacementGroup.Create(pg, cluster.Map, history, past, Environment, Now, _effects);
         ExecuteEffects(pg);
         Handle(pg, new ActMap());

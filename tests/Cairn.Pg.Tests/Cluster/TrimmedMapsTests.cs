@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Tests.Cluster;
 
@@ -98,6 +99,8 @@ public sealed class TrimmedMapsTests
                     Osds = [.. m.Osds.Select(o => o!.Up ? o : o with { LostAt = m.Epoch })],
                 }
             );
+            cluster.RunFor(5000);
+            cluster.AcceptLoss(LossKind.AllObjects);
         }
         else
         {

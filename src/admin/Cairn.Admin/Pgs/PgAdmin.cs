@@ -5,6 +5,7 @@ using Cairn.Admin.Osds;
 using Cairn.Hosting.Wire;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.Operations;
 using Cairn.Messaging.Wire;
@@ -109,7 +110,9 @@ public sealed class PgAdmin
         return new InconsistentPg(pg, reply.Errors, [.. objects]);
     }
 
-    /// <summary>Marks a PG's unfound objects as lost, so that blocked requests can proceed.</summary>
+    /// <summary>
+    /// Marks a PG's unfound objects as lost, so that blocked requests can proceed. The monitors record the loss first.
+    /// </summary>
     /// <param name="delete">
     /// Whether to remove the objects, instead of reverting each to its newest surviving version.
     /// </param>
@@ -132,6 +135,13 @@ public sealed class PgAdmin
             return 0;
         }
 
+        // If this process is killed between the two steps, the objects stay unfound, and the command can be repeated.
+        ListUnfoundReply unfound = await ListUnfoundAsync(pg, cancellationToken);
+        if (unfound.Count > 0)
+        {
+            await RecordUnfoundAsync(pg, delete, unfound, cancellationToken);
+        }
+
         MarkUnfoundLostReply reply = await CallPrimaryAsync(pg, MarkLost, cancellationToken);
         return reply.Objects;
 
@@ -142,6 +152,7 @@ public sealed class PgAdmin
                 Pool = id.Pool,
                 Seed = id.Seed,
                 Delete = delete,
+                RecordedObjects = unfound.Count,
             };
             return primary.MarkUnfoundLostAsync(request, call);
         }
@@ -180,6 +191,30 @@ public sealed class PgAdmin
         OperationRun run = await channel.StartAsync(request, cancellationToken);
         ScrubAttempt attempt = new(_monitors, request, run) { HasCaller = true, Timeout = timeout };
         return new(run.Id, (_, token) => attempt.RunAsync(token), () => run.DisposeAsync().AsTask());
+    }
+
+    internal Task<ListUnfoundReply> ListUnfoundAsync(string pg, CancellationToken cancellationToken) =>
+        CallPrimaryAsync(
+            pg,
+            static (o, id, call) => o.ListUnfoundAsync(new() { Pool = id.Pool, Seed = id.Seed }, call),
+            cancellationToken
+        );
+
+    private Task<CommandOutcome> RecordUnfoundAsync(
+        string pg,
+        bool delete,
+        ListUnfoundReply unfound,
+        CancellationToken cancellationToken
+    )
+    {
+        LossRecordUnfound record = new()
+        {
+            Pg = pg,
+            Delete = delete,
+            Count = unfound.Count,
+            Objects = { unfound.Objects.Select(static o => new LostObject(o.Namespace, o.Name).ToWire()) },
+        };
+        return _monitors.ApplyAsync(new() { LossRecordUnfound = record }, cancellationToken);
     }
 
     private static IEnumerable<PgId> SelectPgs(OsdMap map, IReadOnlyCollection<string> targets)

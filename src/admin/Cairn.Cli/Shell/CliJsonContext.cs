@@ -5,6 +5,7 @@ using Cairn.Admin.Config;
 using Cairn.Admin.Crush;
 using Cairn.Admin.Encryption;
 using Cairn.Admin.Hosts;
+using Cairn.Admin.Losses;
 using Cairn.Admin.Monitors;
 using Cairn.Admin.Operations;
 using Cairn.Admin.Osds;
@@ -53,6 +54,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(JsonElement))]
 [JsonSerializable(typeof(LockView))]
 [JsonSerializable(typeof(LogRecord))]
+[JsonSerializable(typeof(LossReport))]
 [JsonSerializable(typeof(MarkUnfoundLostView))]
 [JsonSerializable(typeof(MessageView))]
 [JsonSerializable(typeof(NewOsd))]

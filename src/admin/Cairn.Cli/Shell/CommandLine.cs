@@ -103,6 +103,7 @@ internal static class CommandLine
             PoolCommands.Create(),
             VolumeCommands.Create(),
             PgCommands.Create(),
+            LossCommands.Create(),
             ObjectCommands.Put,
             ObjectCommands.Get,
             ObjectCommands.List,

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.IO.Hashing;
 using Cairn.Common;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Snapshots;
 using Google.Protobuf;
 
@@ -54,6 +55,7 @@ internal sealed class MapEncoding
         AddSnapshots(map);
         AddPoolIdentities(map);
         AddVolumeFences(map);
+        AddLosses(map);
         AddRevocations(map);
 
         // The Add methods have finished reading the previous encoding, which must not be kept alive.
@@ -311,6 +313,12 @@ internal sealed class MapEncoding
         // A cached segment needs a source, so the empty string stands in for a missing list.
         object source = map.VolumeFences ?? (object)"";
         AddCachedSegment(source, wire => wire.VolumeFences = map.VolumeFences?.ToWire(after: Epoch.None));
+    }
+
+    private void AddLosses(OsdMap map)
+    {
+        LossTable losses = map.Losses;
+        AddCachedSegment(losses, wire => wire.Losses = losses.Records.IsEmpty ? null : losses.ToWire());
     }
 
     private void AddRevocations(OsdMap map)

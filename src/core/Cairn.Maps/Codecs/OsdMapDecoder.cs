@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps.Auth;
 using Cairn.Maps.History;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Monitors;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
@@ -77,6 +78,7 @@ internal static class OsdMapDecoder
                 wire.SnapshotSchedules
             ),
             VolumeFences = Volumes.VolumeFences.Apply(old: null, wire.VolumeFences),
+            Losses = LossTable.FromWire(wire.Losses),
             Revocations = RevocationList.FromWire(wire.Keys),
         };
     }

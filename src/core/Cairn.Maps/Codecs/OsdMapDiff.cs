@@ -30,6 +30,7 @@ internal static class OsdMapDiff
         AddErasureProfiles(delta, old, current);
         AddReplacedParts(delta, old, current);
         AddVolumeFences(delta, old, current);
+        AddLosses(delta, old, current);
         AddNamespaces(delta, old.Namespaces, current.Namespaces);
         AddSnapshots(delta, old, current);
         AddSnapshotTrims(delta, old.SnapshotTrims, current.SnapshotTrims);
@@ -95,6 +96,20 @@ internal static class OsdMapDiff
         if (!ReferenceEquals(old.VolumeFences, current.VolumeFences))
         {
             delta.VolumeFences = current.VolumeFences?.ToWire(after: old.Epoch);
+        }
+    }
+
+    private static void AddLosses(Wire.OsdMapDelta delta, OsdMap old, OsdMap current)
+    {
+        if (ReferenceEquals(old.Losses, current.Losses))
+        {
+            return;
+        }
+
+        Wire.LossList losses = current.Losses.ToWire();
+        if (!losses.Equals(old.Losses.ToWire()))
+        {
+            delta.Losses = losses;
         }
     }
 

@@ -54,6 +54,7 @@ internal static class MapCleaner
             Snapshots = map.Snapshots.RemoveRange(map.Snapshots.Keys.Where(IsInRemovedPool)),
             SnapshotSchedules = map.SnapshotSchedules.RemoveRange(map.SnapshotSchedules.Keys.Where(IsInRemovedPool)),
             SnapshotTrims = map.SnapshotTrims.RemoveRange(map.SnapshotTrims.Keys.Where(map.RemovedPools.Contains)),
+            Losses = map.Losses.Without(record => map.RemovedPools.Contains(record.Pg.Pool)),
         };
     }
 

@@ -2,6 +2,7 @@ using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Crashes;
 using Cairn.Monitor.State.Keys;
+using Cairn.Monitor.State.Losses;
 using Cairn.Monitor.State.Membership;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Operations;
@@ -57,6 +58,10 @@ internal static class CommandDispatcher
                 command.UpmapItemsRemove
             ),
             Command.ActionOneofCase.UpmapPlan => UpmapPlanHandler.Apply(draft, command.UpmapPlan),
+
+            Command.ActionOneofCase.LossAccept => LossHandler.Accept(draft, command.LossAccept),
+            Command.ActionOneofCase.LossRecordUnfound => LossHandler.RecordUnfound(draft, command.LossRecordUnfound),
+            Command.ActionOneofCase.LossAcknowledge => LossHandler.Acknowledge(draft, command.LossAcknowledge),
 
             Command.ActionOneofCase.BlocklistAdd => ClusterSettingsHandler.AddToBlocklist(draft, command.BlocklistAdd),
             Command.ActionOneofCase.BlocklistRemove => ClusterSettingsHandler.RemoveFromBlocklist(

@@ -11,7 +11,7 @@ internal static class PgOverrideHandler
     /// <summary>Sets the temporary acting set of a PG, or clears it if the command lists no OSDs.</summary>
     public static ChangeResult SetPgTemp(Draft draft, PgTempSet command)
     {
-        ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
+        ChangeResult? refusal = ParseExistingPg(draft.Map, command.Pg, out PgId pg);
         if (refusal is not null)
         {
             return refusal;
@@ -38,7 +38,7 @@ internal static class PgOverrideHandler
     /// <summary>Sets the temporary primary of a PG, or clears it if the command has a negative OSD ID.</summary>
     public static ChangeResult SetPrimaryTemp(Draft draft, PrimaryTempSet command)
     {
-        ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
+        ChangeResult? refusal = ParseExistingPg(draft.Map, command.Pg, out PgId pg);
         if (refusal is not null)
         {
             return refusal;
@@ -63,7 +63,7 @@ internal static class PgOverrideHandler
     /// <summary>Replaces the whole CRUSH mapping of a PG with the listed OSDs.</summary>
     public static ChangeResult SetUpmap(Draft draft, UpmapSet command)
     {
-        ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
+        ChangeResult? refusal = ParseExistingPg(draft.Map, command.Pg, out PgId pg);
         if (refusal is not null)
         {
             return refusal;
@@ -93,7 +93,7 @@ internal static class PgOverrideHandler
 
     public static ChangeResult RemoveUpmap(Draft draft, UpmapRemove command)
     {
-        ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
+        ChangeResult? refusal = ParseExistingPg(draft.Map, command.Pg, out PgId pg);
         if (refusal is not null)
         {
             return refusal;
@@ -106,7 +106,7 @@ internal static class PgOverrideHandler
     /// <summary>Sets the pairs of OSDs that modify a PG's CRUSH mapping. Each replaces one OSD with another.</summary>
     public static ChangeResult SetUpmapItems(Draft draft, UpmapItemsSet command)
     {
-        ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
+        ChangeResult? refusal = ParseExistingPg(draft.Map, command.Pg, out PgId pg);
         if (refusal is not null)
         {
             return refusal;
@@ -142,7 +142,7 @@ internal static class PgOverrideHandler
 
     public static ChangeResult RemoveUpmapItems(Draft draft, UpmapItemsRemove command)
     {
-        ChangeResult? refusal = ParseExistingPg(draft, command.Pg, out PgId pg);
+        ChangeResult? refusal = ParseExistingPg(draft.Map, command.Pg, out PgId pg);
         if (refusal is not null)
         {
             return refusal;
@@ -153,14 +153,14 @@ internal static class PgOverrideHandler
     }
 
     /// <returns>The refusal, or null if <paramref name="pg"/> is a PG that exists.</returns>
-    private static ChangeResult? ParseExistingPg(Draft draft, string name, out PgId pg)
+    public static ChangeResult? ParseExistingPg(OsdMap map, string name, out PgId pg)
     {
         if (!PgId.TryParse(name, out pg))
         {
             return ChangeResult.Invalid($"invalid PG ID '{name}': expected POOL-ID.PG-NUMBER, such as 1.2f");
         }
 
-        if (!draft.Map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
+        if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool) || pg.Seed >= pool.PgNum)
         {
             return ChangeResult.NotFound(ErrorCode.PgNotFound, $"pg {pg} does not exist");
         }

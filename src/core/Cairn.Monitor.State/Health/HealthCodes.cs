@@ -11,6 +11,7 @@ public static class HealthCodes
 {
     private static readonly string[] Errors =
     [
+        "DATA_LOST",
         "MON_DISK_CRIT",
         "MON_HISTORY_LOST",
         "OSD_DIVERGENT_HISTORY",

@@ -35,6 +35,7 @@ public static class HealthEvaluator
         SnapshotHealth.Check(input, checks);
         VolumeHealth.Check(input, checks);
         PgHealth.Check(input, checks);
+        LossHealth.Check(input, checks);
         OverdueScrubHealth.Check(input, checks);
         MapHistoryHealth.Check(input, checks);
 

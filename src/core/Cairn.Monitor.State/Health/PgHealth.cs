@@ -2,6 +2,7 @@ using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Stats;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Monitor.State.Health;
 
@@ -179,6 +180,12 @@ internal static class PgHealth
         if (missingShards.Count > 0)
         {
             line += $", missing shard(s) {string.Join(", ", missingShards)}";
+        }
+
+        if (view.PendingLoss != LossKind.None)
+        {
+            string lacking = view.PendingLoss == LossKind.AllObjects ? "its objects" : "its latest writes";
+            line += $", the OSDs that are up cannot provide {lacking}";
         }
 
         if (view.Stat is not null && view.Stat.BlockedBy.Count > 0)

@@ -109,6 +109,9 @@ public static class CommandPolicy
 
             // These can destroy data, reduce its redundancy, or lock out clients.
             Action.OsdLost
+            or Action.LossAccept
+            or Action.LossRecordUnfound
+            or Action.LossAcknowledge
             or Action.SetFullRatios
             or Action.PoolCreate
             or Action.PoolRemove

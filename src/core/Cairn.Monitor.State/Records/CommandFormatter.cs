@@ -68,6 +68,10 @@ public static partial class CommandFormatter
             Action.PoolSet => FormatPoolSet(command.PoolSet),
             Action.PoolWiden => FormatPoolWiden(command.PoolWiden),
 
+            Action.LossAccept => FormatLossAccept(command.LossAccept),
+            Action.LossRecordUnfound => FormatLossRecordUnfound(command.LossRecordUnfound),
+            Action.LossAcknowledge => $"loss ack {command.LossAcknowledge.ThroughEpoch}",
+
             Action.HealthMute => FormatMute(command.HealthMute),
             Action.HealthUnmute => $"health unmute {command.HealthUnmute.Code}",
             Action.CrashArchive => FormatCrashArchive(command.CrashArchive),
@@ -107,6 +111,15 @@ public static partial class CommandFormatter
 
     private static string FormatPoolWiden(PoolWiden widen) =>
         $"pool widen {string.Join(' ', widen.Pools)}{FormatForceFlag(widen.Force)}";
+
+    private static string FormatLossAccept(LossAccept accept) =>
+        $"loss accept {FormatList(accept.Pgs)}{FormatConfirmFlag(accept.Confirm)}";
+
+    private static string FormatLossRecordUnfound(LossRecordUnfound record)
+    {
+        string action = record.Delete ? "delete" : "revert";
+        return $"pg mark-unfound-lost {record.Pg} {action} --yes-i-really-mean-it ({record.Count} object(s))";
+    }
 
     private static string FormatMute(Maps.Commands.HealthMute mute)
     {

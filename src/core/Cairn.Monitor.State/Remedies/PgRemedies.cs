@@ -36,6 +36,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
         }
 
         remedies.AddRange(AddOsdsIfUndersized());
+        remedies.AddRange(LossRemedies.ForIncompletePgs(input));
         return remedies;
     }
 
@@ -172,19 +173,18 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
 
     private IEnumerable<Remedy> GiveUpUnfound(string pg)
     {
-        const string AllLost = "no OSD that is down can ever be started again";
         Remedy delete = MarkUnfoundLost(pg, "delete", $"Delete the unfound objects of PG {pg}");
         bool canRevert = PgId.TryParse(pg, out PgId id) && input.Map.Pools[id.Pool].Type == PoolType.Replicated;
         if (!canRevert)
         {
-            return [delete.If(ConditionKind.DownOsdsLost, AllLost)];
+            return [delete.If(ConditionKind.DownOsdsLost, LossRemedies.AllDownOsdsLost)];
         }
 
         string title = $"Revert the unfound objects of PG {pg}, and delete those without an older version";
         Remedy revert = MarkUnfoundLost(pg, "revert", title);
         return
         [
-            revert.If(ConditionKind.DownOsdsLost, AllLost),
+            revert.If(ConditionKind.DownOsdsLost, LossRemedies.AllDownOsdsLost),
             delete.If(ConditionKind.LastResort, "the revert fails"),
         ];
     }
@@ -193,8 +193,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
         Risky(
             RemedyRisk.LosesData,
             title,
-            Run("pg query", pg).Noting("Save the list of the affected objects, because nothing else records them"),
-            Run("pg mark-unfound-lost", pg, action, Confirmation),
-            Manually("Restore those objects, or the volumes and S3 objects that they are part of, from backups")
+            LossRemedies.ListAffected(),
+            Run("pg mark-unfound-lost", pg, action, Confirmation)
         );
 }

@@ -11,6 +11,7 @@ namespace Cairn.Monitor.State.Remedies;
 /// </summary>
 public sealed class RemedyCatalog
 {
+    private readonly HealthInput _input;
     private readonly OsdRemedies _osds;
     private readonly PgRemedies _pgs;
     private readonly SpaceRemedies _space;
@@ -22,6 +23,7 @@ public sealed class RemedyCatalog
 
     public RemedyCatalog(HealthInput input)
     {
+        _input = input;
         _osds = new OsdRemedies(input);
         _pgs = new PgRemedies(input, _osds);
         _space = new SpaceRemedies(input);
@@ -71,6 +73,7 @@ public sealed class RemedyCatalog
             "PG_DEGRADED" => _pgs.ForDegraded(),
             "PG_DAMAGED" => _pgs.ForDamaged(names),
             "OBJECT_UNFOUND" => _pgs.ForUnfound(names),
+            "DATA_LOST" => LossRemedies.ForRecordedLosses(_input),
             "OSD_SCRUB_ERRORS" => _pgs.ForScrubErrors(names),
             "PG_NOT_SCRUBBED" => _pgs.ForOverdueScrubs(names),
             "PG_NOT_DEEP_SCRUBBED" => _pgs.ForOverdueDeepScrubs(names),

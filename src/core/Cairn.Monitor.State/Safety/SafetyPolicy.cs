@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
+using Cairn.Monitor.State.Losses;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
@@ -62,7 +63,7 @@ public static class SafetyPolicy
         return command.ActionCase switch
         {
             // These commands are always checked.
-            Action.OperationStart or Action.MonRemove => SafetyClass.Checked,
+            Action.OperationStart or Action.MonRemove or Action.LossAccept => SafetyClass.Checked,
 
             // These commands can harm an OSD only with a confirmation, and a confirmation skips the check.
             Action.OsdLost or Action.AuthRevoke => SafetyClass.Forced,
@@ -137,6 +138,7 @@ public static class SafetyPolicy
             Action.OsdMaintenance => MaintenanceChecker.Check(state, command.OsdMaintenance, seen),
             Action.OperationStart => OsdOperationPolicy.CheckStart(state, command, seen),
             Action.MonRemove => CheckMonitorRemoval(state, command.MonRemove.Name, seen),
+            Action.LossAccept => LossChecker.Check(state.RequireMap(), command.LossAccept, seen),
             Action.PoolRemove => CheckPoolRemoval(state, command.PoolRemove, seen),
             _ => CheckEffect(state, command, seen),
         };

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Monitor.State.Stats;
 
@@ -23,6 +24,16 @@ public sealed record PgView(PgId Pg, PgStat? Stat, string State, PgStates States
 
             // An OSD that has two shards appears twice in the acting set.
             return Mapping.Acting.Where(osd => stat.CompleteReplicas.Contains(osd.Value)).Distinct();
+        }
+    }
+
+    /// <summary>The loss that keeps the PG incomplete, if its report is still valid.</summary>
+    public LossKind PendingLoss
+    {
+        get
+        {
+            bool isIncomplete = States.HasFlag(PgStates.Incomplete) && !States.HasFlag(PgStates.Stale);
+            return isIncomplete && Stat is not null ? Stat.PendingLoss : LossKind.None;
         }
     }
 

@@ -186,6 +186,20 @@ internal sealed class ClientOpDispatcher
         _waitingForActive.Clear();
     }
 
+    /// <summary>Returns all operations to their clients, which send them again.</summary>
+    public void DropAll()
+    {
+        _writeReplicator.EndInterval();
+        EndInterval();
+
+        foreach (WaitingOp op in _waitingForActive)
+        {
+            _replies.Drop(op);
+        }
+
+        _waitingForActive.Clear();
+    }
+
     /// <summary>Starts the operations that were waiting for the PG, if it can serve now.</summary>
     public void StartWaitingOps()
     {

@@ -17,6 +17,7 @@ public sealed record PgHistory
     /// <summary>The earliest scrub stamp. 0 is reserved for a new PG.</summary>
     private const long DistantPastMs = 1;
 
+    /// <summary>The epoch in which the pool was created, or in which the PG was recreated after its loss.</summary>
     public Epoch EpochCreated { get; init; }
 
     /// <summary>The epoch of the newest activation that the entire acting set is known to have completed.</summary>

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Info;
 
@@ -90,6 +91,9 @@ public sealed record PgStats
     /// The shards that keep an erasure-coded PG from peering, each with the OSD that last had it, if that is known.
     /// </summary>
     public ImmutableArray<PeerId> MissingShards { get; init; } = [];
+
+    /// <summary>The loss that must be accepted before an incomplete PG can continue with the OSDs that are up.</summary>
+    public LossKind PendingLoss { get; init; }
 
     public long ReadOps { get; init; }
 

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Pg.Info;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Intervals;
 
@@ -54,25 +55,29 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
     /// <returns>
     /// The past intervals and the corresponding history. Pass both to <see cref="PlacementGroup.Create"/>.
     /// </returns>
-    public static (PastIntervals Past, PgHistory History) Build(PgId pg, IEnumerable<OsdMap> maps, PgMapper mapper)
+    public static (PastIntervals Past, PgHistory History) Build(PgId pg, IReadOnlyList<OsdMap> maps, PgMapper mapper)
     {
+        // A PG whose loss has been accepted starts a new history in that epoch.
+        Epoch recreatedIn = maps[^1].Losses.GetAcceptedIn(pg, LossKind.AllObjects);
+
         IntervalTracker? tracker = null;
         PastIntervals past = None;
         var history = new PgHistory();
         foreach (OsdMap map in maps)
         {
-            if (!map.Pools.TryGetValue(pg.Pool, out Pool? pool))
+            if (map.Epoch < recreatedIn || !map.Pools.TryGetValue(pg.Pool, out Pool? pool))
             {
                 continue;
             }
 
-            // The first map that contains the pool starts the first known interval. If the pool is older than that map,
+            // The first map that contains the pool starts the first known interval. If the PG is older than that map,
             // the time before it becomes one unknown interval. Otherwise past stays empty.
             if (tracker is null)
             {
                 tracker = new IntervalTracker(pg, map, mapper);
-                history = history with { EpochCreated = pool.CreatedIn };
-                past = CreateForTrimmedMaps(pool.CreatedIn, firstKnown: map.Epoch);
+                Epoch createdIn = recreatedIn > pool.CreatedIn ? recreatedIn : pool.CreatedIn;
+                history = history with { EpochCreated = createdIn };
+                past = CreateForTrimmedMaps(createdIn, firstKnown: map.Epoch);
                 continue;
             }
 
@@ -89,15 +94,15 @@ public sealed record PastIntervals(ImmutableArray<PastInterval> Intervals)
     }
 
     /// <summary>
-    /// Returns the intervals before the first known map. If the pool is older than that map, the maps in between have
+    /// Returns the intervals before the first known map. If the PG is older than that map, the maps in between have
     /// been trimmed, and count as one unknown interval.
     /// </summary>
-    private static PastIntervals CreateForTrimmedMaps(Epoch poolCreatedIn, Epoch firstKnown)
+    private static PastIntervals CreateForTrimmedMaps(Epoch createdIn, Epoch firstKnown)
     {
-        if (poolCreatedIn < firstKnown)
+        if (createdIn < firstKnown)
         {
             var lastTrimmed = new Epoch(firstKnown.Value - 1);
-            return None.Add(PastInterval.CreateUnknown(poolCreatedIn, lastTrimmed));
+            return None.Add(PastInterval.CreateUnknown(createdIn, lastTrimmed));
         }
 
         return None;

@@ -6,6 +6,7 @@ using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Storage;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Peering;
 
@@ -30,10 +31,11 @@ internal sealed class GetLog(PgCore pg, PriorSet prior) : PrimaryPeeringState(pg
         Pg.Peers.ResetMissingSets();
 
         _choice = Pg.ChooseActing();
-        if (_choice is null)
+        LossKind loss = LossDetector.Detect(Pg, _choice);
+        if (_choice is null || loss != LossKind.None)
         {
             // No known replica is complete and recent enough.
-            Pg.TransitionTo(new Incomplete(Pg, Prior));
+            Pg.TransitionTo(new Incomplete(Pg, Prior, loss));
         }
         else if (!_choice.MatchesActingSet(Pg.Interval))
         {

@@ -12,6 +12,7 @@ using Cairn.Pg.Recovery;
 using Cairn.Pg.RecoveryControl;
 using Cairn.Pg.Scrub;
 using Cairn.Pg.Trimming;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Stats;
 
@@ -114,6 +115,7 @@ internal sealed class StatsReporter(
             WaitingOps = clients.WaitingCount,
             BlockedBy = [.. pg.State.BlockedBy.Select(static p => p.Osd).Distinct().Order()],
             MissingShards = ListMissingShards(),
+            PendingLoss = pg.State is Incomplete incomplete ? incomplete.Loss : LossKind.None,
             ReadOps = clients.Counters.ReadOps,
             WriteOps = clients.Counters.WriteOps,
             ReadBytes = clients.Counters.ReadBytes,

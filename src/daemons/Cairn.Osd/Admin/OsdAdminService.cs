@@ -8,6 +8,7 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
+using Cairn.Objects;
 using Cairn.Osd.Disks;
 using Cairn.Osd.Shards;
 using Cairn.Pg;
@@ -34,6 +35,9 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     // The list of unfound objects is limited, because object names can be long and a message holds only 4 MiB.
     private const int MaxUnfoundListed = 100;
+
+    // ListUnfound has room for more, because it does not escape the names.
+    private const int MaxUnfoundNamed = 1000;
 
     public override Task<GetNewestMapReply> GetNewestMap(GetNewestMapRequest request, ServerCallContext context)
     {
@@ -75,8 +79,28 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
         var pg = new PgId(request.Pool, request.Seed);
         int unfound = await QueryPgAsync(pg, static replica => replica?.Unfound.Count() ?? 0);
+        if (unfound > request.RecordedObjects)
+        {
+            throw CreateError(
+                StatusCode.FailedPrecondition,
+                ErrorCode.PgUnavailable,
+                $"pg {pg} now has {unfound} unfound object(s), but the loss of only {request.RecordedObjects} "
+                    + "has been recorded; repeat the command"
+            );
+        }
+
         await PostCommandAsync(pg, new MarkUnfoundLost(request.Delete));
         return new MarkUnfoundLostReply { Objects = (uint)unfound };
+    }
+
+    public override async Task<ListUnfoundReply> ListUnfound(ListUnfoundRequest request, ServerCallContext context)
+    {
+        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
+
+        var pg = new PgId(request.Pool, request.Seed);
+        RequirePrimaryAndGetPool(pg);
+        ListUnfoundReply? reply = await QueryPgAsync(pg, DescribeUnfoundIfActive);
+        return reply ?? throw CreateNotActiveError(pg);
     }
 
     /// <summary>
@@ -148,7 +172,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         PgStats? stats = daemon.Stats.Find(pg);
 
         // Both queries return null if this OSD has no replica of the PG.
-        List<string>? unfound = await QueryPgAsync(pg, ListUnfound);
+        List<string>? unfound = await QueryPgAsync(pg, FormatUnfound);
         PeeringStatus? peering = await QueryPgAsync(pg, GetPeeringStatus);
         if (unfound is null || peering is null)
         {
@@ -248,7 +272,27 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     private static IReadOnlyList<InconsistentObject>? GetInconsistenciesIfPrimary(PlacementGroup? replica) =>
         replica is { IsPrimary: true } ? replica.Inconsistencies : null;
 
-    private static List<string>? ListUnfound(PlacementGroup? replica) =>
+    private static ListUnfoundReply? DescribeUnfoundIfActive(PlacementGroup? replica)
+    {
+        if (replica is not { IsActive: true })
+        {
+            return null;
+        }
+
+        var reply = new ListUnfoundReply();
+        foreach (ObjectId id in replica.Unfound)
+        {
+            reply.Count++;
+            if (reply.Objects.Count < MaxUnfoundNamed)
+            {
+                reply.Objects.Add(new ListUnfoundReply.Types.Object { Namespace = id.Namespace, Name = id.Name });
+            }
+        }
+
+        return reply;
+    }
+
+    private static List<string>? FormatUnfound(PlacementGroup? replica) =>
         replica?.Unfound.Take(MaxUnfoundListed).Select(static id => id.ToString()).ToList();
 
     private static PeeringStatus? GetPeeringStatus(PlacementGroup? replica) =>
@@ -308,11 +352,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         bool isReady = await QueryPgAsync(pg, replica => CanAccept(replica, command));
         if (!isReady)
         {
-            throw CreateError(
-                StatusCode.FailedPrecondition,
-                ErrorCode.PgUnavailable,
-                $"pg {pg} is still being created or is not active yet; try again later"
-            );
+            throw CreateNotActiveError(pg);
         }
 
         daemon.Shards.GetShard(pg).Post(new PgInputWorkItem(pg, command));
@@ -431,6 +471,13 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
         return map;
     }
+
+    private static RpcException CreateNotActiveError(PgId pg) =>
+        CreateError(
+            StatusCode.FailedPrecondition,
+            ErrorCode.PgUnavailable,
+            $"pg {pg} is still being created or is not active yet; try again later"
+        );
 
     private static RpcException CreateError(StatusCode status, string message) => new(new Status(status, message));
 

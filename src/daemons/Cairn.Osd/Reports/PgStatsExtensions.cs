@@ -31,6 +31,7 @@ internal static class PgStatsExtensions
             ObjectsDegraded = (ulong)stats.Degraded,
             ObjectsMisplaced = (ulong)stats.Misplaced,
             ObjectsUnfound = (ulong)stats.Unfound,
+            PendingLoss = stats.PendingLoss,
             ObjectCopies = (ulong)(stats.Objects * poolSize),
             ScrubErrors = (ulong)stats.ScrubErrors,
             LastScrubUnixMs = stats.LastScrubUnixMs,

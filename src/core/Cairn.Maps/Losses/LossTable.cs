@@ -1,0 +1,43 @@
+using System.Collections.Immutable;
+using Cairn.Maps.Wire;
+
+namespace Cairn.Maps.Losses;
+
+/// <summary>The losses of data that administrators have accepted.</summary>
+/// <remarks>
+/// The record of a whole PG stays for as long as its pool does, because an older copy of the PG can return at any time.
+/// The table is still bounded, because a PG has at most one record of each kind for each of the pool's PG counts.
+/// </remarks>
+/// <param name="Records">Oldest first.</param>
+public sealed record LossTable(ImmutableArray<LossRecord> Records)
+{
+    public static LossTable Empty { get; } = new([]);
+
+    public IEnumerable<LossRecord> Unacknowledged => Records.Where(static record => !record.IsAcknowledged);
+
+    /// <summary>Returns the last epoch in which such a loss was accepted for a PG or its ancestors, if any.</summary>
+    public Epoch GetAcceptedIn(PgId pg, LossKind kind)
+    {
+        Epoch accepted = Epoch.None;
+        foreach (LossRecord record in Records)
+        {
+            if (record.Kind == kind && record.Covers(pg))
+            {
+                accepted = record.Epoch;
+            }
+        }
+
+        return accepted;
+    }
+
+    /// <summary>Adds the newest record, and drops an older one with the same subject.</summary>
+    public LossTable With(LossRecord record) => new(Records.RemoveAll(record.HasSameSubject).Add(record));
+
+    public LossTable Without(Predicate<LossRecord> match) =>
+        Records.Any(r => match(r)) ? new(Records.RemoveAll(match)) : this;
+
+    internal static LossTable FromWire(LossList? wire) =>
+        wire is null ? Empty : new LossTable([.. wire.Entries.Select(LossRecord.FromWire)]);
+
+    internal LossList ToWire() => new() { Entries = { Records.Select(static record => record.ToWire()) } };
+}

@@ -1,0 +1,67 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Commands;
+using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Stats;
+using LossKind = Cairn.Maps.Wire.LossKind;
+
+namespace Cairn.Monitor.State.Losses;
+
+/// <summary>
+/// Allows a loss to be accepted only for a PG that reports it, and that waits for no OSD. There is no way to force it.
+/// </summary>
+internal static class LossChecker
+{
+    /// <summary>Checks the PGs of a command, and fills in what they have reported.</summary>
+    /// <returns>The refusal, or null if the command can be proposed.</returns>
+    public static ChangeResult? Check(OsdMap map, LossAccept command, ClusterObservation seen)
+    {
+        command.Kinds.Clear();
+        command.ReportedEpoch = map.Epoch.Value;
+
+        Dictionary<PgId, PgView> views = seen.Pgs.ToDictionary(static view => view.Pg);
+        foreach (string name in command.Pgs)
+        {
+            ChangeResult? refusal = PgOverrideHandler.ParseExistingPg(map, name, out PgId pg);
+            refusal ??= CheckPg(views[pg]);
+            if (refusal is not null)
+            {
+                return refusal;
+            }
+
+            PgStat report = views[pg].Stat!;
+            command.Kinds.Add(report.PendingLoss);
+            command.ReportedEpoch = Math.Min(command.ReportedEpoch, report.ReportedEpoch);
+        }
+
+        return null;
+    }
+
+    public static bool CanAccept(PgView view) => view.PendingLoss != LossKind.None && view.Stat!.BlockedBy.Count == 0;
+
+    private static ChangeResult? CheckPg(PgView view)
+    {
+        if (CanAccept(view))
+        {
+            return null;
+        }
+
+        bool isStuck = (view.States & (PgStates.Down | PgStates.Incomplete)) != PgStates.None;
+        if (isStuck && view.Stat is { BlockedBy.Count: > 0 })
+        {
+            string osds = string.Join(", ", view.Stat.BlockedBy.Select(static id => $"osd.{id}"));
+            return ChangeResult.Refused(
+                ErrorCode.PgUnavailable,
+                $"pg {view.Pg} may still have data on {osds}. Nothing was changed; start these OSDs, "
+                    + "or mark them lost with 'cairn osd lost' if their disks will never work again"
+            );
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.PgUnavailable,
+            $"pg {view.Pg} is {view.State}, and reports no loss that could be accepted. Nothing was changed"
+        );
+    }
+}

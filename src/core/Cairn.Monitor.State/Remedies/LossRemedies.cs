@@ -1,0 +1,44 @@
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Losses;
+using Cairn.Monitor.State.Stats;
+using static Cairn.Monitor.State.Remedies.RemedyFactory;
+using LossKind = Cairn.Maps.Wire.LossKind;
+
+namespace Cairn.Monitor.State.Remedies;
+
+/// <summary>The remedies that accept a loss of data, and that acknowledge it afterward.</summary>
+internal static class LossRemedies
+{
+    public const string AllDownOsdsLost = "no OSD that is down can ever be started again";
+
+    public static RemedyStep ListAffected() =>
+        Run("loss ls").Noting("List the volumes, buckets and objects that are affected");
+
+    /// <summary>Offers to give up what incomplete PGs lack, once they no longer wait for any OSD.</summary>
+    public static IEnumerable<Remedy> ForIncompletePgs(HealthInput input)
+    {
+        IEnumerable<PgView> acceptable = input.Pgs.Where(LossChecker.CanAccept);
+        foreach (IGrouping<LossKind, PgView> group in acceptable.GroupBy(static view => view.PendingLoss))
+        {
+            string[] pgs = [.. group.Take(HealthCheckCollector.MaxDetailLines).Select(static view => $"{view.Pg}")];
+            string lost = group.Key == LossKind.AllObjects ? "all objects" : "the latest writes";
+            string subject = pgs.Length == 1 ? $"PG {pgs[0]}" : $"{pgs.Length} PGs";
+            RemedyStep accept = Run("loss accept", [.. pgs, Confirmation]);
+            yield return Risky(RemedyRisk.LosesData, $"Give up {lost} of {subject}", ListAffected(), accept)
+                .If(ConditionKind.DownOsdsLost, AllDownOsdsLost);
+        }
+    }
+
+    /// <summary>The command names an epoch, so that it cannot acknowledge a loss that nobody has seen.</summary>
+    public static IEnumerable<Remedy> ForRecordedLosses(HealthInput input)
+    {
+        uint newest = input.Map.Losses.Unacknowledged.Max(static loss => loss.Epoch.Value);
+        yield return Safe(
+            "Restore what was lost, and acknowledge the loss",
+            ListAffected(),
+            Manually("Restore them from backups, or remove them"),
+            Run("loss ack", $"{newest}")
+        );
+    }
+}

@@ -1,0 +1,169 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Losses;
+using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Losses;
+using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Wire;
+using LossKind = Cairn.Maps.Wire.LossKind;
+
+namespace Cairn.Monitor.State.Tests;
+
+public sealed class LossTests
+{
+    private static readonly PgId Pg = new(1, 0);
+
+    private readonly World _world = RemedyExamples.CreateWorld();
+
+    [Fact]
+    public void An_accepted_loss_is_reported_until_it_is_acknowledged_and_peering_keeps_its_record()
+    {
+        Assert.Equal(CommandStatus.Ok, Accept(Observe()).Status);
+        Epoch accepted = _world.Map.Epoch;
+        Assert.Equal(["pg 1.0 of pool 'data' lost all of its objects"], FindCheck()!.Detail);
+
+        Acknowledge(accepted.Value - 1);
+        Assert.NotNull(FindCheck());
+        Acknowledge(accepted.Value);
+
+        Assert.Null(FindCheck());
+        Assert.Equal(accepted, OsdMap.Decode(_world.Map.Encode()).Losses.GetAcceptedIn(Pg, LossKind.AllObjects));
+    }
+
+    [Fact]
+    public void A_loss_is_not_accepted_without_confirmation()
+    {
+        ResultAssert.Is(ErrorCode.ConfirmationRequired, Accept(Observe(), confirm: false));
+
+        Assert.Empty(_world.Map.Losses.Records);
+    }
+
+    [Theory]
+    [InlineData("active+clean")]
+    [InlineData("peering")]
+    [InlineData("stale+incomplete")]
+    public void Only_an_incomplete_PG_can_be_given_up(string state) =>
+        ResultAssert.Is(ErrorCode.PgUnavailable, Accept(Observe(state)));
+
+    [Fact]
+    public void A_PG_that_waits_for_an_OSD_cannot_be_given_up()
+    {
+        ClusterObservation seen = Observe();
+        seen.Pgs[0].Stat!.BlockedBy.Add(2);
+
+        Assert.Contains("may still have data on osd.2", Accept(seen).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_report_from_before_the_start_of_an_OSD_is_not_believed()
+    {
+        _world.MarkDown(2);
+        ClusterObservation seen = Observe();
+        _world.Reboot(2);
+
+        ResultAssert.Is(ErrorCode.PgUnavailable, Accept(seen));
+    }
+
+    [Fact]
+    public void A_repeated_command_does_not_discard_the_recreated_PG()
+    {
+        ClusterObservation seen = Observe();
+        Accept(seen);
+
+        ResultAssert.Is(ErrorCode.PgUnavailable, Accept(seen));
+    }
+
+    [Fact]
+    public void A_record_covers_the_PGs_that_are_split_from_its_own()
+    {
+        var loss = new LossRecord(new PgId(1, 2), PgNum: 6, LossKind.AllObjects);
+
+        IEnumerable<int> covered = Enumerable.Range(0, 16).Where(seed => loss.Covers(new PgId(1, (uint)seed)));
+
+        Assert.Equal([2, 6, 10, 14], covered);
+    }
+
+    [Fact]
+    public void Unfound_objects_are_logged_and_recorded_once_each_until_they_are_acknowledged()
+    {
+        RecordUnfound("a", "b");
+        RecordUnfound("b", "c");
+
+        LossRecord loss = Assert.Single(_world.Map.Losses.Records);
+        Assert.Equal(["a", "b", "c"], loss.Objects.Select(static lost => lost.Name));
+        Assert.False(loss.HasUnlistedObjects);
+        Assert.Contains(
+            "pg mark-unfound-lost 1.0 delete",
+            string.Join('\n', _world.State.Log.GetRecords()),
+            StringComparison.Ordinal
+        );
+
+        Acknowledge(_world.Map.Epoch.Value);
+        Assert.Empty(_world.Map.Losses.Records);
+    }
+
+    [Fact]
+    public void The_names_of_unfound_objects_take_limited_room_in_the_map()
+    {
+        int before = _world.Map.Encode().Length;
+
+        RecordUnfound([.. Enumerable.Range(0, 1000).Select(static i => $"{i}".PadRight(500, 'x'))]);
+
+        Assert.InRange(_world.Map.Encode().Length - before, 1, LossHandler.MaxNameBytes);
+        Assert.True(Assert.Single(_world.Map.Losses.Records).HasUnlistedObjects);
+    }
+
+    [Fact]
+    public void The_records_of_a_pool_are_removed_with_it()
+    {
+        Accept(Observe());
+
+        PoolRemove remove = new()
+        {
+            Name = "data",
+            ConfirmName = "data",
+            Confirm = true,
+        };
+        _world.Command(new Command { PoolRemove = remove });
+
+        Assert.Empty(_world.Map.Losses.Records);
+    }
+
+    private ClusterObservation Observe(string state = "incomplete")
+    {
+        HealthInput input = RemedyExamples.CreateInput(_world, state);
+        input.Pgs[0].Stat!.PendingLoss = LossKind.AllObjects;
+        input.Pgs[0].Stat!.ReportedEpoch = _world.Map.Epoch.Value;
+        return new ClusterObservation(input.Pgs, [], []);
+    }
+
+    private ChangeResult Accept(ClusterObservation seen, bool confirm = true)
+    {
+        LossAccept accept = new() { Pgs = { $"{Pg}" }, Confirm = confirm };
+        Change change = _world.Change(new Command { LossAccept = accept });
+        return SafetyPolicy.Check(_world.State, change, seen) ?? _world.Apply(change)[0];
+    }
+
+    private void RecordUnfound(params string[] names)
+    {
+        LossRecordUnfound record = new()
+        {
+            Pg = $"{Pg}",
+            Delete = true,
+            Count = (ulong)names.Length,
+            Objects = { names.Select(static name => new LostObject("", name).ToWire()) },
+        };
+        _world.Command(new Command { LossRecordUnfound = record });
+    }
+
+    private void Acknowledge(uint epoch) =>
+        _world.Command(new Command { LossAcknowledge = new() { ThroughEpoch = epoch } });
+
+    private HealthCheck? FindCheck()
+    {
+        HealthReport report = HealthEvaluator.Evaluate(RemedyExamples.CreateInput(_world, "active+clean"));
+        return report.Checks.SingleOrDefault(static check => check.Code == "DATA_LOST");
+    }
+}

@@ -1,0 +1,186 @@
+using Cairn.Maps;
+using Cairn.Objects.Operations;
+using LossKind = Cairn.Maps.Wire.LossKind;
+
+namespace Cairn.Pg.Tests.Cluster;
+
+/// <summary>A PG has lost all of its replicas, or too many shards.</summary>
+public sealed class LossTests
+{
+    private const int Vacant = int.MaxValue;
+    private const int SettleMs = 10_000;
+
+    private static readonly PgOptions ShortLogs = new()
+    {
+        MinLogEntries = 4,
+        MaxLogEntries = 4,
+        LogTrimBatch = 1,
+    };
+
+    [Fact]
+    public void A_PG_whose_holders_were_all_marked_lost_stays_incomplete()
+    {
+        TestCluster cluster = LoseAllReplicas();
+
+        ulong read = cluster.Submit("a", new ReadOp(0, 0));
+        cluster.RunFor(SettleMs);
+
+        Assert.Null(cluster.FindReply(read));
+        Assert.Contains("incomplete", cluster.Primary.LastStats!.State, StringComparison.Ordinal);
+        Assert.Empty(cluster.Primary.LastStats.BlockedBy);
+    }
+
+    [Fact]
+    public void A_replica_that_returns_before_the_loss_is_accepted_is_used()
+    {
+        TestCluster cluster = LoseAllReplicas();
+
+        cluster.Up(1, 3, 4, 5);
+        cluster.RunFor(SettleMs);
+
+        Assert.Equal("old", cluster.Read("a"));
+    }
+
+    [Fact]
+    public void Requests_that_wait_for_the_lost_PG_are_returned_to_their_clients()
+    {
+        TestCluster cluster = LoseAllReplicas();
+        ulong read = cluster.Submit("a", new ReadOp(0, 0));
+
+        cluster.AcceptLoss(LossKind.AllObjects);
+
+        Assert.Equal(read, Assert.Single(cluster.Drops).Id.Sequence);
+    }
+
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void A_replica_that_returns_after_the_loss_was_accepted_is_discarded(
+        bool isWrittenSince,
+        bool areMapsTrimmed
+    )
+    {
+        TestCluster cluster = LoseAllReplicas();
+        cluster.AcceptLoss(LossKind.AllObjects);
+        cluster.RunFor(SettleMs);
+        if (isWrittenSince)
+        {
+            cluster.Write("b", "new");
+        }
+
+        if (areMapsTrimmed)
+        {
+            cluster.OldestEpoch = cluster.Map.Epoch;
+        }
+
+        // The first attempt to remove the copy is interrupted.
+        cluster.Up(0, 3, 4, 0);
+        cluster.Down(0, 3, 4, 5);
+        cluster.Up(0, 3, 4, 0);
+        cluster.RunFor(SettleMs);
+
+        Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
+        Assert.Equal("NotFound", cluster.Read("a"));
+        Assert.Equal(isWrittenSince ? "b=new" : "", cluster.GetContent(0));
+    }
+
+    [Fact]
+    public void An_old_replica_that_missed_a_split_keeps_the_child_that_was_not_given_up()
+    {
+        var cluster = new TestCluster(3, 0, 1, 2);
+        cluster.Run();
+        cluster.Write("a", "old");
+        cluster.Down(2, 0, 1);
+        cluster.AdvanceMap(change: static m => m with { Pools = m.Pools.SetItem(1, m.Pools[1] with { PgNum = 2 }) });
+        cluster.RunFor(SettleMs);
+        PgId child = cluster.Pg with { Seed = 1 };
+        cluster.RecordLoss(cluster.Pg, LossKind.AllObjects);
+        cluster.Run();
+
+        cluster.Up(2, 0, 1, 2);
+        cluster.RunFor(SettleMs);
+
+        Assert.Equal([child], cluster.Osds[2].Store.ListCollections());
+    }
+
+    [Fact]
+    public void A_PG_with_too_few_shards_waits_for_each_holder_and_is_recreated_once_the_loss_is_accepted()
+    {
+        var cluster = new TestCluster(5, minSize: 2, ShortLogs, [0, 1, 2], dataShards: 2)
+        {
+            OldestEpoch = new Epoch(1),
+        };
+        cluster.Run();
+        for (int i = 0; i < 20; i++)
+        {
+            cluster.Write($"o{i}", "some old text");
+        }
+
+        cluster.Down([1, 2], [0, 3, 4]);
+        MarkLost(cluster, 1);
+        Assert.Equal([new OsdId(2)], cluster.Primary.LastStats!.BlockedBy);
+        MarkLost(cluster, 2);
+        Assert.Empty(cluster.Primary.LastStats!.BlockedBy);
+
+        cluster.AcceptLoss(LossKind.AllObjects);
+        cluster.RunFor(SettleMs);
+        cluster.Write("o1", "some new text");
+
+        Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
+        Assert.Equal("NotFound", cluster.Read("o0"));
+        Assert.Equal("some new text", cluster.Read("o1"));
+    }
+
+    [Fact]
+    public void A_new_PG_with_too_few_OSDs_has_nothing_to_lose()
+    {
+        var cluster = new TestCluster(3, minSize: 2, ShortLogs, [0, 1, 2], dataShards: 2);
+
+        cluster.Down([1, 2], [0, Vacant, Vacant]);
+        cluster.RunFor(SettleMs);
+
+        Assert.Contains("incomplete", cluster.Primary.LastStats!.State, StringComparison.Ordinal);
+        Assert.Equal(LossKind.None, cluster.Primary.LastStats.PendingLoss);
+    }
+
+    [Fact]
+    public void An_outdated_replica_waits_for_a_newer_one_that_was_not_marked_lost()
+    {
+        var cluster = new TestCluster(3, minSize: 1, new PgOptions(), [0, 1, 2]);
+        cluster.Run();
+        cluster.Write("a", "old");
+        cluster.Down(0, 1, 2);
+        cluster.RunFor(SettleMs);
+        cluster.Write("a", "new");
+        cluster.Down([1, 2], []);
+        cluster.Up(0, 0);
+
+        MarkLost(cluster, 1);
+
+        Assert.Equal(LossKind.RecentWrites, cluster.Primary.LastStats!.PendingLoss);
+        Assert.Equal([new OsdId(2)], cluster.Primary.LastStats.BlockedBy);
+    }
+
+    private static TestCluster LoseAllReplicas()
+    {
+        var cluster = new TestCluster(6, 0, 1, 2) { OldestEpoch = new Epoch(1) };
+        cluster.Run();
+        cluster.Write("a", "old");
+        cluster.Down([0, 1, 2], [3, 4, 5]);
+        cluster.Osds[3].CreateFromMaps(cluster.Pg);
+        MarkLost(cluster, 0, 1, 2);
+        return cluster;
+    }
+
+    private static void MarkLost(TestCluster cluster, params int[] osds)
+    {
+        cluster.AdvanceMap(change: map =>
+            map with
+            {
+                Osds = [.. map.Osds.Select((osd, id) => osds.Contains(id) ? osd! with { LostAt = map.Epoch } : osd)],
+            }
+        );
+        cluster.RunFor(SettleMs);
+    }
+}
