@@ -74,6 +74,24 @@ public sealed class HostAdminTests(ClusterFixture fixture)
         Assert.Contains("secret", await Cluster.CairnAsync("auth", "get", "client.other"));
     }
 
+    [Fact]
+    public async Task A_running_host_gets_a_monitor_token_without_confirmation_while_it_has_volumes_open()
+    {
+        // All daemons of the cluster share one address, so the host must be named after the monitor.
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync();
+        await cluster.CairnAsync("osd", "crush", "rename-bucket", "host0", "a");
+        await cluster.CreatePoolAsync("vms");
+        await cluster.CairnAsync("volume", "create", "vms/db", "8M");
+        await cluster.CairnAsync("host", "add", "a", "--pool", "vms");
+        await cluster.CairnAsync("auth", "issue", "client.a");
+        await using CairnClient host = await cluster.ConnectAsync("client.a");
+        VolumePool pool = await VolumePool.OpenAsync(host, "vms");
+        await using Volume volume = await pool.OpenAsync("db");
+
+        await cluster.AssertRefusedAsync(ErrorCode.ConfirmationRequired, "host", "add", "a");
+        Assert.Contains("--join", await cluster.CairnAsync("host", "add", "a", "--monitor"));
+    }
+
     /// <summary>Creates a pool that has a replica on each of the three hosts, and needs two of them.</summary>
     private async Task CreatePoolOnAllHostsAsync(string name)
     {

@@ -92,7 +92,11 @@ internal static class HostEnrollment
     )
     {
         List<EntityName> daemons = await ListDaemonsNeedingKeysAsync(monitors, map, host, options, cancellationToken);
-        IssuanceRequest request = new(client, Hosts: [], Confirm: options.Confirm);
+
+        // The confirmation protects a running host from a token that is meant for its replacement. A monitor for a host
+        // whose OSDs are up is meant for that same host, whose clients switch to the new key.
+        bool isForRunningHost = options.Monitor && GetOsdsOnHost(map, host).Any(map.IsUp);
+        IssuanceRequest request = new(client, Hosts: [], Confirm: options.Confirm || isForRunningHost);
         Token token = await JoinTokenFactory.CreateAsync(monitors, request, options.Lifetime, cancellationToken);
         return new Enrollment(host, token, daemons);
     }
