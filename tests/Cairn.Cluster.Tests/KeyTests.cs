@@ -351,15 +351,19 @@ public sealed class KeyTests
         await Assert.ThrowsAsync<CairnException>(() => pool.WriteFullAsync("o", "data"u8.ToArray()));
 
         string original = TrustedCas.Read(tls).Current.Subject;
-        foreach (bool abort in (bool[])[false, false, true, true, false])
+        string[] renewFromAway = ["auth", "renew", "--id", "gw", "-o", $"tls_dir={away}"];
+        File.Copy(Path.Combine(tls, "ca.crt"), Path.Combine(away, "ca.crt"));
+        await admin.Auth.RotateCaAsync();
+        await cluster.CairnAsync(renewFromAway);
+        foreach (bool abort in (bool[])[false, true, true, false])
         {
             await (abort ? admin.Auth.AbortCaRotationAsync() : admin.Auth.RotateCaAsync());
         }
 
         Assert.Equal(original, TrustedCas.Read(tls).Current.Subject);
-        File.Copy(Path.Combine(tls, "ca.crt"), Path.Combine(away, "ca.crt"));
         string[] listFromAway = ["pool", "ls", "--id", "gw", "-o", $"tls_dir={away}"];
         await cluster.CairnAsync(listFromAway);
+        await cluster.CairnAsync(renewFromAway);
 
         // That host misses the last two steps. It trusts the monitors, but they no longer trust it.
         foreach (

@@ -1,8 +1,11 @@
+using Cairn.Common;
+using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
+using Cairn.Security;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -32,6 +35,40 @@ public sealed class AuthTests
 
         Assert.Equal(0, (await quorum.SubmitAsync(first)).Osd);
         Assert.Equal(1, (await quorum.GetClient(leader, "client.ops").SubmitCommandAsync(second)).Osd);
+    }
+
+    [Fact]
+    public async Task A_client_is_renewed_during_a_CA_rotation_only_if_that_can_be_recorded()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(2);
+        string tls = Path.Combine(quorum.Directory, "tls");
+        using EntityIdentity client = EntityIdentity.Load(tls, EntityName.Client("admin"));
+        HostPort[] monitors = [quorum.GetMember("a").Address];
+        await StartCaRotationAsync(quorum, tls);
+        await quorum.WaitForMapAsync("a", static map => map.Revocations.TrustedCas is not null);
+
+        quorum.Kill("b");
+        MonitorException failure = await Assert.ThrowsAsync<MonitorException>(() =>
+            CertificateClient.RenewAsync(client, monitors, default)
+        );
+
+        Assert.Equal(StatusCode.Unavailable, failure.Status);
+        Assert.Single(client.TrustedCas.All);
+    }
+
+    private static async Task StartCaRotationAsync(TestQuorum quorum, string tls)
+    {
+        using ClusterCa current = ClusterCa.Open(tls);
+        using ClusterCa next = ClusterCa.CreateSuccessor(tls, quorum.Fsid, number: 1, TimeProvider.System);
+        Maps.Wire.TrustedCaList list = new()
+        {
+            Version = 1,
+            Current = ByteString.CopyFrom(current.Certificate.RawData),
+            Next = ByteString.CopyFrom(next.Certificate.RawData),
+        };
+        AuthSetTrustedCas step = new() { TrustedCas = list, Signature = current.Sign(list) };
+        CommandResult result = await quorum.SubmitAsync(new Command { AuthSetTrustedCas = step });
+        Assert.Equal(CommandStatus.Ok, result.Status);
     }
 
     [Fact]

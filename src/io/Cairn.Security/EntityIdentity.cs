@@ -33,6 +33,9 @@ public sealed class EntityIdentity : IDisposable
     private volatile TrustedCas _trustedCas;
     private volatile OsdMap? _map;
 
+    /// <summary>The version of the trusted CAs when the identity was loaded or last renewed.</summary>
+    private volatile uint _caVersionAtRenewal;
+
     private EntityIdentity(
         Credential credential,
         X509Certificate2 certificate,
@@ -44,6 +47,7 @@ public sealed class EntityIdentity : IDisposable
         Time = time;
         _certificateState = new CertificateState(credential, certificate);
         _trustedCas = trustedCas;
+        _caVersionAtRenewal = trustedCas.Version;
         _files = files;
     }
 
@@ -95,13 +99,18 @@ public sealed class EntityIdentity : IDisposable
         }
     }
 
-    /// <summary>Whether the certificate expires soon or was issued by a CA that is being retired.</summary>
-    public bool IsRenewalDue => !IsEphemeral && !IsBorrowed && (ExpiresSoon || !IsIssuedByCurrentCa);
+    /// <summary>Whether the certificate expires soon, or a CA rotation is waiting for its renewal.</summary>
+    public bool IsRenewalDue =>
+        !IsEphemeral && !IsBorrowed && (ExpiresSoon || !IsIssuedByCurrentCa || MustConfirmNewCa);
 
     /// <summary>Whether it comes from <see cref="Borrow"/>.</summary>
     public bool IsBorrowed { get; private init; }
 
     private bool ExpiresSoon => Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow;
+
+    /// <summary>Only a renewal shows the monitors that a client has learned of a new CA from the map.</summary>
+    private bool MustConfirmNewCa =>
+        Name.Type == EntityType.Client && _trustedCas.All.Count > 1 && _caVersionAtRenewal < _trustedCas.Version;
 
     private bool IsEphemeral => Credential.Generation == uint.MaxValue;
 
@@ -225,6 +234,11 @@ public sealed class EntityIdentity : IDisposable
     {
         lock (_gate)
         {
+            if (renewed is not null && MustConfirmNewCa && trustedCas.Version < _trustedCas.Version)
+            {
+                throw CreateRenewalException("the monitor has not learned of the latest step of the CA rotation");
+            }
+
             trustedCas = _trustedCas.Merge(trustedCas);
             if (renewed is not null)
             {
@@ -233,6 +247,7 @@ public sealed class EntityIdentity : IDisposable
 
                 // The old certificate is not disposed, because handshakes may still be using it.
                 _certificateState = new CertificateState(holder, renewed.CopyWithPrivateKey(key));
+                _caVersionAtRenewal = trustedCas.Version;
             }
 
             _trustedCas = trustedCas;

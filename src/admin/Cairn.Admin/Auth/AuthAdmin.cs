@@ -149,7 +149,7 @@ public sealed class AuthAdmin
     /// Performs the next of the three steps of a CA rotation, and sends a notice about what to do before the next.
     /// </summary>
     /// <param name="confirm">
-    /// Whether to proceed even if daemons or volume clients are not ready, and will be locked out.
+    /// Whether to proceed even if daemons or clients are not ready, and will be locked out.
     /// </param>
     public Task<CommandOutcome> RotateCaAsync(bool confirm = false, CancellationToken cancellationToken = default) =>
         CaRotation.RunStepAsync(_monitors, abort: false, confirm, cancellationToken);

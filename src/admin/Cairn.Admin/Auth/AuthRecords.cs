@@ -74,7 +74,7 @@ public enum CertificateTrust
     /// <summary>It is the CA that issues certificates now.</summary>
     Current,
 
-    /// <summary>It is trusted only until the CA rotation in progress ends.</summary>
+    /// <summary>The next step of the CA rotation in progress would lock it out.</summary>
     NeedsRenewal,
 
     /// <summary>A CA rotation has removed it, so the certificate is rejected.</summary>

@@ -19,8 +19,8 @@ namespace Cairn.Admin.Auth;
 
 /// <summary>
 /// Performs the next of the three steps of a CA rotation. Before a step that could lock a daemon out, it tests a
-/// connection to every daemon with the certificates that apply after the step. The monitors check the clients that have
-/// volumes open; for the others, the administrator decides how long to wait between steps.
+/// connection to every daemon with the certificates that apply after the step. The monitors check all clients before step
+/// 2, and those that have volumes open before step 3.
 /// </summary>
 /// <remarks>
 /// Step 1 adds a new CA as <c>Next</c>, which is trusted but issues nothing. Step 2 makes it <c>Current</c>, and keeps
@@ -43,7 +43,7 @@ internal static class CaRotation
     /// </summary>
     /// <param name="abort">Whether to undo the latest step instead.</param>
     /// <param name="confirm">
-    /// Whether to proceed even if daemons or volume clients are not ready, and will be locked out.
+    /// Whether to proceed even if daemons or clients are not ready, and will be locked out.
     /// </param>
     public static async Task<CommandOutcome> RunStepAsync(
         MonitorConnection monitors,
@@ -94,6 +94,12 @@ internal static class CaRotation
         if (startsRotation)
         {
             command.Signature = SignWithCurrentCa(monitors, wanted);
+        }
+
+        if (!wanted.Previous.IsEmpty)
+        {
+            using X509Certificate2 previous = X509CertificateLoader.LoadCertificate(wanted.Previous.Span);
+            command.PreviousKeyId = Credential.GetKeyId(previous.PublicKey);
         }
 
         return command;
@@ -254,6 +260,9 @@ internal static class CaRotation
                 failureDescription: "do not trust the new CA yet",
                 cancellationToken
             );
+
+            // The monitors refuse the step until every client has been renewed, which includes this one.
+            await monitors.RenewCertificateAsync(cancellationToken);
         }
 
         return new Step(

@@ -3,6 +3,8 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
+using CertificateRecord = Cairn.Maps.Commands.CertificateRecord;
+using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
 
 namespace Cairn.Admin.Auth;
 
@@ -103,7 +105,7 @@ internal static class ClientListing
                 c.ExpiresUnixMs,
                 c.Address,
                 Revoked: map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId),
-                GetTrust(c.IssuerKeyId, caKeyIds)
+                GetTrust(c, map, caKeyIds)
             )
         );
     }
@@ -120,14 +122,27 @@ internal static class ClientListing
         return [.. trusted.All.Select(static ca => Credential.GetKeyId(ca.PublicKey))];
     }
 
-    private static CertificateTrust GetTrust(ulong issuerKeyId, ulong[] caKeyIds)
+    private static CertificateTrust GetTrust(CertificateRecord certificate, OsdMap map, ulong[] caKeyIds)
     {
-        bool canCompare = issuerKeyId != 0 && caKeyIds.Length > 0;
-        if (!canCompare || issuerKeyId == caKeyIds[0])
+        TrustedCaList? trusted = map.Revocations.TrustedCas;
+        if (trusted is null || certificate.IssuerKeyId == 0)
         {
             return CertificateTrust.Current;
         }
 
-        return caKeyIds.Contains(issuerKeyId) ? CertificateTrust.NeedsRenewal : CertificateTrust.Untrusted;
+        if (!caKeyIds.Contains(certificate.IssuerKeyId))
+        {
+            return CertificateTrust.Untrusted;
+        }
+
+        if (certificate.IssuerKeyId != caKeyIds[0])
+        {
+            return CertificateTrust.NeedsRenewal;
+        }
+
+        // Daemons learn of a new CA from the map, without a renewal.
+        bool isClient = certificate.Entity.StartsWith("client.", StringComparison.Ordinal);
+        bool mayNotTrustNextCa = isClient && !trusted.Next.IsEmpty && certificate.TrustedCasVersion < trusted.Version;
+        return mayNotTrustNextCa ? CertificateTrust.NeedsRenewal : CertificateTrust.Current;
     }
 }

@@ -119,8 +119,7 @@ internal static class AuthCommands
             "rotate-ca",
             "Perform the next step of the three-step online CA rotation. Requires the CA's private key.",
             Confirm(
-                "Proceed even if daemons, or clients with open volumes, are not ready. "
-                    + "They are locked out until they get new keys."
+                "Proceed even if daemons or clients are not ready. " + "They are locked out until they get new keys."
             ),
             Flag("--abort", "Undo the latest step instead. After step 2, run this twice."),
             RotateCaAsync
@@ -412,7 +411,7 @@ internal static class AuthCommands
         certificate switch
         {
             { Revoked: true } => "revoked",
-            { Trust: CertificateTrust.NeedsRenewal } => "needs renewal before the CA rotation ends",
+            { Trust: CertificateTrust.NeedsRenewal } => "needs renewal before the CA rotation continues",
             { Trust: CertificateTrust.Untrusted } => "rejected (its CA has been removed)",
             _ => "valid",
         };

@@ -52,7 +52,8 @@ internal static class CaRotationHandler
             );
         }
 
-        ChangeResult? refusal = CheckNoClientIsLockedOut(draft, command, requested);
+        ChangeResult? refusal = CheckClientsTrustNewCa(draft, command, existing);
+        refusal ??= CheckNoClientIsLockedOut(draft, command, requested);
         if (refusal is not null)
         {
             return refusal;
@@ -74,8 +75,25 @@ internal static class CaRotationHandler
         // After the first step, every client must learn of the new CA, whichever CA has issued its certificate.
         TrustedCaList trusted = command.TrustedCas;
         bool isFirstStep = !command.Abort && !trusted.Next.IsEmpty;
+        string? names = ListClients(draft, isAffected: c =>
+            isFirstStep ? IsValid(draft, c) : NeedsRenewal(draft, c, command.CurrentKeyId)
+        );
+        if (names is null)
+        {
+            return "";
+        }
+
+        bool isLastStep = trusted.Next.IsEmpty && trusted.Previous.IsEmpty;
+        return isLastStep
+            ? $"; these clients have certificates that were not renewed, and are now rejected: {names}"
+            : $"; before the next step, renew those of these clients that are not running: {names}";
+    }
+
+    /// <summary>Names the clients that have an affected certificate, or returns null if there are none.</summary>
+    private static string? ListClients(Draft draft, Func<CertificateRecord, bool> isAffected)
+    {
         string[] clients = draft
-            .Certificates.All.Where(c => isFirstStep ? IsValid(draft, c) : NeedsRenewal(draft, c, command.CurrentKeyId))
+            .Certificates.All.Where(isAffected)
             .Select(static c => c.Entity)
             .Where(static entity => entity.StartsWith("client.", StringComparison.Ordinal))
             .Distinct()
@@ -83,7 +101,7 @@ internal static class CaRotationHandler
             .ToArray();
         if (clients.Length == 0)
         {
-            return "";
+            return null;
         }
 
         string names = string.Join(", ", clients.Take(MaxNamedClients));
@@ -92,10 +110,38 @@ internal static class CaRotationHandler
             names += $" and {clients.Length - MaxNamedClients} more (see 'cairn auth ls')";
         }
 
-        bool isLastStep = trusted.Next.IsEmpty && trusted.Previous.IsEmpty;
-        return isLastStep
-            ? $"; these clients have certificates that were not renewed, and are now rejected: {names}"
-            : $"; before the next step, renew those of these clients that are not running: {names}";
+        return names;
+    }
+
+    /// <summary>
+    /// Refuses an unconfirmed switch to the new CA until every client has been renewed since that CA was added. Any
+    /// other client may not trust the monitors' new certificates, and could then not even ask them for a renewal.
+    /// </summary>
+    private static ChangeResult? CheckClientsTrustNewCa(Draft draft, AuthSetTrustedCas command, TrustedCaList existing)
+    {
+        if (command.Confirm || command.PreviousKeyId == 0)
+        {
+            return null;
+        }
+
+        // A certificate from any other CA has been locked out by an earlier rotation.
+        bool MayNotTrustNewCa(CertificateRecord certificate) =>
+            certificate.IssuerKeyId == command.PreviousKeyId
+            && certificate.TrustedCasVersion < existing.Version
+            && IsValid(draft, certificate);
+
+        string? names = ListClients(draft, MayNotTrustNewCa);
+        if (names is null)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.ConfirmationRequired,
+            $"these clients have not been renewed since the new CA was added, and would be locked out: {names}; "
+                + "run 'cairn auth renew --id NAME' on their hosts, revoke the certificates that are no longer used "
+                + "(see 'cairn auth ls'), or pass --yes-i-really-mean-it"
+        );
     }
 
     /// <summary>

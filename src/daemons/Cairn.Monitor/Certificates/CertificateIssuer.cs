@@ -44,8 +44,8 @@ internal sealed class CertificateIssuer(
 
     private static readonly TimeSpan KeyCheckInterval = TimeSpan.FromSeconds(5);
 
-    /// <summary>A renewal does not need a quorum, so it waits only this long to be recorded.</summary>
-    private static readonly TimeSpan RecordTimeout = TimeSpan.FromSeconds(1);
+    /// <summary>Most renewals do not need a quorum, so they wait only this long to be recorded.</summary>
+    private static readonly TimeSpan RecordTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>Whether the key of the current CA was unreadable when it was last checked.</summary>
     public bool LacksCaKey { get; private set; }
@@ -82,10 +82,30 @@ internal sealed class CertificateIssuer(
             X509Certificate2 renewed = ca.Reissue(old, time);
             CertificateReply reply = CreateReply(renewed, trustedCas);
 
-            CertificateRecord record = Describe(ca, holder, context);
-            await TryRecordRenewalAsync(record, context.CancellationToken);
+            CertificateRecord record = Describe(ca, trustedCas, holder, context);
+            bool isRecorded = await TryRecordRenewalAsync(record, context.CancellationToken);
+            if (!isRecorded && RequiresRecord(holder, old, trustedCas))
+            {
+                throw CreateRpcException(
+                    StatusCode.Unavailable,
+                    $"mon.{settings.Name} cannot record the renewal for the CA rotation, "
+                        + "because the monitors have no quorum or are overloaded; try again"
+                );
+            }
+
             return reply;
         }
+    }
+
+    /// <summary>
+    /// The steps of a CA rotation rely on the records of clients, and a client that has been renewed does not ask
+    /// again. Its old certificate works until a later attempt succeeds, unless that has expired.
+    /// </summary>
+    private bool RequiresRecord(Credential holder, X509Certificate2 old, TrustedCas trustedCas)
+    {
+        bool isInRotation = trustedCas.All.Count > 1;
+        bool hasExpired = old.NotAfter <= time.GetUtcNow().LocalDateTime;
+        return holder.Name.Type == EntityType.Client && isInRotation && !hasExpired;
     }
 
     /// <summary>Consumes a join token, and issues a certificate for the caller's key in exchange.</summary>
@@ -100,7 +120,7 @@ internal sealed class CertificateIssuer(
         {
             // Only the key is known so far. The name and the generation come from redeeming the token.
             Credential keyOnlyHolder = new(Name: default, KeyId: Credential.GetKeyId(key));
-            CertificateRecord record = Describe(ca, keyOnlyHolder, context);
+            CertificateRecord record = Describe(ca, trustedCas, keyOnlyHolder, context);
             CommandResult result = await RedeemTokenAsync(request, claim, record, context.CancellationToken);
 
             Credential holder = RequireRedeemed(result, claim);
@@ -356,30 +376,33 @@ internal sealed class CertificateIssuer(
     }
 
     /// <summary>
-    /// Records a renewal in the cluster's list, at most once a day for each certificate unless its CA has changed.
+    /// Records a renewal in the cluster's list, at most once a day for each certificate unless the CAs have changed.
     /// Anyone who has seen a certificate can request its renewal, and must not be able to flood the log that way.
     /// </summary>
-    private async Task TryRecordRenewalAsync(CertificateRecord renewed, CancellationToken cancellationToken)
+    /// <returns>Whether the list is up to date.</returns>
+    private async Task<bool> TryRecordRenewalAsync(CertificateRecord renewed, CancellationToken cancellationToken)
     {
         MonitorState state = feed.State;
 
         // A certificate that is not listed yet is compared with an empty record, and therefore counts as changed.
         CertificateRecord known = state.Certificates.Find(renewed.Entity, renewed.KeyId) ?? new CertificateRecord();
         bool hasNewIssuer = renewed.IssuerKeyId != known.IssuerKeyId;
+        bool hasNewerCas = renewed.TrustedCasVersion > known.TrustedCasVersion;
         bool isRecordOld = renewed.IssuedUnixMs > known.IssuedUnixMs + TimeSpan.MillisecondsPerDay;
-        if (!hasNewIssuer && !isRecordOld)
+        if (!hasNewIssuer && !hasNewerCas && !isRecordOld)
         {
-            return;
+            return true;
         }
 
         Command command = new() { AuthRenew = new AuthRenew { Certificate = renewed } };
         try
         {
             await SubmitAsync(command, RecordTimeout, cancellationToken);
+            return true;
         }
         catch (MonitorException)
         {
-            // The list of certificates keeps the earlier dates. The renewed certificate is valid regardless.
+            return false;
         }
     }
 
@@ -394,8 +417,12 @@ internal sealed class CertificateIssuer(
         return await session.SubmitCommandAsync(command, cancellationToken);
     }
 
-    private CertificateRecord Describe(ClusterCa ca, Credential holder, ServerCallContext context) =>
-        new(ca.Describe(holder, time)) { Address = context.GetPeerAddress() };
+    private CertificateRecord Describe(
+        ClusterCa ca,
+        TrustedCas trustedCas,
+        Credential holder,
+        ServerCallContext context
+    ) => new(ca.Describe(holder, time)) { Address = context.GetPeerAddress(), TrustedCasVersion = trustedCas.Version };
 
     /// <exception cref="IdentityException">This monitor does not have the key of the current CA.</exception>
     private (ClusterCa Ca, TrustedCas TrustedCas) OpenCa()

@@ -5,8 +5,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Messaging.ControlPlane;
 
 /// <summary>
-/// Renews the process's certificate when it is about to expire, has expired, or was issued by a CA that is being
-/// retired.
+/// Renews the process's certificate when it is about to expire or has expired, and when a CA rotation requires that.
 /// </summary>
 /// <param name="renew">Renews the certificate, or throws <see cref="MonitorException"/>.</param>
 public sealed class CertificateRenewer(EntityIdentity identity, Func<CancellationToken, Task> renew, ILogger logger)
