@@ -11,19 +11,20 @@ need losetup mount
 need mkfs.ext4 e2fsprogs
 
 HOSTS_BASE=$ROOT/artifacts/hosts/debian12
+HOSTS_PACKAGES=systemd,systemd-sysv,dbus,iproute2,jq,procps,udev,cryptsetup-bin
 
 # hosts_create_base: creates the base image, unless an earlier run has created one with all the packages.
 hosts_create_base() {
     local staging=$HOSTS_BASE.new
     [ "$(id -u)" = 0 ] || fail "must be run as root to create containers"
-    if [ -e "$HOSTS_BASE/usr/bin/jq" ]; then
+    if [ -e "$HOSTS_BASE/usr/sbin/cryptsetup" ]; then
         return 0
     fi
 
     rm -rf "$staging"
     mkdir -p "$staging"
-    debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,iproute2,jq,procps,udev bookworm "$staging" \
-        >/dev/null || fail "debootstrap failed: see $staging/debootstrap/debootstrap.log"
+    debootstrap --variant=minbase --include="$HOSTS_PACKAGES" bookworm "$staging" >/dev/null ||
+        fail "debootstrap failed: see $staging/debootstrap/debootstrap.log"
     rm -rf "$HOSTS_BASE"
     mv "$staging" "$HOSTS_BASE"
 }
@@ -92,18 +93,20 @@ END
     ln -s ../srv-disk1.mount "$units/local-fs.target.wants/srv-disk1.mount"
 }
 
-# host_boot HOST: boots a host. It waits only for basic.target, because the OSDs may have to wait for other hosts.
+# host_boot HOST [NSPAWN_OPTION]...: boots a host. It waits only for basic.target, because the OSDs may have to wait
+# for other hosts. If the directory HOSTS_LAYER is set, the host has its files in addition to those of the base image.
 host_boot() {
     local host=$1
     local directory=$HOSTS/$host
+    local lower=${HOSTS_LAYER:+$HOSTS_LAYER:}$HOSTS_BASE
+    shift
     if ! mountpoint -q "$directory/root"; then
-        mount -t overlay overlay -o "lowerdir=$HOSTS_BASE,upperdir=$directory/up,workdir=$directory/work" \
-            "$directory/root"
+        mount -t overlay overlay -o "lowerdir=$lower,upperdir=$directory/up,workdir=$directory/work" "$directory/root"
     fi
     setsid systemd-nspawn --quiet --boot --register=no --keep-unit --machine="host$host" --hostname="host$host" \
         --resolv-conf=off --network-namespace-path="/run/netns/$HOSTS_NET-$host" -D "$directory/root" \
         --bind-ro="$HOSTS/packages:/packages" \
-        --bind="$(cat "$directory/loop.a"):/dev/sda1" --bind="$(cat "$directory/loop.b"):/dev/sdb" \
+        --bind="$(cat "$directory/loop.a"):/dev/sda1" --bind="$(cat "$directory/loop.b"):/dev/sdb" "$@" \
         </dev/null >"$directory/console" 2>&1 &
     echo $! >"$directory/nspawn.pid"
 
