@@ -106,6 +106,7 @@ internal static class RemedyExamples
             "PG_DEGRADED" => [Running("active+recovering+degraded"), Down(Degraded)],
             "OSD_DOWN" => [Down(Degraded), Down("down")],
             "OSD_HOST_DOWN" or "FAILED_DAEMON" => [Down(Degraded)],
+            "PG_DAMAGED" => [Running(), WithUnrepairableObject()],
             "PG_ORPHANED" => [WithOrphanedPgs()],
             "TOO_FEW_OSDS" => [WithDataOnOutOsd()],
             "MON_NOT_JOINED" => [Running(), WithMovingMonitor()],
@@ -142,6 +143,15 @@ internal static class RemedyExamples
     private static HealthSubject Subject(HealthSubjectKind kind, string name) => new() { Kind = kind, Name = name };
 
     private static HealthInput Running(string pgState = "active+clean") => CreateInput(CreateWorld(), pgState);
+
+    private static HealthInput WithUnrepairableObject()
+    {
+        HealthInput input = Running("active+clean+inconsistent");
+        PgStat stat = input.Pgs[0].Stat!;
+        stat.ScrubErrors = 3;
+        stat.UnrepairableScrubErrors = 3;
+        return input;
+    }
 
     private static HealthInput Down(string pgState)
     {

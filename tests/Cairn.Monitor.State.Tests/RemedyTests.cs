@@ -139,6 +139,23 @@ public sealed partial class RemedyTests
         Assert.DoesNotContain(Evaluate(input, "PG_DEGRADED").Remedies, static r => r.Title == "Wait for recovery");
     }
 
+    [Theory]
+    [InlineData(2, RemedyRisk.None)]
+    [InlineData(3, RemedyRisk.LosesData)]
+    public void A_repair_is_advised_only_while_it_can_resolve_an_error(ulong unrepairable, RemedyRisk risk)
+    {
+        HealthInput input = RemedyExamples.CreateInput(RemedyExamples.CreateWorld(), "active+clean+inconsistent");
+        PgStat stat = input.Pgs[0].Stat!;
+        stat.ScrubErrors = 3;
+        stat.ScrubErrorsByOsd.Add(new ScrubErrorCount { Osd = 1, Errors = 3 });
+        stat.UnrepairableScrubErrors = unrepairable;
+
+        Assert.Equal(risk, Assert.Single(Evaluate(input, "PG_DAMAGED").Remedies).Risk);
+        bool repairsOsd = Evaluate(input, "OSD_SCRUB_ERRORS")
+            .Remedies.Any(static r => r.Title == "Repair the PGs of osd.1");
+        Assert.Equal(risk == RemedyRisk.None, repairsOsd);
+    }
+
     [Fact]
     public void A_destroyed_OSD_can_be_marked_out_while_PGs_are_inactive()
     {

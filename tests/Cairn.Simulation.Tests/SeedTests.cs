@@ -13,6 +13,23 @@ public sealed class SeedTests
     public void Many_short_runs_violate_no_property() => RunSeeds(FirstSeed, count: 40, new CoverageCounts());
 
     [Fact]
+    public void Short_runs_with_bad_blocks_violate_no_property()
+    {
+        ScenarioOverrides kind = new()
+        {
+            Erasure = true,
+            Volumes = false,
+            Disaster = false,
+            Seconds = 20,
+            Faults = ["BadBlocksFault", "DiskLossFault", "OsdAdminFault"],
+        };
+
+        CoverageCounts coverage = RunScenarios(kind, count: 3);
+
+        Assert.Contains("all stripes are repaired", coverage.Counts.Select(static count => count.Name));
+    }
+
+    [Fact]
     public void Short_runs_with_buckets_violate_no_property() => RunScenarios(new() { Buckets = true }, count: 3);
 
     [Fact]

@@ -1,4 +1,5 @@
 using Cairn.Pg;
+using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
 using Cairn.Simulation.Network;
@@ -19,12 +20,14 @@ internal static class ScenarioGenerator
     private const ulong LibrarySalt = 0x7012e5;
     private const ulong PoolTypeSalt = 0xe2a5;
     private const ulong ErasureCodingSalt = 0xec0de;
+    private const ulong BadBlocksSalt = 0xbadb10c;
     private const ulong LateActivationSalt = 0x1a7e;
     private const ulong AuthFaultsSalt = 0x2e70ced;
     private const ulong SnapshotsSalt = 0x54a95407;
     private const ulong DuplicateCommandsSalt = 0xd0b1e;
 
     private const double ErasureShare = 0.15;
+    private const double BadBlocksShare = 0.3;
     private const double DisasterShare = 0.06;
     private const double BusyShare = 0.15;
     private const double ShortLogShare = 0.15;
@@ -151,7 +154,24 @@ internal static class ScenarioGenerator
         var authRandom = new SeededRandom(seed ^ AuthFaultsSalt);
         IReadOnlyList<IFault> authFaults = FaultGenerator.CreateAuthFaults(authRandom, limits.Faults);
         SnapshotWorkload? snapshots = CreateSnapshotWorkload(seed, limits);
-        return scenario with { Faults = [.. scenario.Faults, .. authFaults], Snapshots = snapshots };
+        scenario = scenario with { Faults = [.. scenario.Faults, .. authFaults], Snapshots = snapshots };
+        return WithBadBlocks(scenario, seed, limits);
+    }
+
+    /// <summary>Adds bad blocks to some erasure-coded scenarios, unless bit rot already corrupts entire shards.</summary>
+    private static Scenario WithBadBlocks(Scenario scenario, ulong seed, ScenarioOverrides limits)
+    {
+        var random = new SeededRandom(seed ^ BadBlocksSalt);
+        bool isDrawn = random.NextBool(BadBlocksShare);
+        bool isWanted = limits.Faults.Count > 0 ? limits.Faults.Contains(nameof(BadBlocksFault)) : isDrawn;
+        if (!isWanted || scenario.Cluster.DataShards == 0 || scenario.Faults.OfType<BitRotFault>().Any())
+        {
+            return scenario;
+        }
+
+        var fault = new BadBlocksFault(meanGapUs: random.NextInRange(500_000, 3_000_000), random.NextBool(0.4));
+        PgOptions pg = scenario.Cluster.Pg with { DamageBlockBytes = StripeChecker.BlockBytes };
+        return scenario with { Cluster = scenario.Cluster with { Pg = pg }, Faults = [.. scenario.Faults, fault] };
     }
 
     /// <summary>Adds duplicate commands to some volume scenarios, whose clients send the most commands.</summary>

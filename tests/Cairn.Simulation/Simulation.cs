@@ -247,6 +247,11 @@ public sealed class Simulation
             yield return workload;
         }
 
+        foreach (IChecker fault in _scenario.Faults.OfType<IChecker>())
+        {
+            yield return fault;
+        }
+
         yield return new SnapshotTrimChecker();
         yield return _replicas;
         yield return new ReplicaChecker();

@@ -48,6 +48,42 @@ public sealed class SnapshotCloneStorageTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    public async Task A_lost_range_fails_reads_in_each_version_that_has_not_overwritten_it(bool isCleanShutdown)
+    {
+        const ulong LostAt = 31 * Block; // The two lost blocks are in different chunks.
+        byte[] data = [.. Enumerable.Repeat((byte)7, Blocks * Block)];
+        using var directory = new TemporaryStore();
+        ObjectStore store = await directory.OpenAsync();
+        await Submit(store, new CreateCollection(), new WriteData(Id, 0, data), new CloneObject(Id, Id.AtSnapshot(1)));
+        await Submit(store, new MarkDataLost(Id, LostAt, 2 * Block), new CloneObject(Id, Id.AtSnapshot(2)));
+        await Submit(store, new WriteData(Id, LostAt, data.AsMemory(0, Block + 1)));
+        await (isCleanShutdown ? store.DisposeAsync() : store.CloseWithoutCheckpointAsync());
+
+        await using ObjectStore again = await directory.OpenAsync();
+        await AssertReadableAsync(Id.AtSnapshot(1), 0, data.Length);
+        await AssertReadableAsync(Id.AtSnapshot(2), 0, (int)LostAt);
+        await AssertReadableAsync(Id, LostAt, Block + 1);
+        await AssertReadableAsync(Id, LostAt + (2 * Block), Block);
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => AssertReadableAsync(Id.AtSnapshot(2), LostAt, 1));
+        await Assert.ThrowsAsync<ObjectCorruptException>(() => AssertReadableAsync(Id, LostAt, Block + 2));
+
+        // The rebuild of a parity shard relies on this, because the two versions may have lost different data.
+        await Submit(again, new CloneObject(Id, Id.AtSnapshot(3)), new MarkDataLost(Id, LostAt + Block + 1, 9));
+        Assert.Equal([new StoredRange(LostAt + Block + 1, 9)], again.ListChangedRanges(Pg, Id.AtSnapshot(3)));
+
+        await Submit(again, new RemoveObject(Id));
+        Assert.Equal(0, again.Usage.DataBytes);
+
+        async Task AssertReadableAsync(ObjectId id, ulong offset, int length)
+        {
+            using StoreBuffer? read = await again.ReadAsync(Pg, id, offset, length, CancellationToken.None);
+            Assert.Equal(data[..length], read!.Memory.ToArray());
+        }
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
     public async Task The_bytes_of_clones_follow_a_split_and_survive_a_restart(bool isCleanShutdown)
     {
         using var directory = new TemporaryStore();

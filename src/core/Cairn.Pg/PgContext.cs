@@ -11,6 +11,7 @@ using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
+using Cairn.Pg.Recovery;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg;
@@ -152,6 +153,12 @@ internal abstract class PgContext
     /// Whether the PG has as many complete replicas as the pool's size, so that its past intervals no longer matter.
     /// </summary>
     public bool IsClean { get; set; }
+
+    /// <summary>Whether the PG has been clean in this interval, so that only its members have any of its data.</summary>
+    public bool HasBeenClean => History.LastIntervalClean == Interval.Since;
+
+    /// <summary>The shards that the primary has yet to repair. It is always empty in a replicated pool.</summary>
+    public DamagedShards Damage { get; } = new();
 
     /// <summary>Whether the map records that this OSD was alive in the current interval.</summary>
     public bool HasUpThru

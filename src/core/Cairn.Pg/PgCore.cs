@@ -51,9 +51,16 @@ internal sealed class PgCore : PgContext, IWriteObserver
         RemoteReservation = new ReplicaReservation(this);
         MissingLocator = new MissingLocator(this, ObjectLocks);
         Recovery = new RecoveryManager(this, ObjectLocks, PushReceiver);
-        RecoveryScheduler = new RecoveryScheduler(this, ObjectLocks, WriteReplicator, MissingLocator, Recovery);
-        Backfills = new BackfillManager(this, ObjectLocks, WriteReplicator, Recovery, RecoveryScheduler, CanBackfill);
         Scrub = new Scrubber(this, ObjectLocks, WriteReplicator, MissingLocator, stored.Findings);
+        RecoveryScheduler = new RecoveryScheduler(
+            this,
+            ObjectLocks,
+            WriteReplicator,
+            MissingLocator,
+            Recovery,
+            Scrub.OnRepairFailed
+        );
+        Backfills = new BackfillManager(this, ObjectLocks, WriteReplicator, Recovery, RecoveryScheduler, CanBackfill);
         RecoveryCoordinator = new RecoveryCoordinator(
             this,
             Lease,

@@ -107,6 +107,12 @@ public sealed record PgOptions
     /// </summary>
     public int MinPendingObjectBytes { get; init; } = 64 << 10;
 
+    /// <summary>
+    /// The unit in which the store detects damage, and so the smallest part of a shard that is decoded by itself. Only
+    /// tests change it.
+    /// </summary>
+    public int DamageBlockBytes { get; init; } = 4096;
+
     /// <summary>The newest protocol version that this OSD supports. Only tests change it.</summary>
     public uint ProtocolVersion { get; init; } = Messages.PgProtocol.Newest;
 }

@@ -30,6 +30,7 @@ public sealed class StoreTransactionCodecTests
         GenObject.Select(o => (StoreOp)new TouchObject(o)),
         Gen.Select(GenObject, Gen.ULong, GenBytes).Select((o, at, d) => (StoreOp)new WriteData(o, at, d)),
         Gen.Select(GenObject, Gen.ULong, Gen.ULong).Select((o, at, l) => (StoreOp)new ZeroData(o, at, l)),
+        Gen.Select(GenObject, Gen.ULong, Gen.ULong).Select((o, at, l) => (StoreOp)new MarkDataLost(o, at, l)),
         Gen.Select(GenObject, Gen.ULong).Select((o, s) => (StoreOp)new TruncateData(o, s)),
         GenObject.Select(o => (StoreOp)new RemoveObject(o)),
         Gen.Select(GenObject, GenObject).Select((o, t) => (StoreOp)new CloneObject(o, t)),

@@ -276,9 +276,9 @@ public sealed class ErasureTests
     }
 
     [Theory]
-    [InlineData(20_000, 30_000, true)]
-    [InlineData(30_000, 30_000, false)] // That stripe needs shard 1, which therefore must not be given up for its own bad block.
-    public void Bad_blocks_in_different_stripes_of_many_shards_lose_nothing(ulong second, ulong third, bool isRepaired)
+    [InlineData(20_000, 30_000)]
+    [InlineData(30_000, 30_000)] // That stripe needs shard 1, which therefore must not be given up for its own bad block.
+    public void Bad_blocks_in_different_stripes_of_many_shards_lose_nothing(ulong second, ulong third)
     {
         string text = string.Concat(Enumerable.Repeat(Text, 2000));
         _cluster.Write("a", text);
@@ -293,7 +293,7 @@ public sealed class ErasureTests
             _cluster.RunFor(5000);
         }
 
-        Assert.Equal((0, isRepaired), (Stats.Unfound, _cluster.Osds[1].BadOffset is null));
+        Assert.Equal((0, null), (Stats.Unfound, _cluster.Osds[1].BadOffset));
     }
 
     [Fact]

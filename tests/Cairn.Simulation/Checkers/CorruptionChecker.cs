@@ -42,10 +42,21 @@ public sealed class CorruptionChecker : IChecker
         foreach (PgStats stats in simCluster.Stats.Values)
         {
             bool isInconsistent = stats.State.Contains("inconsistent", StringComparison.Ordinal);
-            if (isInconsistent && simCluster.Monitor.Map.Pools.ContainsKey(stats.Pg.Pool))
+            bool exists = simCluster.Monitor.Map.Pools.ContainsKey(stats.Pg.Pool);
+            if (isInconsistent && exists && !HasBadBlocks(simCluster, stats.Pg))
             {
                 yield return new Violation(Property, $"pg {stats.Pg} is {stats.State} after a repair");
             }
         }
+    }
+
+    /// <summary><see cref="StripeChecker"/> judges whether such blocks could have been repaired.</summary>
+    private static bool HasBadBlocks(SimCluster simCluster, PgId pg)
+    {
+        IEnumerable<ModelCollection> copies = simCluster
+            .Osds.SelectMany(static osd => osd.Disk.Store.Content)
+            .Where(stored => stored.Key.WithoutShard == pg)
+            .Select(static stored => stored.Value);
+        return copies.Any(static copy => copy.Objects.Values.Any(static stored => stored.BadRanges.Count > 0));
     }
 }

@@ -27,7 +27,8 @@ public sealed class ScrubChecker : IChecker
             bool hasUnreadableCopy = found.ErrorsByOsd.Values.Any(static errors =>
                 errors.HasFlag(ScrubErrors.ReadError)
             );
-            if (hasUnreadableCopy && found.AuthoritativeOsd is null)
+            bool mayBeLost = found.Object.Namespace == Faults.BadBlocksFault.Namespace;
+            if (hasUnreadableCopy && !mayBeLost && found.AuthoritativeOsd is null)
             {
                 _first ??= new Violation("a scrub finds an intact copy", $"pg {pg.Id}: {found}");
             }

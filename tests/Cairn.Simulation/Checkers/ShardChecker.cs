@@ -43,6 +43,12 @@ internal static class ShardChecker
             return "its metadata differs: " + string.Join(", ", pieces.Select(Describe));
         }
 
+        // StripeChecker compares each readable byte of an object that has bad blocks.
+        if (pieces.Any(static piece => piece!.BadRanges.Count > 0))
+        {
+            return null;
+        }
+
         List<(int Shard, ReadOnlyMemory<byte> Bytes)> codeword = [];
         for (int shard = 0; shard < pieces.Length; shard++)
         {

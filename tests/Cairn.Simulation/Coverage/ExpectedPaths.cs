@@ -140,6 +140,7 @@ public static class ExpectedPaths
         Rare("hosting", "intermediate maps were trimmed"),
         Common("hosting", "a stored replica is older than the maps"),
         Common("fault", "bit rot"),
+        Rare("fault", "bad block"),
         Common("fault", "disk lost"),
         Common("fault", "key revoked"),
         Common("fault", "capability withdrawn"),

@@ -15,7 +15,9 @@ public sealed class BitRotFault(long meanGapUs) : RepeatedFault(meanGapUs), IFau
 {
     public override void Heal(SimCluster simCluster) { }
 
-    public void Repair(SimCluster simCluster)
+    public void Repair(SimCluster simCluster) => RepairAllPgs(simCluster);
+
+    internal static void RepairAllPgs(SimCluster simCluster)
     {
         foreach (SimOsd osd in simCluster.Osds)
         {
@@ -109,7 +111,7 @@ public sealed class BitRotFault(long meanGapUs) : RepeatedFault(meanGapUs), IFau
     private static bool HasCorruptObject(ModelCollection collection) =>
         collection.Objects.Values.Any(static o => o.Corrupt);
 
-    private static void RequestRandomScrub(SimOsd osd, SeededRandom random)
+    internal static void RequestRandomScrub(SimOsd osd, SeededRandom random)
     {
         bool isDeep = random.NextBool(0.5);
         bool repairs = random.NextBool(0.5);

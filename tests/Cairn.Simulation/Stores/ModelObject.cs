@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Common;
+using Cairn.Erasure;
 using Cairn.Objects;
 
 namespace Cairn.Simulation.Stores;
@@ -39,6 +40,12 @@ public sealed record ModelObject
     /// <summary>Whether the stored bytes are corrupt, so that reads fail until the object is replaced.</summary>
     public bool Corrupt { get; init; }
 
+    /// <summary>The sorted ranges that fail to read until they are overwritten. The others remain readable.</summary>
+    public IReadOnlyList<ByteRange> BadRanges { get; init; } = [];
+
+    /// <summary>Whether a bad range may have been marked as lost, so that its original bytes are unknown.</summary>
+    public bool HasLostRanges { get; init; }
+
     public ObjectStat Stat =>
         new((ulong)Data.Length, Version, ModifiedUnixMs)
         {
@@ -76,7 +83,27 @@ public sealed record ModelObject
         int keptLength = Math.Min(Data.Length, data.Length);
         Data.AsSpan(0, keptLength).CopyTo(data);
         IsStored.AsSpan(0, keptLength).CopyTo(stored);
-        return this with { Data = data, IsStored = stored, Corrupt = Corrupt && size > 0 };
+        return this with
+        {
+            Data = data,
+            IsStored = stored,
+            Corrupt = Corrupt && size > 0,
+            BadRanges = ListBadRangesOutside(new ByteRange(size, ulong.MaxValue)),
+        };
+    }
+
+    public bool IsBad(ByteRange range) => BadRanges.Any(bad => !bad.Intersect(range).IsEmpty);
+
+    public ModelObject WithBadRange(ByteRange range) =>
+        this with
+        {
+            BadRanges = ByteRange.Merge([.. BadRanges, range]),
+        };
+
+    public ModelObject MarkLost(ulong offset, ulong length)
+    {
+        ModelObject marked = Write(offset, new byte[length]).WithBadRange(new ByteRange(offset, offset + length));
+        return marked with { HasLostRanges = true };
     }
 
     /// <summary>
@@ -151,6 +178,15 @@ public sealed record ModelObject
 
         // Only a complete overwrite clears the corruption.
         bool isCompleteOverwrite = start == 0 && count >= Data.Length;
-        return this with { Data = data, IsStored = stored, Corrupt = Corrupt && !isCompleteOverwrite };
+        return this with
+        {
+            Data = data,
+            IsStored = stored,
+            Corrupt = Corrupt && !isCompleteOverwrite,
+            BadRanges = ListBadRangesOutside(new ByteRange((ulong)start, (ulong)end)),
+        };
     }
+
+    private IReadOnlyList<ByteRange> ListBadRangesOutside(ByteRange replaced) =>
+        BadRanges.Count == 0 ? BadRanges : [.. BadRanges.SelectMany(bad => bad.Except([replaced]))];
 }

@@ -1,3 +1,4 @@
+using Cairn.Erasure;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
@@ -99,6 +100,24 @@ public sealed class ModelStore : IObjectCatalog
         return true;
     }
 
+    /// <summary>Silently makes a range of a head or clone unreadable, both now and after a crash.</summary>
+    public void AddBadRange(PgId pg, ObjectId id, ByteRange range)
+    {
+        Content = Damage(Content);
+        _durable = Damage(_durable);
+        UnflushedState[] unflushed = [.. _unflushed];
+        _unflushed.Clear();
+        foreach (UnflushedState state in unflushed)
+        {
+            _unflushed.Enqueue(state with { Content = Damage(state.Content) });
+        }
+
+        StoreContent Damage(StoreContent content) =>
+            content.TryGetValue(pg, out ModelCollection? collection)
+                ? content.SetItem(pg, collection.UpdateExisting(id, stored => stored.WithBadRange(range)))
+                : content;
+    }
+
     /// <returns>The data, or null if the object does not exist.</returns>
     /// <exception cref="ModelReadException">The data does not match its checksum.</exception>
     public ReadOnlyMemory<byte>? Read(PgId pg, ObjectId id, ulong offset, ulong length)
@@ -109,7 +128,8 @@ public sealed class ModelStore : IObjectCatalog
             return null;
         }
 
-        if (found.Corrupt)
+        bool hitsBadRange = found.BadRanges.Count > 0 && found.IsBad(new ByteRange(offset, offset + length));
+        if (found.Corrupt || hitsBadRange)
         {
             throw new ModelReadException($"object {id} of pg {pg}: the data does not match its checksum");
         }
@@ -204,7 +224,33 @@ public sealed class ModelStore : IObjectCatalog
             StoredRange.Append(ranges, (ulong)start, (ulong)at);
         }
 
-        return ranges;
+        return AddUnsharedBadRanges(ranges, older, newer);
+    }
+
+    /// <summary>A range that is unreadable in only one of two versions cannot be data that they share.</summary>
+    private static IReadOnlyList<StoredRange> AddUnsharedBadRanges(
+        List<StoredRange> changed,
+        ModelObject older,
+        ModelObject newer
+    )
+    {
+        if (older.BadRanges.Count == 0 && newer.BadRanges.Count == 0)
+        {
+            return changed;
+        }
+
+        // The bytes of a lost range are unknown, so it cannot be shown to be the same in both.
+        bool mayShare = !older.HasLostRanges && !newer.HasLostRanges;
+        IEnumerable<ByteRange> onlyInOlder = older.BadRanges.SelectMany(bad =>
+            bad.Except(mayShare ? newer.BadRanges : [])
+        );
+        IEnumerable<ByteRange> onlyInNewer = newer.BadRanges.SelectMany(bad => bad.Except(older.BadRanges));
+        IEnumerable<ByteRange> different = changed.Select(static r => new ByteRange(r.Offset, r.End));
+        ByteRange clone = new(0, (ulong)older.Data.Length);
+        List<ByteRange> all = ByteRange.Merge(
+            different.Concat(onlyInOlder).Concat(onlyInNewer).Select(clone.Intersect)
+        );
+        return [.. all.Select(static r => new StoredRange(r.From, (ulong)r.Length))];
     }
 
     public long GetCloneBytes(PgId pg)

@@ -73,6 +73,7 @@ public static class TransactionApplier
             TouchObject => current,
             WriteData write => current.Write(write.Offset, write.Data.Span),
             ZeroData zero => current.Zero(zero.Offset, zero.Length),
+            MarkDataLost lost => current.MarkLost(lost.Offset, lost.Length),
             TruncateData truncate => current.Truncate(truncate.Size),
             SetSnapshotInfo set => current with { Since = set.Since, IsWhiteout = set.IsWhiteout },
             SetVersion set => current with { Version = set.Version, ModifiedUnixMs = set.ModifiedUnixMs },

@@ -76,7 +76,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
     {
         IEnumerable<PgView> withUnfound = input.Pgs.Where(static view => view.States.HasFlag(PgStates.RecoveryUnfound));
         string[] unfound = [.. withUnfound.Take(pgs.Length).Select(static view => $"{view.Pg}")];
-        IEnumerable<Remedy> repairs = ForEach(pgs.Except(unfound), static pg => [Repair($"Repair PG {pg}", pg)]);
+        IEnumerable<Remedy> repairs = ForEach(pgs.Except(unfound), ForInconsistent);
         return unfound.Length == 0 ? repairs : [.. repairs, .. ForUnfound(unfound)];
     }
 
@@ -90,8 +90,46 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
             return [Safe("Wait for the pending deep scrub", wait)];
         }
 
-        return ForEach(osdNames, osd => [Repair($"Repair the PGs of {osd}", osd), .. osds.For(OsdRemedies.Parse(osd))]);
+        return ForEach(osdNames, osd => [RepairOrRestore(osd), .. osds.For(OsdRemedies.Parse(osd))]);
     }
+
+    private IEnumerable<Remedy> ForInconsistent(string pg)
+    {
+        bool isFutile = input.Pgs.Any(view => HasOnlyUnrepairableErrors(view) && $"{view.Pg}" == pg);
+        if (!isFutile)
+        {
+            return [Repair($"Repair PG {pg}", pg)];
+        }
+
+        return
+        [
+            Risky(
+                    RemedyRisk.LosesData,
+                    $"Replace the objects of PG {pg} that cannot be repaired",
+                    Run("pg list-inconsistent", pg).Noting("List the objects that have no authoritative copy"),
+                    Manually("Restore or remove them, or the volumes and S3 objects that they are part of"),
+                    Manually("Remove the snapshots of them that cannot be read"),
+                    Run("scrub", pg, Flag("--repair"))
+                )
+                .If("a repair has found that too few good copies of some data exist"),
+        ];
+    }
+
+    private Remedy RepairOrRestore(string osd)
+    {
+        int id = OsdRemedies.Parse(osd).Value;
+        PgView[] affected = [.. input.Pgs.Where(view => view.Stat?.ScrubErrorsByOsd.Any(e => e.Osd == id) == true)];
+        bool isFutile = affected.Length > 0 && affected.All(HasOnlyUnrepairableErrors);
+        if (isFutile)
+        {
+            return Safe($"Resolve the errors on {osd}", Manually("Follow the remedies of PG_DAMAGED"));
+        }
+
+        return Repair($"Repair the PGs of {osd}", osd);
+    }
+
+    private static bool HasOnlyUnrepairableErrors(PgView view) =>
+        view.Stat is { UnrepairableScrubErrors: > 0 } stat && stat.UnrepairableScrubErrors == stat.ScrubErrors;
 
     public IEnumerable<Remedy> ForOverdueScrubs(string[] pgs) =>
         [.. UnsetFlags(OsdMapFlags.NoScrub), Safe("Scrub the listed PGs now", Run("scrub", [.. pgs]))];

@@ -34,6 +34,12 @@ public sealed record MoveData(ObjectId Object, ObjectId Source, ulong Offset, ul
 /// <summary>Zeroes a range and frees its space; grows the object if the range ends past its end.</summary>
 public sealed record ZeroData(ObjectId Object, ulong Offset, ulong Length) : PerObjectStoreOp(Object);
 
+/// <summary>
+/// Records that the data of a range could not be rebuilt. Reading any part of the range then fails like reading corrupt
+/// data, until that part is overwritten, zeroed or truncated. Grows the object if the range ends past its end.
+/// </summary>
+public sealed record MarkDataLost(ObjectId Object, ulong Offset, ulong Length) : PerObjectStoreOp(Object);
+
 /// <summary>Sets the size. Creates the object if it does not exist.</summary>
 public sealed record TruncateData(ObjectId Object, ulong Size) : PerObjectStoreOp(Object);
 

@@ -40,7 +40,11 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
 
     private static bool IsObjectOp(StoreOpTag tag) =>
         tag is >= StoreOpTag.TouchObject and <= StoreOpTag.ClearOmap
-        || tag is StoreOpTag.SetSnapshotInfo or StoreOpTag.MoveData or StoreOpTag.RenameObject;
+        || tag
+            is StoreOpTag.SetSnapshotInfo
+                or StoreOpTag.MoveData
+                or StoreOpTag.RenameObject
+                or StoreOpTag.MarkDataLost;
 
     private StoreOp DecodeObjectOp(StoreOpTag tag, ObjectId id, ref ByteReader reader) =>
         tag switch
@@ -49,6 +53,7 @@ internal struct StoreOpDecoder(Func<int, ReadOnlyMemory<byte>> data)
             StoreOpTag.WriteData => ReadWriteData(id, ref reader),
             StoreOpTag.MoveData => ReadMoveData(id, ref reader),
             StoreOpTag.ZeroData => new ZeroData(id, Offset: reader.ReadVarUInt(), Length: reader.ReadVarUInt()),
+            StoreOpTag.MarkDataLost => new MarkDataLost(id, Offset: reader.ReadVarUInt(), Length: reader.ReadVarUInt()),
             StoreOpTag.TruncateData => new TruncateData(id, reader.ReadVarUInt()),
             StoreOpTag.RemoveObject => new RemoveObject(id),
             StoreOpTag.CloneObject => new CloneObject(id, ReadObjectId(ref reader)),

@@ -100,6 +100,11 @@ internal struct StoreOpEncoder
                 writer.WriteVarUInt(zero.Offset);
                 writer.WriteVarUInt(zero.Length);
                 break;
+            case MarkDataLost lost:
+                WriteHeader(StoreOpTag.MarkDataLost, op, writer);
+                writer.WriteVarUInt(lost.Offset);
+                writer.WriteVarUInt(lost.Length);
+                break;
             case TruncateData truncate:
                 WriteHeader(StoreOpTag.TruncateData, op, writer);
                 writer.WriteVarUInt(truncate.Size);

@@ -32,4 +32,5 @@ internal enum StoreOpTag : byte
     SetSnapshotInfo = 24,
     MoveData = 25,
     RenameObject = 26,
+    MarkDataLost = 27,
 }

@@ -69,6 +69,9 @@ public sealed record PgStats
     /// <summary>The number of inconsistent copies that scrubs have found and that have not been repaired.</summary>
     public int ScrubErrors { get; init; }
 
+    /// <summary>The part of <see cref="ScrubErrors"/> that a repair is known to be unable to resolve.</summary>
+    public int UnrepairableScrubErrors { get; init; }
+
     /// <summary>The number of inconsistent copies per OSD, where known, sorted by OSD.</summary>
     public ImmutableArray<KeyValuePair<OsdId, int>> ScrubErrorsByOsd { get; init; } = [];
 

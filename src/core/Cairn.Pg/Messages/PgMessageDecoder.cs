@@ -300,12 +300,14 @@ internal static class PgMessageDecoder
         Eversion newest = PgCodec.ReadEversion(ref reader);
         IReadOnlyList<string>? removedOmapKeys = ObjectChangesCodec.ReadKeys(ref reader);
         bool keepsOlderCopy = ReadBool(ref reader);
+        IReadOnlyList<DataRange> lost = ObjectChangesCodec.ReadRanges(ref reader);
         return push with
         {
             Extents = extents,
             Newest = newest,
             RemovedOmapKeys = removedOmapKeys,
             KeepsOlderCopy = keepsOlderCopy,
+            Lost = lost,
         };
     }
 

@@ -294,6 +294,7 @@ internal static class PgMessageEncoder
         PgCodec.Write(writer, push.Newest);
         ObjectChangesCodec.WriteKeys(writer, push.RemovedOmapKeys);
         WriteBool(writer, push.KeepsOlderCopy);
+        ObjectChangesCodec.Write(writer, push.Lost);
 
         foreach (DataPart part in push.Data)
         {

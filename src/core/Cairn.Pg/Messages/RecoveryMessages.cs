@@ -88,6 +88,9 @@ public sealed record Push(
     /// <summary>The ranges where the sender has data, in order. Zeroes outside them are holes.</summary>
     public IReadOnlyList<DataRange> Extents { get; init; } = [];
 
+    /// <summary>The ranges of a shard that could not be decoded. The receiver marks them as lost.</summary>
+    public IReadOnlyList<DataRange> Lost { get; init; } = [];
+
     /// <summary>
     /// If not zero, the push contains an earlier version of the object, so that its clones are in place before the head
     /// is sent. The object is now at this version or a newer one, which the receiver is still missing.

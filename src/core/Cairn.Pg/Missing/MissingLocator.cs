@@ -21,6 +21,8 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
     /// <summary>Whether a peer outside the acting set has yet to report which objects it is missing.</summary>
     public bool IsWaitingForPeers => pg.Peers.All.Any(NeedsMissingQuery);
 
+    public IEnumerable<PeerId> UnqueriedPeers => pg.Peers.All.Where(NeedsMissingQuery).Select(static peer => peer.Id);
+
     /// <summary>
     /// Finds a peer that has or might have the object, preferring the acting set. Returns null if there is none.
     /// </summary>

@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Objects.Transactions;
+using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
@@ -15,8 +16,9 @@ namespace Cairn.Pg.Recovery;
 /// <remarks>
 /// Most transfers are applied in place. If they have several chunks, the first one invalidates the local copy: it is in
 /// the missing set or beyond last_backfill, and has no version. If the primary asks for the local copy to be kept (see
-/// <see cref="SoleCopyRisk"/>), the chunks go to a temporary object instead, which replaces it after the last one.
-/// The missing set does not change before then, so a scrub repair that a crash interrupts must be requested again.
+/// <see cref="SoleCopyRisk"/> and <see cref="DamagedShards"/>), the chunks go to a temporary object instead, which
+/// replaces it after the last one. The missing set does not change before then, so a scrub repair that a crash
+/// interrupts must be requested again.
 /// </remarks>
 internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
 {
@@ -56,8 +58,14 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
             return;
         }
 
+        Receive(push, reply => pg.Send(from, reply));
+    }
+
+    /// <summary>Applies a pushed chunk, and acknowledges it once it is durable. An unexpected one gets no reply.</summary>
+    public void Receive(Push push, Action<PushReply> acknowledge)
+    {
         var reply = new PushReply(push.Object, push.Version, push.From) { Pg = pg.Id, Epoch = pg.Map.Epoch };
-        if (TryApply(push, () => pg.Send(from, reply)))
+        if (TryApply(push, () => acknowledge(reply)))
         {
             return;
         }
@@ -65,7 +73,7 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         if (IsRepeatedChunk(push))
         {
             // The primary has resent the chunk. The reply must still wait until the chunk's data is durable.
-            pg.Durability.Persist(new StoreTransaction(), () => pg.Send(from, reply));
+            pg.Durability.Persist(new StoreTransaction(), () => acknowledge(reply));
         }
     }
 
@@ -89,7 +97,12 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
             BeginObject(push, transaction);
         }
 
-        pg.Backend.OnPushReceived(push.Object);
+        bool changesLocalCopy = push.Next is null || !tempCopies.Contains(push.Object);
+        if (changesLocalCopy)
+        {
+            pg.Backend.OnPushReceived(push.Object);
+        }
+
         WriteChunk(push, transaction);
 
         if (push.Next is null)
@@ -294,6 +307,11 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         foreach (DataPart part in push.Data)
         {
             PushExtentMapper.AddWrites(transaction, push, part, overwritesOlderContents);
+        }
+
+        foreach (DataRange lost in push.Lost)
+        {
+            transaction.Add(new MarkDataLost(push.Object, lost.From, lost.Length));
         }
 
         if (overwritesOlderContents)

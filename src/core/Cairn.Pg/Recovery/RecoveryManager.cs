@@ -181,6 +181,25 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     }
 
     /// <summary>
+    /// Starts replacing a shard that has bad blocks. The shard stays readable until its replacement is complete, so an
+    /// interrupted repair loses none of its good blocks. Writes are blocked for the entire transfer.
+    /// </summary>
+    /// <param name="holder">This OSD or a replica.</param>
+    /// <param name="onComplete">Called with true when the shard has been replaced.</param>
+    public void StartRepair(ObjectId id, PeerId holder, Action<bool> onComplete)
+    {
+        var repair = new RecoveryOp(id, Eversion.Zero)
+        {
+            KeepsOlderCopy = true,
+            Targets = [holder],
+            OnComplete = onComplete,
+            SentAtMs = RecoveryOp.NotSent,
+        };
+        _active.Add(id, repair);
+        BlockWritesAndPush(repair);
+    }
+
+    /// <summary>
     /// Starts pushing only an object's snapshot clones, if the targets lack many. Clones never change, so unlike
     /// <see cref="StartPush"/> this does not block writes. The head (the current contents) follows in a later push.
     /// </summary>
@@ -706,8 +725,21 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             if (!push.Finished.Contains(osd))
             {
                 push.AwaitingAck.Add(osd);
-                pg.Send(osd, push.WithKeepsOlderCopy(chunk));
+                SendToTarget(osd, push.WithKeepsOlderCopy(chunk));
             }
+        }
+    }
+
+    /// <summary>The primary is a target itself when it repairs its own shard.</summary>
+    private void SendToTarget(PeerId target, Push chunk)
+    {
+        if (target == pg.Whoami)
+        {
+            receiver.Receive(chunk, reply => OnPushReply(target, reply));
+        }
+        else
+        {
+            pg.Send(target, chunk);
         }
     }
 

@@ -12,7 +12,7 @@ namespace Cairn.Pg.Recovery;
 /// <summary>
 /// Decides which object is recovered next. An object that a client is waiting for is recovered immediately, regardless
 /// of other work and reservations. Otherwise the oldest change comes first, and the primary's copy before the
-/// replicas'.
+/// replicas'. Damaged shards come last, because no client waits for them.
 /// </summary>
 /// <remarks>Source: Ceph, <c>PrimaryLogPG::start_recovery_ops</c> and <c>maybe_kick_recovery</c>.</remarks>
 internal sealed class RecoveryScheduler(
@@ -20,14 +20,15 @@ internal sealed class RecoveryScheduler(
     ObjectLockTable locks,
     WriteReplicator writeReplicator,
     MissingLocator missingLocator,
-    RecoveryManager recoveryManager
+    RecoveryManager recoveryManager,
+    Action<ObjectId> onRepairFailed
 )
 {
     /// <summary>The objects that are recovered ahead of all others.</summary>
     private readonly SortedSet<ObjectId> _urgent = [];
 
     /// <summary>Whether any object's recovery could be started now.</summary>
-    public bool HasCandidates => GetCandidates().Any();
+    public bool HasCandidates => GetCandidates().Any() || pg.Damage.Items.Any(CanRepair);
 
     public void EndInterval() => _urgent.Clear();
 
@@ -116,6 +117,60 @@ internal sealed class RecoveryScheduler(
 
             TryRecover(id);
         }
+
+        StartRepairs();
+    }
+
+    private void StartRepairs()
+    {
+        while (recoveryManager.Count < pg.Options.RecoveryMaxActive && pg.Damage.Items.Any(CanRepair))
+        {
+            (ObjectId id, PeerId copy) = pg.Damage.Items.First(CanRepair);
+            if (pg.Catalog.TryStat(pg.Id, id, out _))
+            {
+                recoveryManager.StartRepair(id, copy, succeeded => OnRepaired(id, copy, succeeded));
+            }
+            else
+            {
+                // The object has been removed. If it was the last one, the next tick ends the recovery.
+                pg.Damage.Remove(id, copy);
+                pg.WakeAt(pg.NowMs);
+            }
+        }
+    }
+
+    private bool CanRepair((ObjectId Object, PeerId Copy) shard)
+    {
+        if (pg.Missing.Contains(shard.Object) || recoveryManager.IsActive(shard.Object))
+        {
+            return false;
+        }
+
+        if (shard.Copy == pg.Whoami)
+        {
+            return pg.Fullness != StoreFullness.Full;
+        }
+
+        return !writeReplicator.IsFull(shard.Copy) && !pg.Peers[shard.Copy].Missing!.Contains(shard.Object);
+    }
+
+    /// <summary>Ends the repair of a shard. One that has failed is not repeated until the damage is found again.</summary>
+    private void OnRepaired(ObjectId id, PeerId copy, bool succeeded)
+    {
+        pg.Damage.Remove(id, copy);
+        if (!succeeded)
+        {
+            onRepairFailed(id);
+        }
+
+        if (!TryContinueUrgent(id))
+        {
+            _urgent.Remove(id);
+        }
+
+        locks.RetryWaiting(id);
+        pg.MarkStatsDirty();
+        pg.ReevaluateRecovery();
     }
 
     /// <summary>

@@ -152,6 +152,11 @@ internal sealed class CleanStateTracker(
             return false;
         }
 
+        if (pg.Damage.Count > 0)
+        {
+            return false;
+        }
+
         bool areReplicasComplete = pg.Replicas.All(osd => pg.Peers[osd].Missing is { IsEmpty: true });
         int independentCopies = pg.Interval.ActingCount - pg.Interval.ColocatedShards;
         return areReplicasComplete && independentCopies == pg.Pool.Size;

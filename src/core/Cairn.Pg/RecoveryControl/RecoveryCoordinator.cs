@@ -88,6 +88,7 @@ internal sealed class RecoveryCoordinator
         _reservations.EndInterval();
         _scheduler.EndInterval();
         _backfills.EndInterval();
+        _pg.Damage.Clear();
         _pg.IsClean = false;
         _pg.Recount = null;
         Work = RecoveryPhase.None;
@@ -187,7 +188,7 @@ internal sealed class RecoveryCoordinator
             return;
         }
 
-        bool needsRecovery = !_pg.Missing.IsEmpty || _pg.Replicas.Any(HasMissingObjects);
+        bool needsRecovery = !_pg.Missing.IsEmpty || _pg.Replicas.Any(HasMissingObjects) || _pg.Damage.Count > 0;
         if (needsRecovery)
         {
             _pg.IsClean = false;
@@ -306,7 +307,7 @@ internal sealed class RecoveryCoordinator
     /// <summary>
     /// Determines the kind of work that comes next. There is none while that work is paused or stuck.
     /// </summary>
-    /// <param name="needsRecovery">Whether the primary or any replica is missing objects.</param>
+    /// <param name="needsRecovery">Whether the primary or any replica has missing or damaged objects.</param>
     private RecoveryPhase SelectNextWork(bool needsRecovery)
     {
         bool isRecoveryPaused = _pg.Map.Flags.HasFlag(OsdMapFlags.NoRecover);
@@ -345,7 +346,9 @@ internal sealed class RecoveryCoordinator
     }
 
     private IEnumerable<PeerId> GetRecoveryTargets() =>
-        _pg.Replicas.Where(osd => HasMissingObjects(osd) && !_writeReplicator.IsFull(osd));
+        _pg.Replicas.Where(osd => NeedsPushes(osd) && !_writeReplicator.IsFull(osd));
+
+    private bool NeedsPushes(PeerId osd) => HasMissingObjects(osd) || _pg.Damage.Affects(osd);
 
     private int GetReservationPriority()
     {

@@ -22,6 +22,15 @@ public sealed record InconsistentObject(
     /// <summary>Whether the replicas differ only in their data, which only a deep scrub reads.</summary>
     public bool IsDeepOnly => ErrorsByOsd.Values.All(static errors => (errors & ~DeepOnlyErrors) == ScrubErrors.None);
 
+    /// <summary>Whether nothing is wrong with the bad copies except that parts of their data cannot be read.</summary>
+    public bool HasOnlyReadErrors => ErrorsByOsd.Values.All(static errors => errors == ScrubErrors.ReadError);
+
+    /// <summary>Whether the copies are those of a removed object, which a repair removes.</summary>
+    public bool ShouldNotExist => ErrorsByOsd.Values.All(static errors => errors == ScrubErrors.Unexpected);
+
+    /// <summary>Whether a repair can resolve the inconsistency. If not, the object must be rewritten or removed.</summary>
+    public bool IsRepairable => AuthoritativeOsd is not null || ShouldNotExist;
+
     public override string ToString()
     {
         string errors = string.Join(", ", ErrorsByOsd.Select(static copy => $"{copy.Key} {copy.Value}"));

@@ -42,6 +42,12 @@ internal sealed class ScrubErrorTracker(
     private readonly HashSet<ObjectId> _unwritten = [];
 
     /// <summary>
+    /// The erasure-coded objects with a stripe that has failed to decode. A scrub cannot distinguish that from bad
+    /// blocks in different stripes.
+    /// </summary>
+    private readonly HashSet<ObjectId> _withLostBlocks = [];
+
+    /// <summary>
     /// The objects being repaired. They count as errors until the repair completes, because a new interval cancels it.
     /// </summary>
     private List<InconsistentObject> _repairing = [];
@@ -59,8 +65,58 @@ internal sealed class ScrubErrorTracker(
     /// <summary>The objects behind <see cref="ErrorCount"/> that this primary found, up to a limit.</summary>
     public IReadOnlyList<InconsistentObject> Inconsistencies { get; private set; } = [];
 
+    /// <summary>Whether there are errors whose OSDs only another deep scrub can determine.</summary>
+    public bool HasUntracedErrors => ErrorCount > ErrorsByOsd.Sum(static osdAndCount => osdAndCount.Value);
+
+    /// <summary>The part of <see cref="ErrorCount"/> that a repair is known to be unable to resolve.</summary>
+    public int UnrepairableCount
+    {
+        get
+        {
+            int listed = Inconsistencies.Sum(static item => item.IsRepairable ? 0 : item.ErrorsByOsd.Count);
+            return Math.Min(listed, ErrorCount);
+        }
+    }
+
     /// <summary>Called when the object is written, which makes the findings about it out of date.</summary>
     public void OnWrite(ObjectId id) => _unwritten.Remove(id);
+
+    /// <summary>Called when a bad copy could not be replaced, so that the object remains inconsistent.</summary>
+    public void OnRepairFailed(ObjectId id) => _repairing.RemoveAll(item => item.Object.Equals(id));
+
+    /// <summary>
+    /// Called when a stripe of an object has proved to be lost. Unless the findings already cover it, an error is
+    /// stored, so that the PG is reported as inconsistent even under another primary, and is deep scrubbed.
+    /// </summary>
+    public void OnBlocksLost(ObjectId id)
+    {
+        _withLostBlocks.Add(id);
+        OnRepairFailed(id);
+        Inconsistencies = [.. Inconsistencies.Select(MarkIfUnrepairable)];
+        pg.MarkStatsDirty();
+
+        // Errors are discarded when their shards move, so the findings cover the object only while none is moving.
+        bool isListed = Inconsistencies.Any(item => item.Object.Equals(id));
+        bool isCovered = isListed && pg.HasBeenClean;
+        if (isCovered || HasUntracedErrors)
+        {
+            return;
+        }
+
+        bool areDeepErrorsCurrent = findings.DeepScrubUnixMs == pg.History.LastDeepScrubUnixMs;
+        int deepErrors = areDeepErrorsCurrent ? findings.DeepErrors : 0;
+        SaveFindings(findings with { DeepScrubUnixMs = pg.History.LastDeepScrubUnixMs, DeepErrors = deepErrors + 1 });
+        SendToReplicas(findings);
+    }
+
+    /// <summary>Removes the authoritative copy from an inconsistency whose object has a lost stripe.</summary>
+    private InconsistentObject MarkIfUnrepairable(InconsistentObject item)
+    {
+        // If k shards are readable, the lost stripe has been overwritten or trimmed since.
+        bool hasTooFewGoodShards = pg.Pool.Size - item.ErrorsByOsd.Count < pg.Backend.DataShards;
+        bool isUnrepairable = hasTooFewGoodShards && _withLostBlocks.Contains(item.Object);
+        return isUnrepairable ? item with { AuthoritativeOsd = null } : item;
+    }
 
     public void EndInterval()
     {
@@ -72,6 +128,7 @@ internal sealed class ScrubErrorTracker(
         if (!pg.IsPrimary)
         {
             Inconsistencies = [];
+            _withLostBlocks.Clear();
         }
     }
 
@@ -127,7 +184,8 @@ internal sealed class ScrubErrorTracker(
     /// <summary>Replaces all earlier results, because a deep scrub checks everything.</summary>
     private void StoreDeepResult(long now)
     {
-        Inconsistencies = [.. _found];
+        _withLostBlocks.IntersectWith(_found.Select(static item => item.Object));
+        Inconsistencies = [.. _found.Select(MarkIfUnrepairable)];
         pg.History = pg.History with { LastScrubUnixMs = now, LastDeepScrubUnixMs = now };
         SaveFindings(BuildDeepFindings(now));
     }
@@ -154,7 +212,9 @@ internal sealed class ScrubErrorTracker(
             AdjustErrorCounts(item, delta: -1);
         }
 
-        Inconsistencies = [.. Inconsistencies.Except(_repairing)];
+        HashSet<ObjectId> repaired = [.. _repairing.Select(static item => item.Object)];
+        Inconsistencies = [.. Inconsistencies.Where(item => !repaired.Contains(item.Object))];
+        _withLostBlocks.ExceptWith(repaired);
         _repairing = [];
 
         SaveFindings(BuildDeepFindings(findings.ScrubUnixMs));

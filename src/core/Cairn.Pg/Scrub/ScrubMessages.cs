@@ -40,4 +40,7 @@ public readonly record struct ScrubEntry(
 {
     /// <summary>A shard's <see cref="Erasure.ShardSignature"/>, which it has instead of a data digest.</summary>
     public byte[]? Signature { get; init; }
+
+    /// <summary>Whether a shard has a readable clone that does not fit the others. The primary sets this.</summary>
+    public bool HasWrongClone { get; init; }
 }

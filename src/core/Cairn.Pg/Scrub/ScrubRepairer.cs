@@ -9,6 +9,7 @@ namespace Cairn.Pg.Scrub;
 
 /// <summary>
 /// Repairs inconsistent replicas by marking them missing, so that recovery replaces them with the authoritative copy.
+/// Shards that only have bad blocks are marked as damaged instead, because their good blocks may be needed.
 /// </summary>
 internal static class ScrubRepairer
 {
@@ -29,6 +30,17 @@ internal static class ScrubRepairer
         bool wasWrittenSinceScrub
     )
     {
+        // The repair of bad blocks keeps whatever a shard can read, so it is safe regardless of later writes.
+        if (!pg.Backend.HasWholeCopies && found.HasOnlyReadErrors)
+        {
+            foreach (PeerId osd in found.ErrorsByOsd.Keys)
+            {
+                pg.Damage.Add(found.Object, osd);
+            }
+
+            return true;
+        }
+
         // A write in flight makes the scrub's findings out of date.
         bool hasWriteInFlight = !locks.IsQuiesced(found.Object);
         if (hasWriteInFlight)
@@ -42,7 +54,7 @@ internal static class ScrubRepairer
             return TryResolveWrittenObject(pg, found);
         }
 
-        if (ShouldNotExist(found))
+        if (found.ShouldNotExist)
         {
             RemoveUnexpectedCopies(pg, found);
             return true;
@@ -68,16 +80,13 @@ internal static class ScrubRepairer
         }
 
         // The write removed the object, so at most the copies that should never have existed are left to repair.
-        if (ShouldNotExist(found))
+        if (found.ShouldNotExist)
         {
             RemoveUnexpectedCopies(pg, found);
         }
 
         return true;
     }
-
-    private static bool ShouldNotExist(InconsistentObject found) =>
-        found.ErrorsByOsd.Values.All(static e => e == ScrubErrors.Unexpected);
 
     private static void MarkBadCopiesMissing(PgContext pg, MissingLocator missingLocator, InconsistentObject found)
     {

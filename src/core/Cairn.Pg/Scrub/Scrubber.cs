@@ -54,7 +54,7 @@ internal sealed class Scrubber(
     private ObjectId? _clonesReadTo;
 
     /// <summary>The copies with a clone that could not be read, or that does not fit the other shards.</summary>
-    private readonly HashSet<(PeerId Osd, ObjectId Object)> _badClones = [];
+    private readonly Dictionary<(PeerId Osd, ObjectId Object), ScrubErrors> _badClones = [];
 
     private ScrubCommand? _running;
     private ScrubChunk? _chunk;
@@ -91,6 +91,15 @@ internal sealed class Scrubber(
 
     /// <inheritdoc cref="ScrubErrorTracker.Inconsistencies"/>
     public IReadOnlyList<InconsistentObject> Inconsistencies => _errors.Inconsistencies;
+
+    /// <inheritdoc cref="ScrubErrorTracker.UnrepairableCount"/>
+    public int UnrepairableCount => _errors.UnrepairableCount;
+
+    /// <inheritdoc cref="ScrubErrorTracker.OnBlocksLost"/>
+    public void OnBlocksLost(ObjectId id) => _errors.OnBlocksLost(id);
+
+    /// <inheritdoc cref="ScrubErrorTracker.OnRepairFailed"/>
+    public void OnRepairFailed(ObjectId id) => _errors.OnRepairFailed(id);
 
     /// <inheritdoc cref="ScrubErrorTracker.OnWrite"/>
     public void OnWrite(ObjectId id) => _errors.OnWrite(id);
@@ -330,8 +339,7 @@ internal sealed class Scrubber(
     /// </summary>
     private bool NeedsScrubToLocateErrors()
     {
-        int locatedErrors = ErrorsByOsd.Sum(static osdAndCount => osdAndCount.Value);
-        if (ErrorCount <= locatedErrors)
+        if (!_errors.HasUntracedErrors)
         {
             return false;
         }
@@ -489,7 +497,7 @@ internal sealed class Scrubber(
         }
 
         // A deep scrub may first read snapshot clones in a separate pass (the clone pass). Objects whose clones failed
-        // in that pass are marked as unreadable here.
+        // in that pass are marked here.
         chunk.Maps = chunk.Maps.SetItem(from, MarkBadClones(from, entries));
         bool hasAllMaps = chunk.Maps.Count >= pg.Replicas.Length + 1;
         if (!hasAllMaps)
@@ -507,7 +515,7 @@ internal sealed class Scrubber(
         }
     }
 
-    /// <summary>Returns an OSD's entries, with those marked as unreadable that a clone pass found to be bad.</summary>
+    /// <summary>Returns an OSD's entries, with those marked that a clone pass found to be bad.</summary>
     private IReadOnlyList<ScrubEntry> MarkBadClones(PeerId osd, IReadOnlyList<ScrubEntry> entries)
     {
         if (_badClones.Count == 0)
@@ -518,8 +526,9 @@ internal sealed class Scrubber(
         List<ScrubEntry> marked = [];
         foreach (ScrubEntry entry in entries)
         {
-            bool hasBadClone = _badClones.Contains((osd, entry.Object));
-            marked.Add(hasBadClone ? entry with { ReadFailed = true } : entry);
+            ScrubErrors errors = _badClones.GetValueOrDefault((osd, entry.Object));
+            bool isUnreadable = entry.ReadFailed || errors == ScrubErrors.ReadError;
+            marked.Add(entry with { ReadFailed = isUnreadable, HasWrongClone = errors == ScrubErrors.DataMismatch });
         }
 
         return marked;
@@ -534,7 +543,7 @@ internal sealed class Scrubber(
         {
             foreach (ScrubEntry unreadable in entries.Where(static entry => entry.ReadFailed))
             {
-                _badClones.Add((osd, unreadable.Object));
+                _badClones[(osd, unreadable.Object)] = ScrubErrors.ReadError;
             }
         }
 
@@ -558,7 +567,7 @@ internal sealed class Scrubber(
             {
                 if (errors == ScrubErrors.DataMismatch)
                 {
-                    _badClones.Add((osd, item.Object));
+                    _badClones[(osd, item.Object)] = ScrubErrors.DataMismatch;
                 }
             }
         }

@@ -109,6 +109,7 @@ internal sealed class StatsReporter(
             LastScrubUnixMs = pg.History.LastScrubUnixMs,
             LastDeepScrubUnixMs = pg.History.LastDeepScrubUnixMs,
             ScrubErrors = scrubErrors,
+            UnrepairableScrubErrors = scrub.UnrepairableCount,
             ScrubErrorsByOsd = [.. scrub.ErrorsByOsd],
             CompleteReplicas = ListCompleteReplicas(),
             TrimmedThrough = snapshotTrimmer.TrimmedThrough,
@@ -155,7 +156,7 @@ internal sealed class StatsReporter(
 
     private CopyCounts CountCopies(long objects)
     {
-        long missing = pg.Missing.Count + CountMissingOnReplicas();
+        long missing = pg.Missing.Count + CountMissingOnReplicas() + pg.Damage.Count;
         long backfilled = backfills.BackfilledCount;
         int incompleteTargets = pg.IsActive ? pg.BackfillTargets.Count(o => pg.Peers[o].Info.IsIncomplete) : 0;
 
@@ -197,6 +198,11 @@ internal sealed class StatsReporter(
 
     private bool HasAllObjects(PeerId osd)
     {
+        if (pg.Damage.Affects(osd))
+        {
+            return false;
+        }
+
         if (osd == pg.Whoami)
         {
             return pg.Missing.IsEmpty;
@@ -283,7 +289,7 @@ internal sealed class StatsReporter(
     }
 
     /// <summary>The numbers of object copies that are not where they should be.</summary>
-    /// <param name="Missing">The copies in the missing sets of the primary and its replicas.</param>
+    /// <param name="Missing">The copies that are missing or damaged on the primary and its replicas.</param>
     /// <param name="Degraded">See <see cref="PgStats.Degraded"/>.</param>
     /// <param name="Misplaced">See <see cref="PgStats.Misplaced"/>.</param>
     private readonly record struct CopyCounts(long Missing, long Degraded, long Misplaced);

@@ -34,6 +34,7 @@ internal static class PgStatsExtensions
             PendingLoss = stats.PendingLoss,
             ObjectCopies = (ulong)(stats.Objects * poolSize),
             ScrubErrors = (ulong)stats.ScrubErrors,
+            UnrepairableScrubErrors = (ulong)stats.UnrepairableScrubErrors,
             LastScrubUnixMs = stats.LastScrubUnixMs,
             LastDeepScrubUnixMs = stats.LastDeepScrubUnixMs,
             ReadOps = (ulong)stats.ReadOps,

@@ -11,6 +11,7 @@ internal static class ChunkCodec
     private const byte Staged = 1;
     private const byte Stored = 2;
     private const byte Hole = 3;
+    private const byte Lost = 4;
 
     /// <summary>
     /// Writes the extent count, and for each extent the gap before it, its length, kind and location.
@@ -33,6 +34,10 @@ internal static class ChunkCodec
             else if (extent.IsHole)
             {
                 writer.WriteByte(Hole);
+            }
+            else if (extent.IsLost)
+            {
+                writer.WriteByte(Lost);
             }
             else
             {
@@ -67,6 +72,7 @@ internal static class ChunkCodec
                 Staged => DecodeStaged(offset, length, ref reader),
                 Stored => DecodeLocation(offset, length, ref reader),
                 Hole => Extent.CreateHole(offset, length),
+                Lost => Extent.CreateLost(offset, length),
                 _ => throw new MalformedDataException($"unknown extent kind {kind}"),
             };
             chunk.Append(extent);

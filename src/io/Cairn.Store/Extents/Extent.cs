@@ -7,7 +7,7 @@ namespace Cairn.Store.Extents;
 /// Maps a range of an object's chunk to its data. A staged extent refers to a write that is in memory and in the WAL
 /// but not yet in a segment. A stored extent is in a segment, in checksummed 4 KiB units counted from the start of the
 /// original write. A hole occurs only in clones, and records that the range had no data, regardless of what newer
-/// clones have there.
+/// clones have there. A lost extent has no data either, but reading it is an error.
 /// </summary>
 /// <remarks>
 /// This is a struct, and holds the checksum of a single unit inline. A busy store creates a hundred thousand extents
@@ -29,6 +29,9 @@ internal readonly struct Extent
 
     /// <summary>The <see cref="StoredLength"/> that marks a hole.</summary>
     private const int HoleLength = -1;
+
+    /// <summary>The <see cref="StoredLength"/> that marks a lost extent.</summary>
+    private const int LostLength = -2;
 
     /// <param name="position">The offset of the first unit in the segment.</param>
     /// <param name="skip">The number of bytes in the first unit that precede the range.</param>
@@ -61,7 +64,7 @@ internal readonly struct Extent
     /// <param name="slotOrSequence">The data file if stored, or the transaction if staged.</param>
     /// <param name="position">The start of the first checksum unit in that file, or of the staged data.</param>
     /// <param name="skipOrWrite">The unused bytes at that position if stored, or the write's index if staged.</param>
-    /// <param name="storedLength">The number of checksummed bytes if stored, 0 if staged, or -1 for a hole.</param>
+    /// <param name="storedLength">The number of checksummed bytes if stored, 0 if staged, or else negative.</param>
     /// <param name="checksumOrIndex">The only checksum, or the index of the first one in the array.</param>
     /// <param name="checksums">The checksums, one for each 4 KiB unit, or null if no array is needed.</param>
     private Extent(
@@ -106,6 +109,8 @@ internal readonly struct Extent
 
     public bool IsHole => StoredLength == HoleLength;
 
+    public bool IsLost => StoredLength == LostLength;
+
     /// <summary>For a staged extent, the write that contains the data.</summary>
     public StagedWriteId Write => new(_slotOrSequence, _skipOrWrite);
 
@@ -135,14 +140,18 @@ internal readonly struct Extent
             checksums: null
         );
 
-    public static Extent CreateHole(int offset, int length) =>
+    public static Extent CreateHole(int offset, int length) => CreateWithoutData(offset, length, HoleLength);
+
+    public static Extent CreateLost(int offset, int length) => CreateWithoutData(offset, length, LostLength);
+
+    private static Extent CreateWithoutData(int offset, int length, int storedLength) =>
         new(
             offset,
             length,
             slotOrSequence: 0,
             position: 0,
             skipOrWrite: 0,
-            storedLength: HoleLength,
+            storedLength,
             checksumOrIndex: 0,
             checksums: null
         );
@@ -172,9 +181,9 @@ internal readonly struct Extent
         }
 
         int length = to - from;
-        if (IsHole)
+        if (IsHole || IsLost)
         {
-            return CreateHole(from, length);
+            return CreateWithoutData(from, length, StoredLength);
         }
 
         if (IsStaged)
@@ -217,8 +226,10 @@ internal readonly struct Extent
             return false;
         }
 
-        // Both must be staged or both stored. A hole has no bytes to share.
-        if (IsStaged != other.IsStaged || IsHole || other.IsHole)
+        // Both must be staged or both stored. A hole or a lost extent has no bytes to share.
+        bool areStaged = IsStaged && other.IsStaged;
+        bool areStored = IsStored && other.IsStored;
+        if (!areStaged && !areStored)
         {
             return false;
         }

@@ -30,7 +30,7 @@ internal sealed class ExtentAccounting(
             Segment segment = segments.AdjustLiveBytes(extent.Slot, extent.Length);
             records.OnUsageChanged(segment);
         }
-        else
+        else if (extent.IsStaged)
         {
             staging.AddReference(extent.Write, chunk.Id);
         }
@@ -51,7 +51,7 @@ internal sealed class ExtentAccounting(
             records.OnUsageChanged(segment);
             cache.Invalidate(released, segments[released.Slot].Generation);
         }
-        else
+        else if (extent.IsStaged)
         {
             staging.RemoveReference(extent.Write);
         }

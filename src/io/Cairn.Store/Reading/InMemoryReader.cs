@@ -12,10 +12,17 @@ namespace Cairn.Store.Reading;
 internal sealed class InMemoryReader(EngineContext engine)
 {
     /// <summary>Copies the data that is in memory, and zero-fills holes.</summary>
-    /// <returns>The pieces that must be read from disk, or null if the result is complete.</returns>
-    public List<ExtentRead>? CopyFromMemory(Onode onode, ulong offset, Span<byte> result, CacheMode mode)
+    /// <param name="fromDisk">The pieces that must be read from disk, or null if the result is complete.</param>
+    /// <returns>False if a part of the range is marked as lost.</returns>
+    public bool TryCopyFromMemory(
+        Onode onode,
+        ulong offset,
+        Span<byte> result,
+        CacheMode mode,
+        out List<ExtentRead>? fromDisk
+    )
     {
-        List<ExtentRead>? fromDisk = null;
+        fromDisk = null;
         int done = 0;
         while (done < result.Length)
         {
@@ -23,11 +30,17 @@ internal sealed class InMemoryReader(EngineContext engine)
             int inChunk = (int)(at % ExtentLayout.ChunkBytes);
             int length = Math.Min(result.Length - done, ExtentLayout.ChunkBytes - inChunk);
             Chunk? chunk = engine.Catalog.ResolveChunk(onode, at, at + (ulong)length);
-            CopyChunkFromMemory(chunk, inChunk, result.Slice(done, length), resultOffset: done, mode, ref fromDisk);
+            Span<byte> part = result.Slice(done, length);
+            bool isReadable = TryCopyChunkFromMemory(chunk, inChunk, part, resultOffset: done, mode, ref fromDisk);
+            if (!isReadable)
+            {
+                return false;
+            }
+
             done += length;
         }
 
-        return fromDisk;
+        return true;
     }
 
     /// <summary>
@@ -70,7 +83,8 @@ internal sealed class InMemoryReader(EngineContext engine)
     /// <param name="resultOffset">The offset of that place in the result.</param>
     /// <param name="mode">How the read uses the cache.</param>
     /// <param name="fromDisk">The pieces that must be read from disk. The list is created for the first one.</param>
-    private void CopyChunkFromMemory(
+    /// <returns>False if one of the extents is lost.</returns>
+    private bool TryCopyChunkFromMemory(
         Chunk? chunk,
         int from,
         Span<byte> destination,
@@ -83,6 +97,11 @@ internal sealed class InMemoryReader(EngineContext engine)
         int previousEnd = 0;
         foreach (ref readonly Extent overlapping in ChunkSlicer.FindOverlapping(chunk, from, to))
         {
+            if (overlapping.IsLost)
+            {
+                return false;
+            }
+
             Extent extent = ChunkSlicer.Clip(overlapping, from, to);
             int offsetInDestination = extent.Offset - from;
             destination[previousEnd..offsetInDestination].Clear(); // The gap before the extent is a hole.
@@ -103,6 +122,7 @@ internal sealed class InMemoryReader(EngineContext engine)
         }
 
         destination[previousEnd..].Clear(); // Whatever follows the last extent is a hole too.
+        return true;
     }
 
     private ExtentRead CreateDiskRead(in Extent extent, int resultOffset) =>

@@ -80,6 +80,13 @@ internal sealed class ObjectReader
             return new ValueTask<StoreBuffer?>(read.Buffer);
         }
 
+        if (read.Next == NextStep.ReportLoss)
+        {
+            read.Buffer.Dispose();
+            string message = $"{id}: the {length} bytes at offset {offset} include data that could not be rebuilt";
+            return ValueTask.FromException<StoreBuffer?>(new ObjectCorruptException(message));
+        }
+
         if (read.Next == NextStep.AwaitReadahead)
         {
             // The retry starts over with a new buffer, and does not wait for a readahead again.
@@ -105,8 +112,14 @@ internal sealed class ObjectReader
         ReadaheadState? stream = TrackStream(onode, offset, count, requestedMode, isRetry);
         CacheMode mode = stream is null ? requestedMode : CacheMode.Sequential;
 
-        // The result lists the pieces that are only on disk, and is null if everything was in memory.
-        List<ExtentRead>? missingPieces = _memory.CopyFromMemory(onode, offset, memory.Span[..count], mode);
+        // The missing pieces are those that are only on disk. The list is null if everything was in memory.
+        Span<byte> result = memory.Span[..count];
+        bool isReadable = _memory.TryCopyFromMemory(onode, offset, result, mode, out List<ExtentRead>? missingPieces);
+        if (!isReadable)
+        {
+            return new StartedRead(NextStep.ReportLoss, buffer, mode);
+        }
+
         Task? readaheadToAwait = null;
         if (stream is not null)
         {
@@ -220,6 +233,7 @@ internal sealed class ObjectReader
     private enum NextStep
     {
         ReturnBuffer,
+        ReportLoss,
         AwaitReadahead,
         ReadDisk,
     }

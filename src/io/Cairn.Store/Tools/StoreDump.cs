@@ -172,6 +172,10 @@ internal static class StoreDump
             {
                 json.WriteBoolean("hole", true);
             }
+            else if (extent.IsLost)
+            {
+                json.WriteBoolean("lost", true);
+            }
             else if (extent.IsStaged)
             {
                 json.WriteString(

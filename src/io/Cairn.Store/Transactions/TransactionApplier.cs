@@ -159,6 +159,9 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
             case ZeroData zero:
                 Zero(onode, zero);
                 break;
+            case MarkDataLost lost:
+                MarkLost(onode, lost);
+                break;
             case MoveData move:
                 Move(onode, move);
                 break;
@@ -262,6 +265,20 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         if (zero.Length > 0)
         {
             onode.Size = Math.Max(onode.Size, end);
+        }
+    }
+
+    private void MarkLost(Onode onode, MarkDataLost lost)
+    {
+        ulong position = lost.Offset;
+        ulong end = lost.Offset + lost.Length;
+        while (position < end)
+        {
+            uint number = GetChunkNumber(position);
+            (int from, int to) = ClipToChunk(number, position, end);
+            PutExtent(onode, number, Extent.CreateLost(from, to - from));
+            position += (ulong)(to - from);
+            onode.Size = Math.Max(onode.Size, position);
         }
     }
 

@@ -196,6 +196,9 @@ internal static class TransactionPrefetcher
             case MoveData move:
                 PrefetchWrite(catalog, onode, move.Offset, move.Length);
                 break;
+            case MarkDataLost lost:
+                PrefetchWrite(catalog, onode, lost.Offset, lost.Length);
+                break;
             case ZeroData zero:
                 PrefetchWrite(catalog, onode, zero.Offset, zero.Length);
                 break;

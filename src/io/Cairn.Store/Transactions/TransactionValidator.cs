@@ -168,6 +168,9 @@ internal static class TransactionValidator
                 );
                 ValidateRange(move.Object, move.Offset, move.Length);
                 break;
+            case MarkDataLost lost:
+                ValidateRange(lost.Object, lost.Offset, lost.Length);
+                break;
             case ZeroData zero:
                 ValidateRange(zero.Object, zero.Offset, zero.Length);
                 break;

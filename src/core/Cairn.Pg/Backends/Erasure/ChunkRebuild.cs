@@ -17,16 +17,10 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <param name="backend">The PG's backend.</param>
 /// <param name="outline">The chunk. It has no data, so it can be kept while the shards are read.</param>
 /// <param name="shard">The shard to rebuild.</param>
-/// <param name="without">A copy that must not be read.</param>
-/// <param name="observer">Receives the result.</param>
+/// <param name="onRebuilt">Receives the chunk, or null and the reason why it cannot be rebuilt.</param>
 [Borrows(Until.InputEnds)]
-internal sealed class ChunkRebuild(
-    ErasureBackend backend,
-    Push outline,
-    int shard,
-    PeerId? without,
-    IChunkRebuildObserver observer
-) : IGatherObserver
+internal sealed class ChunkRebuild(ErasureBackend backend, Push outline, int shard, Action<Push?, string> onRebuilt)
+    : IGatherObserver
 {
     private readonly ObjectId _state = outline.Object.AtSnapshot(outline.CloneInfo?.Snapshot ?? ObjectId.Head);
 
@@ -67,7 +61,7 @@ internal sealed class ChunkRebuild(
         if (result.Error is not null)
         {
             _phase = Phase.Done;
-            observer.OnChunkFailed(result.Error);
+            onRebuilt(null, result.Error);
             return;
         }
 
@@ -77,7 +71,7 @@ internal sealed class ChunkRebuild(
                 OnChangesListed(result.Extents[0]);
                 break;
             case Phase.Decoding:
-                OnDecoded(result.Data);
+                OnDecoded(result.Data, result.Lost);
                 break;
             default:
                 throw new UnreachableException($"a chunk rebuild does not gather in phase {_phase}");
@@ -96,6 +90,9 @@ internal sealed class ChunkRebuild(
         // A parity shard changes wherever any data shard does.
         bool isParity = shard >= backend.DataShards;
         IEnumerable<ByteRange> changes = isParity ? changesByShard.SelectMany(static r => r) : changesByShard[shard];
+
+        // A block that is lost in the previous clone may be decodable here, because other shards were overwritten.
+        changes = changes.Concat(backend.Locator.GetLostRanges(outline.Object));
 
         ByteRange chunk = _ranges[0];
         List<ByteRange> changesInChunk = ByteRange.Merge(changes.Select(chunk.Intersect));
@@ -123,7 +120,7 @@ internal sealed class ChunkRebuild(
     /// Finishes the chunk by adding the decoded bytes of each range to its outline. The outline is a push (the message
     /// that carries recovered data to an OSD) that has only metadata so far.
     /// </summary>
-    private void OnDecoded(ReadOnlyMemory<byte>[] decoded)
+    private void OnDecoded(ReadOnlyMemory<byte>[] decoded, IReadOnlyList<ByteRange> lost)
     {
         Invariant.Require(
             decoded.Length == _ranges.Count,
@@ -144,7 +141,15 @@ internal sealed class ChunkRebuild(
             AddDataExtents(extents, new RangeWrite(_ranges[i], decoded[i]));
         }
 
-        Finish(outline with { Data = data, Extents = extents.ToArray() });
+        Finish(outline with { Data = data, Extents = extents.ToArray(), Lost = ClipToShard(lost) });
+    }
+
+    /// <summary>A shard is known to be empty beyond its length, so nothing is lost there.</summary>
+    private DataRange[] ClipToShard(IReadOnlyList<ByteRange> lost)
+    {
+        ByteRange wholeShard = new(0, backend.Layout.GetShardBytes(shard, outline.Size));
+        List<ByteRange> clipped = ByteRange.Merge(lost.Select(wholeShard.Intersect));
+        return [.. clipped.Select(static r => new DataRange(r.From, r.To))];
     }
 
     /// <summary>
@@ -161,7 +166,7 @@ internal sealed class ChunkRebuild(
 
     private void Gather(IReadOnlyList<ShardRange> ranges, IReadOnlyList<ExtentQuery> queries)
     {
-        GatherRequest request = new(_state, outline.Version, ranges, queries, IsRecovery: true) { Without = without };
+        GatherRequest request = new(_state, outline.Version, ranges, queries, IsRecovery: true);
         backend.Reader.Gather(request, this);
     }
 
@@ -170,6 +175,6 @@ internal sealed class ChunkRebuild(
         Invariant.Require(_phase != Phase.Done, $"a chunk of shard {shard} of {_state} must be rebuilt only once");
 
         _phase = Phase.Done;
-        observer.OnChunkRebuilt(chunk);
+        onRebuilt(chunk, "");
     }
 }

@@ -138,6 +138,7 @@ internal sealed class ErasureBackend : PoolBackend
         }
 
         Reader.OnTick();
+        Locator.OnTick();
 
         if (_waitingForMemory.Count > 0)
         {
@@ -341,7 +342,7 @@ internal sealed class ErasureBackend : PoolBackend
 
     public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback)
     {
-        ChunkRebuild rebuild = new(this, push, target.Shard.Value, without: null, new PushCompletion(callback));
+        ChunkRebuild rebuild = new(this, push, target.Shard.Value, callback);
         rebuild.Start();
     }
 
@@ -494,12 +495,4 @@ internal sealed class ErasureBackend : PoolBackend
     }
 
     private readonly record struct DeferredMessage(PeerId From, Owned<PgMessage> Message);
-
-    /// <summary>Reports the result of a chunk rebuild to the caller of <see cref="CompletePush"/>.</summary>
-    private sealed class PushCompletion(Action<Push?, string> callback) : IChunkRebuildObserver
-    {
-        public void OnChunkRebuilt(Push chunk) => callback(chunk, "");
-
-        public void OnChunkFailed(string error) => callback(null, error);
-    }
 }

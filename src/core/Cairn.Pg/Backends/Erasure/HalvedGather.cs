@@ -10,30 +10,27 @@ namespace Cairn.Pg.Backends.Erasure;
 [Borrows(Until.RequestEnds)]
 internal sealed class HalvedGather(GatherRequest request, ulong middle)
 {
-    /// <summary>The unit in which the store detects damage.</summary>
-    private const ulong BlockBytes = 4096;
-
     /// <summary>The result of the lower half, or null while that half is being read.</summary>
     public GatherResult? LowerResult { get; set; }
 
     /// <summary>Halves a request at a block boundary with data on both sides.</summary>
     /// <returns>Null if there is no such boundary.</returns>
-    public static HalvedGather? TryCreate(GatherRequest request)
+    public static HalvedGather? TryCreate(GatherRequest request, ulong blockBytes)
     {
         if (request.Ranges.Count == 0)
         {
             return null;
         }
 
-        ulong firstBlock = request.Ranges.Min(static r => r.Range.From) / BlockBytes;
-        ulong lastBlock = (request.Ranges.Max(static r => r.Range.To) - 1) / BlockBytes;
+        ulong firstBlock = request.Ranges.Min(static r => r.Range.From) / blockBytes;
+        ulong lastBlock = (request.Ranges.Max(static r => r.Range.To) - 1) / blockBytes;
         if (firstBlock >= lastBlock)
         {
             return null;
         }
 
         ulong middleBlock = (firstBlock + lastBlock + 1) / 2;
-        return new HalvedGather(request, middleBlock * BlockBytes);
+        return new HalvedGather(request, middleBlock * blockBytes);
     }
 
     public GatherRequest GetLowerHalf() => Clip(new ByteRange(0, middle));

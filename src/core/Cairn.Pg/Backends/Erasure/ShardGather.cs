@@ -11,7 +11,10 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <param name="Version">The version of the head.</param>
 /// <param name="Ranges">The ranges to read. Those of one shard are in order, and do not overlap.</param>
 /// <param name="Queries">The extents to list on every data shard.</param>
-/// <param name="IsRecovery">Whether the reads are charged to recovery instead of to a client.</param>
+/// <param name="IsRecovery">
+/// Whether the data is needed to rebuild a shard. The reads are then charged to recovery instead of to a client, and
+/// lost blocks are listed in the result instead of failing the request.
+/// </param>
 internal sealed record GatherRequest(
     ObjectId State,
     Eversion Version,
@@ -20,9 +23,6 @@ internal sealed record GatherRequest(
     bool IsRecovery = false
 )
 {
-    /// <summary>A copy that must not be read.</summary>
-    public PeerId? Without { get; init; }
-
     /// <summary>Provides the buffers for the result.</summary>
     public Func<int, Memory<byte>> Allocate { get; init; } =
         static length => GC.AllocateUninitializedArray<byte>(length);
@@ -38,7 +38,11 @@ internal sealed record GatherRequest(
 /// <param name="Error">Why the gather failed, or null on success.</param>
 /// <param name="Data">The content of each range.</param>
 /// <param name="Extents">For each query and each data shard, ranges that include the shard's extents.</param>
-internal sealed record GatherResult(string? Error, ReadOnlyMemory<byte>[] Data, List<ByteRange>[][] Extents);
+internal sealed record GatherResult(string? Error, ReadOnlyMemory<byte>[] Data, List<ByteRange>[][] Extents)
+{
+    /// <summary>The parts of the ranges that no OSD can provide any more. The data has only padding there.</summary>
+    public IReadOnlyList<ByteRange> Lost { get; init; } = [];
+}
 
 /// <summary>
 /// One attempt of a <see cref="GatherOp"/>. It reads exactly the requested ranges from their shards. If one of those is
@@ -102,17 +106,13 @@ internal sealed class ShardGather(
     public void Start()
     {
         backend.Reader.HedgeBudget.RecordRead();
-        if (!Array.TrueForAll(_wantedShards, HasCandidate))
+        if (CanReadDirectly())
+        {
+            RequestDirectly();
+        }
+        else
         {
             RequestForDecoding();
-            return;
-        }
-
-        foreach (int shard in _wantedShards)
-        {
-            PeerId copy = candidates.Find(c => c.Shard.Value == shard);
-            List<ByteRange> ranges = [.. request.Ranges.Where(r => r.Shard == shard).Select(static r => r.Range)];
-            Send(copy, ranges, isForDecoding: false);
         }
     }
 
@@ -163,6 +163,7 @@ internal sealed class ShardGather(
         int expectedBytes = read.Ranges.Sum(static r => r.Length);
         if (reply.Error.Length > 0)
         {
+            owner.OnReadFailed(read.Copy, reply);
             RecordFailure(read.Copy, reply.Error);
         }
         else if (reply.Data.Length != expectedBytes || reply.Extents.Count != request.Queries.Count)
@@ -186,6 +187,24 @@ internal sealed class ShardGather(
         }
 
         return [.. request.Ranges.Select(static r => r.Shard).Distinct()];
+    }
+
+    private bool CanReadDirectly() => Array.TrueForAll(_wantedShards, HasCandidate);
+
+    /// <summary>Asks the best copy of each wanted shard that has no direct read, or whose read has failed.</summary>
+    private void RequestDirectly()
+    {
+        foreach (int shard in _wantedShards)
+        {
+            if (_reads.Exists(r => r.Shard == shard && !r.IsForDecoding))
+            {
+                continue;
+            }
+
+            PeerId copy = candidates.Find(c => c.Shard.Value == shard);
+            List<ByteRange> ranges = [.. request.Ranges.Where(r => r.Shard == shard).Select(static r => r.Range)];
+            Send(copy, ranges, isForDecoding: false);
+        }
     }
 
     private bool HasCandidate(int shard) => candidates.Exists(copy => copy.Shard.Value == shard);
@@ -267,6 +286,12 @@ internal sealed class ShardGather(
     /// </summary>
     private void Advance()
     {
+        // While a shard moves, it has a second copy, which may be intact where the first is not.
+        if (failures.Count > 0 && CanReadDirectly())
+        {
+            RequestDirectly();
+        }
+
         // If every wanted shard has answered its direct read, nothing needs to be decoded.
         List<Read> directReads = _reads.FindAll(static r => !r.IsForDecoding);
         int directReplies = directReads.Count(static r => r.Reply is not null);
@@ -405,12 +430,6 @@ internal sealed class ShardGather(
     /// </summary>
     private void Send(PeerId copy, List<ByteRange> ranges, bool isForDecoding)
     {
-        // A dry run tests whether a damaged copy can be rebuilt from the others, and names that copy in Without.
-        Invariant.Require(
-            copy != request.Without,
-            $"the dry run for {request.State} must not read the damaged shard on {copy}"
-        );
-
         ulong sequence = backend.Reader.NextSequence();
         List<DataRange> dataRanges = ranges.ConvertAll(static r => new DataRange(r.From, r.To));
         ShardRead message = new(

@@ -1,4 +1,9 @@
+using Cairn.Erasure;
+using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Pg.Intervals;
+using Cairn.Pg.Log;
+using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 
@@ -11,16 +16,52 @@ namespace Cairn.Pg.Backends.Erasure;
 internal sealed class ShardLocator(PgCore pg)
 {
     /// <summary>
-    /// The shards that failed a read for which too few others were found. They are not declared missing, because they
-    /// cannot be rebuilt.
+    /// The objects with a block that the known shards cannot decode. They are not rebuilt until one of
+    /// <see cref="_awaited"/> has answered or has been given up.
     /// </summary>
-    private readonly HashSet<ObjectShard> _unusable = [];
+    private readonly HashSet<ObjectId> _undecodable = [];
+
+    private readonly SortedSet<PeerId> _awaited = [];
+
+    /// <summary>The offsets within the shards at which a head or clone of an object was found to be lost.</summary>
+    private readonly Dictionary<ObjectId, List<ByteRange>> _lost = [];
+
+    private long _queryAtMs;
 
     /// <summary>The objects that are missing on a copy that takes part in writes, each listed once.</summary>
     public IEnumerable<MissingItem> Missing =>
         pg.Missing.Items.Concat(pg.Replicas.SelectMany(ListMissingOnPeer)).DistinctBy(static item => item.Object);
 
-    public void EndInterval() => _unusable.Clear();
+    public void EndInterval()
+    {
+        _undecodable.Clear();
+        _awaited.Clear();
+        _lost.Clear();
+    }
+
+    /// <summary>Asks the awaited copies for their state, and has the undecodable objects retried if it changes.</summary>
+    public void OnTick()
+    {
+        if (_awaited.Count == 0)
+        {
+            return;
+        }
+
+        if (!_awaited.IsSubsetOf(ListAwaitedCopies()))
+        {
+            _undecodable.Clear();
+            _awaited.Clear();
+            pg.MarkStatsDirty();
+            pg.WakeAt(pg.NowMs);
+            return;
+        }
+
+        if (pg.NowMs >= _queryAtMs)
+        {
+            _queryAtMs = pg.NowMs + pg.Options.ResendMs;
+            QueryAwaitedCopies();
+        }
+    }
 
     public bool IsMissingAnywhere(ObjectId id)
     {
@@ -75,38 +116,152 @@ internal sealed class ShardLocator(PgCore pg)
     public List<PeerId> FindRecoverySources(ObjectId id, Eversion version)
     {
         List<PeerId> copies = FindCopies(id, version);
-        copies.RemoveAll(copy => _unusable.Contains(new ObjectShard(copy, id, version)));
-        return HasEnoughShards(copies) ? copies : [];
+        return HasEnoughShards(copies) && !_undecodable.Contains(id) ? copies : [];
     }
 
     /// <summary>Whether the copies hold at least k different shards.</summary>
     public bool HasEnoughShards(List<PeerId> copies) =>
         copies.DistinctBy(static copy => copy.Shard).Count() >= pg.Backend.DataShards;
 
-    public void RecordUnusable(PeerId copy, ObjectId id, Eversion version) =>
-        _unusable.Add(new ObjectShard(copy, id, version));
-
     /// <summary>
-    /// Marks a shard that turned out to be corrupt or absent as missing, so that recovery rebuilds it.
+    /// Lists the copies that may have a shard, but have not reported their objects. A copy on an OSD that is down is
+    /// awaited until that OSD returns, or until an administrator gives up its data.
     /// </summary>
-    public void Repair(PeerId copy, ObjectId id, Eversion version)
+    public List<PeerId> ListAwaitedCopies()
+    {
+        if (pg.HasBeenClean)
+        {
+            return [];
+        }
+
+        // The late notify of a stray can bring back intervals that were discarded when the PG became clean.
+        IEnumerable<PastInterval> sinceClean = pg.PastIntervals.Intervals.Where(i =>
+            i.Last >= pg.History.LastEpochClean
+        );
+        IEnumerable<PeerId> formerMembers = sinceClean.SelectMany(ListSurvivingMembers);
+        IEnumerable<PeerId> silent = formerMembers.Where(copy => copy != pg.Whoami && !pg.Peers.Contains(copy));
+        return [.. silent.Union(pg.MissingLocator.UnqueriedPeers)];
+    }
+
+    /// <summary>Whether the version is still the object's newest. A late gather may be for an older one.</summary>
+    public bool IsCurrent(ObjectId id, Eversion version)
+    {
+        if (pg.Missing.TryGet(id, out MissingItem item))
+        {
+            return item.Need == version;
+        }
+
+        bool hasNewerWrite = pg.Log.TryFindLatestChange(id, out LogEntry? entry) && entry.Version != version;
+        return !hasNewerWrite && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == version;
+    }
+
+    /// <summary>Records that a block of an object cannot be decoded without one of the awaited copies.</summary>
+    public void RecordUndecodable(ObjectId id, List<PeerId> awaited)
+    {
+        _undecodable.Add(id);
+        _awaited.UnionWith(awaited);
+        pg.MarkStatsDirty();
+    }
+
+    /// <summary>Records that no OSD can provide these ranges of an object's shards any more.</summary>
+    public void RecordLost(ObjectId id, IEnumerable<ByteRange> ranges)
+    {
+        _lost[id] = ByteRange.Merge(GetLostRanges(id).Concat(ranges));
+        pg.Scrub.OnBlocksLost(id);
+    }
+
+    public IReadOnlyList<ByteRange> GetLostRanges(ObjectId id) => _lost.GetValueOrDefault(id) ?? [];
+
+    /// <summary>Marks a shard that lacks the object as missing, so that recovery rebuilds it.</summary>
+    public void RecordAbsent(PeerId copy, ObjectId id, Eversion version)
+    {
+        // The local shard is read only if it has the version, so it was marked as missing during the read.
+        if (copy == pg.Whoami || !IsCurrent(id, version))
+        {
+            return;
+        }
+
+        pg.MissingLocator.RecordMissingOnPeer(copy, id, version);
+        if (IsMissingAnywhere(id))
+        {
+            ScheduleRecovery();
+        }
+    }
+
+    /// <summary>Has a shard with bad blocks replaced, if it takes part in writes. Until then it is still read.</summary>
+    public void RequestRepair(PeerId copy, ObjectId id, Eversion version)
+    {
+        if (HoldsObjectAsMember(copy, id, version) && !_undecodable.Contains(id))
+        {
+            pg.Damage.Add(id, copy);
+            ScheduleRecovery();
+        }
+    }
+
+    private bool HoldsObjectAsMember(PeerId copy, ObjectId id, Eversion version)
     {
         if (copy == pg.Whoami)
         {
-            pg.MissingLocator.MarkMissing(id, version);
-        }
-        else
-        {
-            pg.MissingLocator.RecordMissingOnPeer(copy, id, version);
+            return !pg.Missing.Contains(id);
         }
 
-        if (IsMissingAnywhere(id))
-        {
-            pg.IsClean = false;
-        }
+        return pg.Replicas.Contains(copy) && pg.Peers[copy].HasObject(id, version);
+    }
 
+    private void ScheduleRecovery()
+    {
+        pg.IsClean = false;
         pg.MarkStatsDirty();
         pg.WakeAt(pg.NowMs);
+    }
+
+    private void QueryAwaitedCopies()
+    {
+        foreach (PeerId copy in _awaited)
+        {
+            if (pg.Peers.TryGet(copy, out Peer? peer))
+            {
+                pg.QueryMissing(peer);
+            }
+            else if (pg.Map.GetOsd(copy.Osd) is { Up: true })
+            {
+                // An OSD that has no copy any more reports that only if it is asked.
+                pg.Send(copy, new PgQuery(QueryKind.Info, Since: default) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+            }
+        }
+    }
+
+    /// <summary>Lists the members of a past interval whose data has not been destroyed or given up.</summary>
+    private IEnumerable<PeerId> ListSurvivingMembers(PastInterval past)
+    {
+        IEnumerable<PeerId> members = past.IsUnknown
+            ? ListAllPossibleCopies()
+            : PeerId.FromSet(past.Acting, isSharded: true);
+        foreach (PeerId member in members)
+        {
+            OsdState? state = pg.Map.GetOsd(member.Osd);
+            if (state is null || state.Destroyed || state.IsMarkedLost)
+            {
+                continue;
+            }
+
+            bool mayHaveServed = state.CreatedIn <= past.Last && state.UpFrom != Epoch.None;
+            if (mayHaveServed)
+            {
+                yield return member;
+            }
+        }
+    }
+
+    private IEnumerable<PeerId> ListAllPossibleCopies()
+    {
+        for (int osd = 0; osd < pg.Map.Osds.Length; osd++)
+        {
+            for (int shard = 0; shard < pg.Pool.Size; shard++)
+            {
+                yield return new PeerId(new OsdId(osd), new ShardId(shard));
+            }
+        }
     }
 
     private IEnumerable<MissingItem> ListMissingOnPeer(PeerId copy)

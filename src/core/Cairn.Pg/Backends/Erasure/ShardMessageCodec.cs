@@ -128,6 +128,7 @@ internal static class ShardMessageCodec
     {
         writer.WriteVarUInt(reply.Sequence);
         writer.WriteString(reply.Error);
+        writer.WriteByte(reply.LacksVersion ? (byte)1 : (byte)0);
         writer.WriteVarUInt((ulong)reply.Extents.Count);
         foreach (IReadOnlyList<DataRange> ranges in reply.Extents)
         {
@@ -149,8 +150,14 @@ internal static class ShardMessageCodec
     {
         ulong sequence = reader.ReadVarUInt();
         string error = reader.ReadString();
+        bool lacksVersion = reader.ReadCount(max: 1) == 1;
         List<DataRange[]> extents = ReadList(ref reader, ObjectChangesCodec.ReadRanges);
-        return new ShardReadReply(sequence, error, payload, extents) { Pg = pg, Epoch = epoch };
+        return new ShardReadReply(sequence, error, payload, extents)
+        {
+            Pg = pg,
+            Epoch = epoch,
+            LacksVersion = lacksVersion,
+        };
     }
 
     private static byte[] ReadSignature(ref ByteReader reader) => reader.ReadBytes().ToArray();

@@ -50,7 +50,11 @@ public sealed record ShardReadReply(
     string Error,
     ReadOnlyMemory<byte> Data,
     IReadOnlyList<IReadOnlyList<DataRange>> Extents
-) : PgMessage;
+) : PgMessage
+{
+    /// <summary>Whether the shard does not have the version at all. Any other error concerns only the ranges.</summary>
+    public bool LacksVersion { get; init; }
+}
 
 /// <summary>
 /// A shard that has had pending writes for a while sends this to the primary. The primary sends it back, so that the

@@ -8,21 +8,12 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
     /// <summary>The running attempts. Each has a sequence number of its own, and one for each of its reads.</summary>
     private readonly SortedDictionary<ulong, ShardGather> _gathers = [];
 
-    /// <summary>
-    /// The damaged shards that are being checked or cannot be rebuilt. Further reads do not check them again.
-    /// </summary>
-    private readonly HashSet<ObjectShard> _damaged = [];
-
     private ulong _sequence;
 
     public HedgeBudget HedgeBudget { get; } = new();
 
     /// <summary>Abandons all gathers. Their observers are not notified.</summary>
-    public void EndInterval()
-    {
-        _gathers.Clear();
-        _damaged.Clear();
-    }
+    public void EndInterval() => _gathers.Clear();
 
     public void OnTick()
     {
@@ -89,11 +80,4 @@ internal sealed class ShardReader(ErasureBackend backend, PgContext pg, ShardSer
             pg.Send(copy, request);
         }
     }
-
-    /// <summary>Records that a shard has failed a read.</summary>
-    /// <returns>False if the shard is already being checked, or is known to be impossible to rebuild.</returns>
-    public bool RecordDamage(ObjectShard shard) => _damaged.Add(shard);
-
-    /// <summary>Allows the shard to be checked again, the next time that it fails a read.</summary>
-    public void ForgetDamage(ObjectShard shard) => _damaged.Remove(shard);
 }

@@ -22,14 +22,22 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
         IEnumerable<PeerId> all
     )
     {
-        // Each shard has different data, and thus a different signature (a checksum of that data). Once the signatures
-        // are removed, only metadata remains, which must be identical on all shards.
-        SortedDictionary<PeerId, ScrubEntry> metadata = RemoveDataSignatures(copies);
+        // Each shard has different data, and thus a different signature (a checksum of that data). Once the results of
+        // reading the data are removed, only metadata remains, which must be identical on all shards.
+        SortedDictionary<PeerId, ScrubEntry> metadata = RemoveDataResults(copies);
 
         InconsistentObject? metadataMismatch = ScrubMapComparer.CompareCopies(id, pg.Whoami, metadata, all);
         var errors = metadataMismatch?.ErrorsByOsd ?? ImmutableSortedDictionary<PeerId, ScrubErrors>.Empty;
+        foreach ((PeerId copy, ScrubEntry entry) in copies)
+        {
+            ScrubErrors readErrors = GetReadErrors(entry);
+            if (readErrors != ScrubErrors.None)
+            {
+                errors = errors.SetItem(copy, errors.GetValueOrDefault(copy) | readErrors);
+            }
+        }
 
-        // The data is checked only among the shards whose metadata is right.
+        // The data is checked only among the shards that are readable, and whose metadata is right.
         List<PeerId> goodShards = [.. copies.Keys.Where(copy => !errors.ContainsKey(copy))];
         foreach (PeerId suspect in FindDataMismatches(goodShards, copies))
         {
@@ -44,7 +52,16 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
 
         PeerId? authority = ChooseRepairAuthority(goodShards, metadata);
         Eversion version = metadataMismatch?.Version ?? copies.First().Value.Version;
-        return new InconsistentObject(id, authority, version, errors);
+        InconsistentObject found = new(id, authority, version, errors);
+
+        // Bad blocks are decoded stripe by stripe, which does not need any shard to be readable as a whole.
+        return found.HasOnlyReadErrors ? found with { AuthoritativeOsd = authority ?? pg.Whoami } : found;
+    }
+
+    private static ScrubErrors GetReadErrors(ScrubEntry entry)
+    {
+        ScrubErrors errors = entry.ReadFailed ? ScrubErrors.ReadError : ScrubErrors.None;
+        return entry.HasWrongClone ? errors | ScrubErrors.DataMismatch : errors;
     }
 
     /// <summary>Returns the good shard on which a repair is based, or null if the object cannot be repaired.</summary>
@@ -56,14 +73,12 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
         return canRepair ? goodShards[0] : (PeerId?)null;
     }
 
-    private static SortedDictionary<PeerId, ScrubEntry> RemoveDataSignatures(
-        SortedDictionary<PeerId, ScrubEntry> copies
-    )
+    private static SortedDictionary<PeerId, ScrubEntry> RemoveDataResults(SortedDictionary<PeerId, ScrubEntry> copies)
     {
         SortedDictionary<PeerId, ScrubEntry> metadata = [];
         foreach ((PeerId copy, ScrubEntry entry) in copies)
         {
-            metadata.Add(copy, entry with { Signature = null });
+            metadata.Add(copy, entry with { Signature = null, ReadFailed = false, HasWrongClone = false });
         }
 
         return metadata;

@@ -68,6 +68,7 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
         else
         {
             read.Error = $"version {request.Version} of {head} is not on {pg.Whoami}";
+            read.LacksVersion = true;
         }
 
         // The reply must not be sent within this call. If no data is needed, an empty range is therefore read, because
@@ -146,7 +147,12 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
             data = read.JoinedData is null ? lastRangeData : read.JoinedData;
         }
 
-        ShardReadReply reply = new(sequence, read.Error, data, read.Extents) { Pg = pg.Id, Epoch = pg.Map.Epoch };
+        ShardReadReply reply = new(sequence, read.Error, data, read.Extents)
+        {
+            Pg = pg.Id,
+            Epoch = pg.Map.Epoch,
+            LacksVersion = read.LacksVersion,
+        };
         if (read.Requester == pg.Whoami)
         {
             backend.Reader.OnReply(reply);
@@ -204,5 +210,7 @@ internal sealed class ShardServer(ErasureBackend backend, PgContext pg)
 
         /// <summary>Why the request has failed, or an empty string.</summary>
         public string Error { get; set; } = "";
+
+        public bool LacksVersion { get; set; }
     }
 }

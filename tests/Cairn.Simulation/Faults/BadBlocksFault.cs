@@ -1,0 +1,175 @@
+using Cairn.Client;
+using Cairn.Erasure;
+using Cairn.Maps.Commands;
+using Cairn.Objects;
+using Cairn.Objects.Operations;
+using Cairn.Simulation.Checkers;
+using Cairn.Simulation.Clients;
+using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Stores;
+using Cairn.Simulation.Workloads;
+
+namespace Cairn.Simulation.Faults;
+
+/// <summary>
+/// Makes blocks of any number of shards unreadable, in a head, in its clone or in both, and has the objects read and
+/// scrubbed. It writes its own objects once, so it can be combined with all faults that make OSDs fail or move.
+/// </summary>
+/// <param name="mayLoseStripes">Whether a stripe can get more bad blocks than the pool has parity shards.</param>
+public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : RepeatedFault(meanGapUs), IFault, IChecker
+{
+    public const string Namespace = "damaged";
+
+    private const int ObjectCount = 3;
+    private const int MaxBlocksPerShard = 6;
+
+    private readonly StripeChecker _stripes = new();
+    private readonly List<Violation> _violations = [];
+
+    /// <summary>The content of each head and snapshot, once all writes to its object have been acknowledged.</summary>
+    private readonly SortedDictionary<ObjectId, byte[]> _contents = [];
+
+    private ClientProcess? _client;
+
+    public override void Heal(SimCluster simCluster) { }
+
+    public void Repair(SimCluster simCluster) => BitRotFault.RepairAllPgs(simCluster);
+
+    public IEnumerable<Violation> Check(SimCluster simCluster) => _violations.Concat(_stripes.Check(simCluster));
+
+    protected override void Inject(SimCluster simCluster, SeededRandom random, long untilUs)
+    {
+        if (_client is null)
+        {
+            _client = simCluster.AddClient();
+            _client.Start(() => CreateObjectsAsync(_client, simCluster.Options.DataShards, random.Fork()));
+            return;
+        }
+
+        if (_contents.Count == 0)
+        {
+            return;
+        }
+
+        ObjectId state = random.Pick([.. _contents.Keys]);
+        Damage(simCluster, random, state);
+        if (random.NextBool(0.3))
+        {
+            SimOsd osd = random.Pick(simCluster.Osds);
+            osd.Run(() => BitRotFault.RequestRandomScrub(osd, random));
+        }
+
+        if (random.NextBool(0.3))
+        {
+            _client.Start(() => ReadAsync(_client, state));
+        }
+    }
+
+    private async Task CreateObjectsAsync(ClientProcess client, int dataShards, SeededRandom random)
+    {
+        int maxBytes = dataShards * MaxBlocksPerShard * StripeChecker.BlockBytes;
+        for (int i = 0; i < ObjectCount; i++)
+        {
+            ObjectId id = new(Simulation.PoolId, Namespace, $"o{i}");
+            try
+            {
+                await CreateObjectAsync(client, id, CreateData(random, maxBytes), random);
+            }
+            catch (CairnException)
+            {
+                // Another fault has prevented the snapshot, so this object is not used.
+            }
+        }
+    }
+
+    /// <summary>Writes an object, creates a snapshot, and overwrites a part of the object.</summary>
+    private async Task CreateObjectAsync(ClientProcess client, ObjectId id, byte[] original, SeededRandom random)
+    {
+        OsdOpReply created = await client.ApplyAsync(id, new WriteFullOp(original));
+        PoolContext context = await client.OpenAsync(id.Pool, Namespace);
+        var command = new Command { SnapshotCreate = new SnapshotCreate { Namespaces = { context.WireName } } };
+        var result = await client.Client.ExecuteCommandAsync(command);
+
+        byte[] change = CreateData(random, original.Length / 2);
+        int offset = random.NextBelow(original.Length - change.Length);
+        OsdOpReply changed = await client.ApplyAsync(id, new WriteOp((ulong)offset, change));
+        if (created.Status == OpStatus.Ok && changed.Status == OpStatus.Ok)
+        {
+            _contents[id.AtSnapshot(result.Snapshot)] = original;
+            _contents[id] = [.. original[..offset], .. change, .. original[(offset + change.Length)..]];
+        }
+    }
+
+    private static byte[] CreateData(SeededRandom random, int maxBytes)
+    {
+        int length = (int)random.NextInRange(maxBytes / 8, maxBytes);
+        return [.. Enumerable.Range(0, length).Select(_ => (byte)random.NextInRange(1, byte.MaxValue))];
+    }
+
+    /// <summary>A read may fail while OSDs are down or a stripe is lost, but it never returns other data.</summary>
+    private async Task ReadAsync(ClientProcess client, ObjectId state)
+    {
+        OsdOpReply reply = await client.ApplyAsync(state, new ReadOp(0, 0));
+        if (reply.Status == OpStatus.Ok && !reply.Results[0].Data.Span.SequenceEqual(_contents[state]))
+        {
+            _violations.Add(new Violation("no data is invented", $"a read of {state} has returned wrong data"));
+        }
+    }
+
+    /// <summary>Damages a head or clone, and possibly the blocks that it shares with the other one.</summary>
+    private void Damage(SimCluster simCluster, SeededRandom random, ObjectId state)
+    {
+        ObjectId other = _contents.Keys.First(id => id.HeadId.Equals(state.HeadId) && !id.Equals(state));
+        if (!IsSettled(simCluster, state) || !IsSettled(simCluster, other))
+        {
+            return;
+        }
+
+        // The bad blocks are concentrated in a few stripes, so that a stripe often has several.
+        var layout = new ShardLayout(simCluster.Options.DataShards, simCluster.Options.StripeUnitBytes);
+        int blockCount = 1 + ((int)layout.GetShardBytes(0, (ulong)_contents[state].Length) / StripeChecker.BlockBytes);
+        ObjectId[] affected = random.NextBool(0.5) ? [state, other] : [state];
+        int[] blocks = [random.NextBelow(blockCount), random.NextBelow(blockCount), random.NextBelow(blockCount)];
+        foreach (int shard in random.PickSome(Enumerable.Range(0, simCluster.Options.PoolSize), 0.7))
+        {
+            ByteRange wholeShard = new(0, layout.GetShardBytes(shard, (ulong)_contents[state].Length));
+            ByteRange block = StripeChecker.GetBlock(random.Pick(blocks)).Intersect(wholeShard);
+            foreach (ObjectId id in affected)
+            {
+                DamageBlock(simCluster, id, shard, block);
+            }
+        }
+
+        _stripes.OnDamaged(state, StripeChecker.ReadShards(simCluster, state)!);
+        _stripes.OnDamaged(other, StripeChecker.ReadShards(simCluster, other)!);
+    }
+
+    private void DamageBlock(SimCluster simCluster, ObjectId state, int shard, ByteRange block)
+    {
+        ModelObject[] shards = StripeChecker.ReadShards(simCluster, state)!;
+        int goodBlocks = shards.Count(piece => !piece.IsBad(block));
+        bool losesStripe = goodBlocks <= simCluster.Options.DataShards;
+        if (block.IsEmpty || (losesStripe && !mayLoseStripes))
+        {
+            return;
+        }
+
+        (ModelStore store, Maps.PgId pg) = StripeChecker.FindShards(simCluster, state)[shard];
+        store.AddBadRange(pg, state, block);
+        simCluster.Coverage.Count("fault", "bad block");
+        simCluster.Trace($"pg {pg}: made {block} of {state} unreadable");
+    }
+
+    /// <summary>Whether the acting set has every shard of the same version, and is not replacing any.</summary>
+    private static bool IsSettled(SimCluster simCluster, ObjectId state)
+    {
+        if (!simCluster.IsClean || !simCluster.Monitor.Map.Pools.ContainsKey(state.Pool))
+        {
+            return false;
+        }
+
+        ModelObject[]? shards = StripeChecker.ReadShards(simCluster, state);
+        return shards is not null && shards.DistinctBy(static shard => shard.Version).Count() == 1;
+    }
+}
