@@ -499,6 +499,26 @@ public sealed class OperationTests
     }
 
     [Fact]
+    public void An_OSD_that_fills_up_regardless_does_not_excuse_a_command_that_fills_another()
+    {
+        // osd.3 is far too small for the PGs that it has yet to receive. Without it, the others overflow.
+        OperationWorld cluster = new(4)
+        {
+            Report = static osd => new OsdStat
+            {
+                Osd = osd,
+                UsedBytes = 8000,
+                CapacityBytes = osd == 3 ? 10UL : 10_000UL,
+            },
+            EditStat = static stat => stat.CompleteReplicas.Remove(3),
+        };
+
+        ChangeResult result = cluster.Submit(new Command { OsdOut = new() { Osds = { 3 } } })[0];
+
+        ResultAssert.Is(ErrorCode.InsufficientCapacity, result, "% full");
+    }
+
+    [Fact]
     public void Any_command_that_would_fill_an_OSD_is_refused()
     {
         OperationWorld cluster = new(4)

@@ -27,7 +27,7 @@ public static class MarkOutCapacityPolicy
         foreach (IGrouping<int, OsdId> osds in hosts)
         {
             OsdMap trial = MarkOut(accepted, osds);
-            string? problem = CapacityChecker.CheckAddedData(accepted, trial, seen);
+            string? problem = CapacityChecker.Check(trial, seen, before: accepted);
             if (problem is null)
             {
                 accepted = trial;

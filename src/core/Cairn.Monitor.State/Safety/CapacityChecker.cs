@@ -13,33 +13,11 @@ internal static class CapacityChecker
 {
     /// <summary>Checks that no OSD that receives data would end up above <c>backfillfull_ratio</c>.</summary>
     /// <param name="before">
-    /// If given, OSDs that this map would fill anyway are accepted as long as it gets no worse.
+    /// If given, only the OSDs to which the change from this map adds data count. Each OSD is judged separately, so one
+    /// that fills up regardless neither prevents the change nor excuses filling another.
     /// </param>
     /// <returns>The reason why the data does not fit, or null if it does.</returns>
     public static string? Check(OsdMap after, ClusterObservation seen, OsdMap? before = null)
-    {
-        (double utilization, OsdId osd) = EstimateFullest(after, seen);
-        bool isTooFull = utilization > after.BackfillfullRatio;
-        if (!isTooFull)
-        {
-            return null;
-        }
-
-        bool getsWorse = before is null || utilization > EstimateFullest(before, seen).Utilization;
-        if (!getsWorse)
-        {
-            return null;
-        }
-
-        return DescribeOverfull(after, osd, utilization);
-    }
-
-    /// <summary>
-    /// Checks that a change adds no data to an OSD that would then be above <c>backfillfull_ratio</c>. Each OSD is
-    /// judged separately, so one that fills up regardless neither prevents the change nor excuses filling another.
-    /// </summary>
-    /// <returns>The reason why the data does not fit, or null if it does.</returns>
-    public static string? CheckAddedData(OsdMap before, OsdMap after, ClusterObservation seen)
     {
         var overfull = EstimateReceivers(after, seen)
             .Where(receiver => receiver.Value > after.BackfillfullRatio)
@@ -50,7 +28,7 @@ internal static class CapacityChecker
             return null;
         }
 
-        Dictionary<OsdId, double> withoutChange = EstimateReceivers(before, seen);
+        Dictionary<OsdId, double> withoutChange = before is null ? [] : EstimateReceivers(before, seen);
         foreach ((OsdId osd, double utilization) in overfull)
         {
             if (utilization > withoutChange.GetValueOrDefault(osd))
@@ -72,21 +50,6 @@ internal static class CapacityChecker
 
     private static string DescribeOverfull(OsdMap map, OsdId osd, double utilization) =>
         $"{osd} would be {100 * utilization:0}% full, which exceeds backfillfull_ratio ({map.BackfillfullRatio:0.##})";
-
-    /// <summary>
-    /// Returns the receiver with the highest eventual utilization, or a utilization of 0 if there is none.
-    /// </summary>
-    private static (double Utilization, OsdId Osd) EstimateFullest(OsdMap map, ClusterObservation seen)
-    {
-        Dictionary<OsdId, double> receivers = EstimateReceivers(map, seen);
-        if (receivers.Count == 0)
-        {
-            return (Utilization: 0, Osd: default);
-        }
-
-        // The tuples are compared by utilization first.
-        return receivers.Max(static receiver => (Utilization: receiver.Value, Osd: receiver.Key));
-    }
 
     /// <summary>
     /// Estimates the eventual utilization of each OSD that has yet to receive data. It adds up the PGs that each will

@@ -361,7 +361,7 @@ public static class SafetyPolicy
             return null;
         }
 
-        string? reason = CapacityChecker.CheckAddedData(state.RequireMap(), draft.Map, seen);
+        string? reason = CapacityChecker.Check(draft.Map, seen, before: state.RequireMap());
         if (reason is null)
         {
             return null;
