@@ -235,6 +235,38 @@ public sealed class OsdLifecycleHandlerTests
     }
 
     [Fact]
+    public void A_destroyed_OSD_cannot_be_marked_in_by_reweighting_it()
+    {
+        World world = World.WithOsds(3);
+        world.MarkDown(1);
+        world.Command(
+            new Command
+            {
+                OsdDestroy = new() { Osd = 1, Confirm = true },
+            }
+        );
+
+        Assert.Null(
+            world
+                .Command(
+                    new Command
+                    {
+                        OsdReweight = new() { Osd = 1, Weight = 0 },
+                    }
+                )
+                .Code
+        );
+        ChangeResult result = world.Command(
+            new Command
+            {
+                OsdReweight = new() { Osd = 1, Weight = 0.5 },
+            }
+        );
+
+        ResultAssert.Is(ErrorCode.Refused, result, "destroyed");
+    }
+
+    [Fact]
     public void A_destroyed_ID_can_be_reused_by_a_new_disk()
     {
         World world = World.WithOsds(3);

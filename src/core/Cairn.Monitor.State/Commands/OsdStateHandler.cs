@@ -85,7 +85,9 @@ internal static class OsdStateHandler
             return ChangeResult.Invalid("the reweight value must be between 0 (out) and 1");
         }
 
-        ChangeResult? refusal = CheckOsdsExist(draft, [command.Osd]);
+        // Release 0.1 accepted this for a destroyed OSD, and its log entries must keep their results.
+        bool marksIn = command.Weight > 0 && draft.FeatureLevel >= FeatureLevel.Release02;
+        ChangeResult? refusal = marksIn ? CheckCanMarkIn(draft, [command.Osd]) : CheckOsdsExist(draft, [command.Osd]);
         if (refusal is not null)
         {
             return refusal;
