@@ -68,6 +68,23 @@ public sealed class ErasureTests
     }
 
     [Fact]
+    public void No_shard_is_backfilled_to_an_OSD_that_has_another_one_while_a_position_is_vacant()
+    {
+        for (int i = 0; i < 10; i++)
+        {
+            _cluster.Write("b", $"{i}");
+        }
+
+        _cluster.Down(0, 1, int.MaxValue, 2, 3);
+        _cluster.RunFor(30_000);
+        Assert.Equal([int.MaxValue, 1, 2, 3], Stats.Acting.Select(static o => o.Value));
+
+        _cluster.AdvanceMap([1, 4, 2, 3]);
+        _cluster.RunFor(30_000);
+        Assert.Equal(("active+clean", Text), (Stats.State, _cluster.Read("a")));
+    }
+
+    [Fact]
     public void Two_shards_on_one_OSD_count_as_one_for_min_size()
     {
         _cluster.Down(0, 1, int.MaxValue, 2, 3);

@@ -60,8 +60,27 @@ internal static class ShardChoice
             return null;
         }
 
-        ImmutableSortedSet<PeerId> backfill = [.. interval.Up.Where(copy => copy.IsValid && !acting.Contains(copy))];
+        ImmutableSortedSet<PeerId> backfill = ChooseBackfillTargets(interval.Up, acting);
         return new ActingChoice(authority, acting, backfill, (activatedIn, activeIntervalStart));
+    }
+
+    /// <summary>Returns the copies of the up set that do not serve yet, unless filling them would be useless.</summary>
+    private static ImmutableSortedSet<PeerId> ChooseBackfillTargets(
+        ImmutableArray<PeerId> up,
+        ImmutableArray<PeerId> acting
+    )
+    {
+        // If too few OSDs remain, CRUSH may give them other positions. The PG cannot drop any shard before it has a
+        // full set, so they would hold two shards each, which adds no redundancy.
+        PeerId[] placed = [.. up.Where(static copy => copy.IsValid)];
+        bool hasVacancy = placed.Length < up.Length;
+        bool addsOsd = placed.Any(copy => !acting.Any(member => member.Osd == copy.Osd));
+        if (hasVacancy && !addsOsd)
+        {
+            return [];
+        }
+
+        return [.. placed.Except(acting)];
     }
 
     /// <summary>Lists the copies that are complete, and took part when the PG became active in an epoch.</summary>
