@@ -12,7 +12,11 @@ namespace Cairn.Admin.Pgs;
 /// </summary>
 internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool repair, IReadOnlyList<PgId> pgs)
 {
+    /// <summary>How often a PG is repaired at most. An object that is written all the time may defeat every pass.</summary>
+    private const int MaxRepairPasses = 3;
+
     private readonly Dictionary<PgId, PendingScrub> _requested = [];
+    private readonly Dictionary<PgId, int> _completedPasses = [];
     private IReadOnlyList<PgStat> _stats = [];
 
     /// <summary>The PGs that are not done yet.</summary>
@@ -76,6 +80,14 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
                 continue;
             }
 
+            int passes = _completedPasses.GetValueOrDefault(pg) + 1;
+            _completedPasses[pg] = passes;
+            if (repair && NeedsAnotherRepair(stat, passes))
+            {
+                _requested.Remove(pg);
+                continue;
+            }
+
             Waiting.Remove(pg);
             Errors += stat.ScrubErrors;
             if (stat.ScrubErrors > 0)
@@ -87,6 +99,17 @@ internal sealed class ScrubTracker(MonitorConnection monitors, bool deep, bool r
                 Consistent.Add(pg);
             }
         }
+    }
+
+    /// <summary>
+    /// Whether errors remain that a repair can resolve. A PG forgets its repairs when it peers, and skips the objects
+    /// that were written during its scrub.
+    /// </summary>
+    internal static bool NeedsAnotherRepair(PgStat stat, int completedPasses)
+    {
+        // A PG with unfound objects does not become clean, so it would never start the scrub.
+        bool canScrub = !stat.States.HasFlag(PgStates.RecoveryUnfound);
+        return canScrub && stat.ScrubErrors > stat.UnrepairableScrubErrors && completedPasses < MaxRepairPasses;
     }
 
     private static bool IsPrimaryChanging(StatusCode status) =>
