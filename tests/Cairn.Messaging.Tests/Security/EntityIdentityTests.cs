@@ -134,15 +134,35 @@ public sealed class EntityIdentityTests : IDisposable
     [Fact]
     public void A_certificate_that_is_not_yet_valid_is_reported_as_a_clock_problem()
     {
-        using (ClusterCa ca = ClusterCa.Open(_cluster.Directory))
-        {
-            ca.Issue(_cluster.Directory, EntityName.Osd(3), new OneYearAheadClock());
-        }
+        using ClusterCa ca = ClusterCa.Open(_cluster.Directory);
+        using ECDsa key = ClusterCa.GenerateKey();
+        CertificateRequest request = new("CN=osd.3", key, HashAlgorithmName.SHA256);
+        DateTimeOffset start = new OneYearAheadClock().GetUtcNow();
+        using X509Certificate2 signed = request.Create(
+            ca.Certificate,
+            start,
+            start.AddDays(1),
+            serialNumber: new byte[] { 1 }
+        );
+        using X509Certificate2 early = signed.CopyWithPrivateKey(key);
 
         IdentityException e = Assert.Throws<IdentityException>(() =>
-            EntityIdentity.Load(_cluster.Directory, EntityName.Osd(3))
+            EntityIdentity.Create(EntityName.Osd(3), early, ca.Certificate)
         );
         ErrorAssert.Is(ErrorCode.CertificateExpired, e, "timedatectl");
+    }
+
+    [Fact]
+    public void A_cluster_that_was_created_while_the_clock_was_ahead_is_valid_now()
+    {
+        string directory = Path.Combine(_cluster.Directory, "ahead");
+        using (ClusterCa ca = ClusterCa.Create(directory, Guid.NewGuid(), new OneYearAheadClock()))
+        {
+            ca.Issue(directory, EntityName.Osd(3), new OneYearAheadClock());
+        }
+
+        using EntityIdentity osd = EntityIdentity.Load(directory, EntityName.Osd(3));
+        Assert.True(osd.TryVerify(osd.Certificate, out _, out string error), error);
     }
 
     private sealed class OneYearAheadClock : TimeProvider

@@ -26,6 +26,12 @@ public sealed class ClusterCa : IDisposable
     /// <summary>Certificates are backdated by this much, so that hosts whose clocks are behind accept them.</summary>
     private static readonly TimeSpan ClockSkew = TimeSpan.FromDays(1);
 
+    /// <summary>
+    /// The start of a new cluster's certificates. It does not depend on the clock, which may be far ahead when the
+    /// cluster is created, so that they are still valid once the clock has been corrected.
+    /// </summary>
+    private static readonly DateTimeOffset FirstValidity = new(2020, 1, 1, 0, 0, 0, TimeSpan.Zero);
+
     private static readonly TimeSpan CaLifetime = TimeSpan.FromDays(20 * 365);
     private static readonly TimeSpan EntityLifetime = TimeSpan.FromDays(10 * 365);
 
@@ -157,7 +163,7 @@ public sealed class ClusterCa : IDisposable
             }
         }
 
-        return Sign(holder.ToSubject(), key, names.Build(), EntityLifetime, time);
+        return Sign(holder.ToSubject(), key, names.Build(), EntityLifetime, time, Certificate.NotBefore);
     }
 
     /// <summary>Issues a certificate with the same content as an old one, and a later end of validity.</summary>
@@ -231,8 +237,7 @@ public sealed class ClusterCa : IDisposable
             );
         }
 
-        // A renewal passes latestStart to backdate further, so that it stays valid if a clock that is ahead is
-        // corrected.
+        // A long-lived certificate is backdated further, so that it stays valid if a clock that is ahead is corrected.
         DateTimeOffset start = now - ClockSkew;
         if (latestStart is not null && latestStart.Value < start)
         {
@@ -366,9 +371,10 @@ public sealed class ClusterCa : IDisposable
 
         // If this host's clock is ahead, a CA that became valid only now would lock out the whole cluster once the
         // clock is corrected.
-        if (predecessor is not null && predecessor.NotBefore < start)
+        DateTimeOffset latestStart = predecessor?.NotBefore ?? FirstValidity;
+        if (latestStart < start)
         {
-            start = predecessor.NotBefore;
+            start = latestStart;
         }
 
         return request.CreateSelfSigned(start, now + CaLifetime);
