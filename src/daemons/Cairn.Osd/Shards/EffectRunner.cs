@@ -17,6 +17,7 @@ internal sealed class EffectRunner(
     PgRegistry<PgHost> pgs,
     InFlightRequestTable requestTable,
     BufferRegistry buffers,
+    ShardSpaceTracker space,
     DiskScheduler disk,
     CommitDelayPolicy commitDelay,
     OpCounters opCounters
@@ -143,6 +144,10 @@ internal sealed class EffectRunner(
         ICommitSink sink = CreateCommitSink(persist.Transaction);
         bool isPrimary = host.Group.IsPrimary;
         services.Store.Submit(pg, persist.Transaction, sink, persist.Token, shouldCache: isPrimary, more: true);
+        if (isPrimary)
+        {
+            space.CountTowardCheck(persist.Transaction.DataBytes);
+        }
     }
 
     /// <summary>

@@ -107,7 +107,17 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         _prefetching = new PrefetchQueue(services.Store, this);
         _requests = new RequestDispatcher(services, this, _pgs, requestTable, space, _disk, _commitDelay, _prefetching);
         _messages = new MessageDispatcher(this, _pgs, _buffers, space, _disk);
-        _runner = new EffectRunner(services, this, _pgs, requestTable, _buffers, _disk, _commitDelay, OpCounters);
+        _runner = new EffectRunner(
+            services,
+            this,
+            _pgs,
+            requestTable,
+            _buffers,
+            space,
+            _disk,
+            _commitDelay,
+            OpCounters
+        );
     }
 
     public IEnumerable<PlacementGroup> PlacementGroups => _pgs.All.Select(static host => host.Group);

@@ -54,7 +54,16 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     public void AccountForWrite(long bytes)
     {
         services.Space.AddPendingBytes(bytes);
-        _bytesSinceCheck += bytes + PerWriteOverheadBytes;
+        CountTowardCheck(bytes + PerWriteOverheadBytes);
+    }
+
+    /// <summary>
+    /// Checks the fullness once enough bytes have been counted. A primary also counts the data that it submits, because
+    /// the request for a restore from a snapshot is small, however much it writes.
+    /// </summary>
+    public void CountTowardCheck(long bytes)
+    {
+        _bytesSinceCheck += bytes;
         if (_bytesSinceCheck >= CheckBytes)
         {
             RefreshAndAnnounceFullness();
