@@ -1,5 +1,8 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Cairn.Linux;
+using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Dev;
 
@@ -7,6 +10,8 @@ namespace Cairn.Dev;
 internal sealed record DevCluster
 {
     private const string FileName = "dev.json";
+    private const int OpenReadOnlyCloseOnExec = 0x80000;
+    private const int LockExclusive = 2;
 
     [JsonPropertyName("folder")]
     public required string RootDirectory { get; init; }
@@ -138,6 +143,24 @@ internal sealed record DevCluster
 
         DevCluster reloaded = TryLoad(RootDirectory) ?? this;
         return (reloaded, lockFile);
+    }
+
+    /// <summary>
+    /// Changes the cluster as it is now recorded, and saves the result. Concurrent commands take turns, so that none
+    /// overwrites the processes that another one has started.
+    /// </summary>
+    public DevCluster Update(Func<DevCluster, DevCluster> change)
+    {
+        int descriptor = Libc.open(RootDirectory, OpenReadOnlyCloseOnExec, mode: 0);
+        using SafeFileHandle directory = new(descriptor, ownsHandle: true);
+        if (directory.IsInvalid || Libc.flock(directory, LockExclusive) != 0)
+        {
+            throw new IOException($"cannot lock {RootDirectory}: {Marshal.GetLastPInvokeErrorMessage()}");
+        }
+
+        DevCluster updated = change(TryLoad(RootDirectory) ?? this);
+        updated.Save();
+        return updated;
     }
 
     /// <summary>Replaces the file atomically, so that a reader never sees partial contents.</summary>

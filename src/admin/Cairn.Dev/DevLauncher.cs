@@ -266,9 +266,12 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         bool IsMember(DevDaemon monitor) => stat.Monitors.Any(m => m.Name == monitor.Id);
         bool IsRemovedMonitor(DevDaemon daemon) => daemon.IsMonitor && !daemon.IsAlive && !IsMember(daemon);
 
-        DevCluster pruned = cluster with { Daemons = [.. cluster.Daemons.Where(d => !IsRemovedMonitor(d))] };
-        pruned.Save();
-        return pruned;
+        return cluster.Update(current =>
+            current with
+            {
+                Daemons = [.. current.Daemons.Where(d => !IsRemovedMonitor(d))],
+            }
+        );
     }
 
     /// <summary>Starts those of the given daemons that are not running.</summary>
@@ -276,18 +279,23 @@ internal sealed class DevLauncher(Action<string>? notify, TimeProvider time)
         StartDaemons(cluster, daemons.Where(d => !d.IsAlive));
 
     /// <summary>Starts the daemons without waiting for them, and records their processes in dev.json.</summary>
-    private static DevCluster StartDaemons(DevCluster cluster, IEnumerable<DevDaemon> daemons)
+    private static DevCluster StartDaemons(DevCluster cluster, IEnumerable<DevDaemon> daemons) =>
+        cluster.Update(current => current.WithDaemons(StartUnlessRunning(current, daemons)));
+
+    /// <summary>Starts the daemons, except for those that another command has started in the meantime.</summary>
+    private static List<DevDaemon> StartUnlessRunning(DevCluster cluster, IEnumerable<DevDaemon> daemons)
     {
         List<DevDaemon> started = [];
         foreach (DevDaemon daemon in daemons)
         {
-            DevDaemon running = DaemonProcessRunner.Start(cluster, daemon);
-            started.Add(running);
+            bool isRunning = cluster.Daemons.Any(recorded => recorded.Name == daemon.Name && recorded.IsAlive);
+            if (!isRunning)
+            {
+                started.Add(DaemonProcessRunner.Start(cluster, daemon));
+            }
         }
 
-        DevCluster updated = cluster.WithDaemons(started);
-        updated.Save();
-        return updated;
+        return started;
     }
 
     /// <summary>

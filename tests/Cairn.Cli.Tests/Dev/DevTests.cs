@@ -91,6 +91,20 @@ public sealed class DevTests
     }
 
     [Fact]
+    public void Concurrent_commands_keep_the_processes_that_the_others_have_recorded()
+    {
+        using TestDirectory directory = new();
+        DevCluster loadedByAll = Cluster(directory);
+        loadedByAll.Save();
+
+        Parallel.ForEach(loadedByAll.Daemons, daemon =>
+            loadedByAll.Update(current => current.WithDaemons([daemon with { Pid = 17 }]))
+        );
+
+        Assert.All(DevCluster.TryLoad(directory.Path)!.Daemons, static daemon => Assert.Equal(17, daemon.Pid));
+    }
+
+    [Fact]
     public void A_process_is_identified_by_its_start_time_as_well_as_its_pid()
     {
         using Process self = Process.GetCurrentProcess();
