@@ -199,7 +199,7 @@ public sealed class HoldTests
     {
         OsdBooted boot = World.CreateBoot(osd, incarnation);
         boot.Reached.AddRange(reached ?? []);
-        _tracker.AddAllies(_world.Map, boot, _world.NowMs);
+        boot = _tracker.WithAllies(_world.Map, boot, _world.NowMs);
         _world.Apply(new Change { OsdBooted = boot });
         return _world.Osd(osd).Up;
     }

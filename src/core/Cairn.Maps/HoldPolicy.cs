@@ -79,19 +79,12 @@ public static class HoldPolicy
     public static ImmutableArray<OsdId> SelectWitnesses(OsdMap map, IEnumerable<OsdId> unreachable)
     {
         OsdId[] candidates = [.. unreachable.Order()];
-        IEnumerable<OsdId> onePerHost = candidates.DistinctBy(osd => GetHost(map, osd));
+        IEnumerable<OsdId> onePerHost = candidates.DistinctBy(map.GetHostId);
         return [.. onePerHost.Union(candidates).Take(MaxWitnesses).Order()];
     }
 
-    /// <summary>Returns the ID of the CRUSH bucket that contains an OSD, or the OSD's own if there is none.</summary>
-    public static int GetHost(OsdMap map, OsdId osd)
-    {
-        ImmutableArray<int> parents = map.Crush.Tree.GetParents(osd.Value);
-        return parents.IsEmpty ? osd.Value : parents[0];
-    }
-
     private static IEnumerable<OsdId> GetOnePerHost(OsdMap map, Func<OsdState, bool> isEligible) =>
-        FindOsds(map, isEligible).DistinctBy(osd => GetHost(map, osd));
+        FindOsds(map, isEligible).DistinctBy(map.GetHostId);
 
     private static IEnumerable<OsdId> FindOsds(OsdMap map, Func<OsdState, bool> isEligible)
     {

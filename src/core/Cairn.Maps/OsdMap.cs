@@ -88,6 +88,13 @@ public sealed partial record OsdMap
 
     public bool IsUp(OsdId id) => GetOsd(id) is { Up: true };
 
+    /// <summary>Returns the ID of the CRUSH bucket that contains an OSD, or the OSD's own if there is none.</summary>
+    public int GetHostId(OsdId id)
+    {
+        ImmutableArray<int> parents = Crush.Tree.GetParents(id.Value);
+        return parents.IsEmpty ? id.Value : parents[0];
+    }
+
     /// <summary>
     /// Returns the generation for a certificate that is issued now. The certificate is valid until the entity's keys
     /// are next revoked.

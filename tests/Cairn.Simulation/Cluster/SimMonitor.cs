@@ -232,7 +232,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
             FeatureLevel = FeatureLevel.Latest,
             Reached = { reached.Select(static peer => peer.Value) },
         };
-        _tracker.AddAllies(Map, booted, _simCluster.Events.NowMs);
+        booted = _tracker.WithAllies(Map, booted, _simCluster.Events.NowMs);
         Propose(new Change { OsdBooted = booted });
     }
 

@@ -119,7 +119,7 @@ internal sealed class PartitionCluster
             FeatureLevel = FeatureLevel.Latest,
             Reached = { reached.Select(static peer => peer.Value) },
         };
-        _tracker.AddAllies(Map, boot, NowMs);
+        boot = _tracker.WithAllies(Map, boot, NowMs);
 
         ChangeResult result = Apply(new Change { OsdBooted = boot })[0];
         if (result.Status != CommandStatus.Ok)

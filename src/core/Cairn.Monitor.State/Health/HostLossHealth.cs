@@ -158,7 +158,7 @@ internal static class HostLossHealth
         SortedDictionary<int, double> weights = new RuleTopology(map.Crush, rule, map).GetWeights();
         IEnumerable<OsdId> osds = weights.Keys.Select(static id => new OsdId(id));
         List<RuleHost> hosts = [];
-        foreach (IGrouping<int, OsdId> host in osds.GroupBy(osd => OsdHostResolver.GetCrushHostId(map, osd)))
+        foreach (IGrouping<int, OsdId> host in osds.GroupBy(map.GetHostId))
         {
             double weight = host.Sum(osd => weights[osd.Value]);
             hosts.Add(new RuleHost(map.Crush.Tree.GetName(host.Key), [.. host], weight));

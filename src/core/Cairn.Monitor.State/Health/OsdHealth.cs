@@ -94,7 +94,7 @@ internal static class OsdHealth
 
     private static string DescribeWitness(OsdMap map, OsdId osd)
     {
-        int host = HoldPolicy.GetHost(map, osd);
+        int host = map.GetHostId(osd);
         return host == osd.Value ? $"{osd}" : $"{osd} on {map.Crush.Tree.GetName(host)}";
     }
 

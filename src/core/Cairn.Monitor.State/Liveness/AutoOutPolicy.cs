@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
-using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Liveness;
@@ -160,7 +159,7 @@ public static class AutoOutPolicy
         Dictionary<int, bool> cacheByHost
     )
     {
-        int host = OsdHostResolver.GetCrushHostId(map, osd);
+        int host = map.GetHostId(osd);
         if (!cacheByHost.TryGetValue(host, out bool isDown))
         {
             isDown = FailureDomainResolver.FindDownSubtree(map, osd, options.DownOutSubtreeLimit) is not null;

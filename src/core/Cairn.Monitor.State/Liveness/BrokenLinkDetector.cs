@@ -147,7 +147,7 @@ internal sealed class BrokenLinkDetector
     /// </summary>
     private static OsdId[] SelectHoldsToCount(OsdMap map, OsdId[] held, HashSet<OsdId> opponents)
     {
-        int heldHosts = held.DistinctBy(osd => HoldPolicy.GetHost(map, osd)).Count();
+        int heldHosts = held.DistinctBy(map.GetHostId).Count();
         if (heldHosts >= SuspectHeldHosts)
         {
             return held;
@@ -169,7 +169,7 @@ internal sealed class BrokenLinkDetector
         return broken
             .SelectMany(static link => new[] { link.Reporter, link.Target })
             .Distinct()
-            .OrderByDescending(osd => conflicts[osd].DistinctBy(peer => HoldPolicy.GetHost(map, peer)).Count())
+            .OrderByDescending(osd => conflicts[osd].DistinctBy(map.GetHostId).Count())
             .ThenByDescending(osd => conflicts[osd].Count)
             .ThenByDescending(osd => map.GetOsd(osd)!.UpFrom.Value)
             .ThenByDescending(static osd => osd.Value)

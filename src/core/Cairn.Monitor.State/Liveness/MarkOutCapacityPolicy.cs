@@ -20,7 +20,7 @@ public static class MarkOutCapacityPolicy
     {
         // The candidates of a host are judged together. One at a time, each would count on the others to take its data.
         IEnumerable<OsdId> candidateOsds = candidates.Select(static markOut => new OsdId(markOut.Osd));
-        var hosts = candidateOsds.GroupBy(osd => OsdHostResolver.GetCrushHostId(map, osd));
+        var hosts = candidateOsds.GroupBy(map.GetHostId);
 
         Dictionary<OsdId, string> blockers = [];
         OsdMap accepted = map;

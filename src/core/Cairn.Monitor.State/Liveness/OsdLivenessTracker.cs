@@ -28,9 +28,13 @@ public sealed class OsdLivenessTracker
     /// <inheritdoc cref="OsdFailureDetector.Add"/>
     public void AddFailureReport(OsdMap map, FailureReport report, long nowMs) => _failures.Add(map, report, nowMs);
 
-    /// <summary>Completes a boot request before it is proposed, by adding its allies if it has any.</summary>
-    public void AddAllies(OsdMap map, OsdBooted boot, long nowMs) =>
-        boot.Allies.AddRange(_takeovers.FindAllies(map, boot, nowMs));
+    /// <summary>Records a boot request, and returns the change to propose: a copy that also has its allies.</summary>
+    public OsdBooted WithAllies(OsdMap map, OsdBooted boot, long nowMs)
+    {
+        OsdBooted completed = boot.Clone();
+        completed.Allies.AddRange(_takeovers.FindAllies(map, boot, nowMs));
+        return completed;
+    }
 
     /// <summary>Returns the OSDs to mark down now.</summary>
     public ImmutableArray<OsdMarkDown> Evaluate(OsdMap map, ClusterStats stats, LivenessOptions options, long nowMs)

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 
@@ -10,13 +9,6 @@ namespace Cairn.Monitor.State.Safety;
 /// </summary>
 public static class OsdHostResolver
 {
-    /// <summary>Returns the CRUSH bucket that directly contains an OSD, or its own ID if there is none.</summary>
-    internal static int GetCrushHostId(OsdMap map, OsdId osd)
-    {
-        ImmutableArray<int> parents = map.Crush.Tree.GetParents(osd.Value);
-        return parents.IsEmpty ? osd.Value : parents[0];
-    }
-
     /// <summary>Returns the names of the OSDs' parent buckets.</summary>
     public static IEnumerable<string> GetCrushHosts(OsdMap map, IEnumerable<OsdId> osds) =>
         osds.SelectMany(osd => map.Crush.Tree.GetLocation(osd.Value).Take(1))

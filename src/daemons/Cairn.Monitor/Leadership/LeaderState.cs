@@ -130,12 +130,12 @@ internal sealed class LeaderState(TimeProvider time)
         }
     }
 
-    /// <inheritdoc cref="OsdLivenessTracker.AddAllies"/>
-    public void AddAllies(OsdMap map, OsdBooted boot)
+    /// <inheritdoc cref="OsdLivenessTracker.WithAllies"/>
+    public OsdBooted WithAllies(OsdMap map, OsdBooted boot)
     {
         lock (_gate)
         {
-            _liveness.AddAllies(map, boot, SampleClockMs());
+            return _liveness.WithAllies(map, boot, SampleClockMs());
         }
     }
 

@@ -57,7 +57,7 @@ internal sealed class OsdRpcHandler(
         bool hasProbedPeers = boot.Reached.Count > 0;
         if (hasProbedPeers)
         {
-            leaderState.AddAllies(RequireLeaderReady(), boot);
+            boot = leaderState.WithAllies(RequireLeaderReady(), boot);
         }
 
         return await CommitBootAsync(boot, cancellationToken);
