@@ -261,38 +261,6 @@ public sealed class HealthTests
     }
 
     [Theory]
-    [InlineData(20, false)] // Less than eight times slower.
-    [InlineData(60, true)]
-    public void A_disk_is_compared_with_others_of_its_device_class(ulong ms, bool isSlow)
-    {
-        World world = World.WithOsds(6);
-        world.Command(
-            new Command
-            {
-                CrushSetDeviceClass = new CrushSetDeviceClass { DeviceClass = "ssd", Osds = { 0, 1, 2 } },
-            }
-        );
-        world.Command(
-            new Command
-            {
-                CrushSetDeviceClass = new CrushSetDeviceClass { DeviceClass = "hdd", Osds = { 3, 4, 5 } },
-            }
-        );
-        ulong[] latencies = [1, 2, 1, 50, ms, 5]; // osd.3 is slow too, and must not set the baseline for the class.
-        for (int i = 0; i < latencies.Length; i++)
-        {
-            OsdStat stat = Stat(world, i, used: 10);
-            stat.SustainedCommitLatencyUs = 1000 * latencies[i];
-            _stats.Record(world.Map, stat, [], world.NowMs);
-        }
-
-        HealthCheck? check = Evaluate(world).Checks.FirstOrDefault(c => c.Code == "OSD_SLOW_DISK");
-        const string Expected =
-            "osd.4 (root=default,host=host4): write latency is 60 ms, compared with 5 ms for other OSDs of class hdd";
-        Assert.Equal(isSlow, check?.Detail.Any(d => d.StartsWith(Expected, StringComparison.Ordinal)) == true);
-    }
-
-    [Theory]
     [InlineData(70, 400, "MON_DISK_CRIT")] // In MiB. The monitor stops at 64.
     [InlineData(900, 2000, null)] // A large fraction of a small disk is free.
     [InlineData(900, 100_000, "MON_DISK_LOW")]

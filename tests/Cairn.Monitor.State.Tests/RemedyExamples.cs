@@ -105,6 +105,11 @@ internal static class RemedyExamples
             "OBJECT_UNFOUND" => [Down("active+recovery_unfound")],
             "PG_DEGRADED" => [Running("active+recovering+degraded"), Down(Degraded)],
             "OSD_DOWN" => [Down(Degraded), Down("down")],
+            "OSD_SLOW_DISK" =>
+            [
+                WithSlowDisk(Running(), SlowDiskState.Avoided),
+                WithSlowDisk(Down(Degraded), SlowDiskState.Held),
+            ],
             "OSD_HOST_DOWN" or "FAILED_DAEMON" => [Down(Degraded)],
             "PG_DAMAGED" => [Running(), WithUnrepairableObject()],
             "PG_ORPHANED" => [WithOrphanedPgs()],
@@ -179,6 +184,12 @@ internal static class RemedyExamples
         HealthInput input = Running();
         OsdState outOsd = input.Map.Osds[1]! with { Weight = 0 };
         return input with { Map = input.Map with { Osds = input.Map.Osds.SetItem(1, outOsd) } };
+    }
+
+    private static HealthInput WithSlowDisk(HealthInput input, SlowDiskState state)
+    {
+        OsdState slowOsd = input.Map.Osds[1]! with { SlowDisk = state };
+        return input with { Map = input.Map with { Osds = input.Map.Osds.SetItem(1, slowOsd) } };
     }
 
     private static HealthInput WithMovingMonitor()

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Cairn.Simulation.Attachments;
 using Cairn.Simulation.Coverage;
+using Cairn.Simulation.Faults;
 
 namespace Cairn.Simulation.Tests;
 
@@ -11,6 +12,19 @@ public sealed class SeedTests
 
     [Fact]
     public void Many_short_runs_violate_no_property() => RunSeeds(FirstSeed, count: 40, new CoverageCounts());
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Short_runs_with_slow_OSDs_violate_no_property(bool isErasureCoded) =>
+        RunWithSlowOsds(isErasureCoded, count: 4);
+
+    [Theory]
+    [Soak]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void More_runs_with_slow_OSDs_violate_no_property(bool isErasureCoded) =>
+        RunWithSlowOsds(isErasureCoded, count: 50);
 
     [Fact]
     public void Short_runs_with_bad_blocks_violate_no_property()
@@ -147,5 +161,25 @@ public sealed class SeedTests
         }
 
         return coverage;
+    }
+
+    private static void RunWithSlowOsds(bool isErasureCoded, ulong count)
+    {
+        ScenarioOverrides overrides = new()
+        {
+            Erasure = isErasureCoded,
+            Disaster = false,
+            Volumes = false,
+            Seconds = 15,
+        };
+        for (ulong seed = FirstSeed; seed < FirstSeed + count; seed++)
+        {
+            Scenario scenario = Scenario.FromSeed(seed, overrides);
+            scenario = scenario with { Faults = [.. scenario.Faults, new SlowOsdFault(meanGapUs: 500_000)] };
+
+            SimulationResult result = Simulation.Run(seed, scenario);
+
+            Assert.True(result.Violations.Count == 0, $"seed {seed}: {string.Join('\n', result.Violations)}");
+        }
     }
 }

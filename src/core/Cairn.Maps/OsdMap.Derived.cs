@@ -63,7 +63,7 @@ public sealed partial record OsdMap
                 if (osd is not null)
                 {
                     Weights[i] = osd.Weight;
-                    HasPrimaryAffinity |= osd.PrimaryAffinity != OsdState.FullWeight;
+                    HasPrimaryAffinity |= osd.PrimaryAffinity != OsdState.FullWeight || osd.IsSlow;
                 }
             }
         }

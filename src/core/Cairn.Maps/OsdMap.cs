@@ -88,6 +88,9 @@ public sealed partial record OsdMap
 
     public bool IsUp(OsdId id) => GetOsd(id) is { Up: true };
 
+    /// <summary>Whether the monitors have found an OSD's disk to be much slower than the others.</summary>
+    public bool IsSlow(OsdId id) => GetOsd(id) is { IsSlow: true };
+
     /// <summary>Returns the ID of the CRUSH bucket that contains an OSD, or the OSD's own if there is none.</summary>
     public int GetHostId(OsdId id)
     {

@@ -42,6 +42,13 @@ public sealed record OsdState
     /// <summary>Whether the OSD has tried to boot since it was marked down, but could not reach its witnesses.</summary>
     public bool IsKeptDown => Hold is { IsConfirmed: true };
 
+    public SlowDiskState SlowDisk { get; init; }
+
+    public bool IsSlow => SlowDisk != SlowDiskState.None;
+
+    /// <summary>Whether the OSD may be running although it is down, because of a broken link or a slow disk.</summary>
+    public bool IsHeld => IsKeptDown || SlowDisk == SlowDiskState.Held;
+
     public Epoch LostAt { get; init; }
 
     /// <summary>Whether an administrator has given up the OSD's data, and the OSD has not started again since.</summary>

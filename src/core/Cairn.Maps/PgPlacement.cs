@@ -8,7 +8,8 @@ namespace Cairn.Maps;
 /// <remarks>
 /// CRUSH produces the raw set, from which nonexistent OSDs are dropped. Upmaps are applied next. Dropping the down OSDs
 /// yields the up set. Primary affinity and the temp entries are applied last. A replicated pool closes the gaps. An
-/// erasure-coded pool keeps holes, because each position is a shard.
+/// erasure-coded pool keeps holes, because each position is a shard. Unlike in Ceph, an OSD with a slow disk is passed
+/// over as the primary.
 /// </remarks>
 public static class PgPlacement
 {
@@ -32,7 +33,7 @@ public static class PgPlacement
     {
         ImmutableArray<OsdId> upSet = ToOsdIds(up);
         ImmutableArray<OsdId> acting = map.GetPgTempOsds(pool, pg);
-        int actingPrimary = FindFirstOsd(acting);
+        int actingPrimary = map.ChooseTempPrimary(acting);
         if (!acting.Any(static osd => osd.IsValid))
         {
             acting = upSet;
@@ -225,13 +226,22 @@ public static class PgPlacement
 
     /// <summary>
     /// Returns the position of the first OSD that passes a pseudorandom test whose probability is its affinity. If all
-    /// OSDs fail, the first one is chosen. Returns -1 if the set has only holes.
+    /// OSDs fail, the first one that is not slow is chosen, or else the first.
+    /// Returns -1 if the set has only holes.
     /// </summary>
     private static int ChoosePrimaryPosition(this OsdMap map, ReadOnlySpan<int> set, uint crushInput)
     {
         for (int i = 0; i < set.Length; i++)
         {
             if (set[i] != Hole && IsAcceptedAsPrimary(map, set[i], crushInput))
+            {
+                return i;
+            }
+        }
+
+        for (int i = 0; i < set.Length; i++)
+        {
+            if (set[i] != Hole && !map.Osds[set[i]]!.IsSlow)
             {
                 return i;
             }
@@ -245,7 +255,7 @@ public static class PgPlacement
     /// </summary>
     private static bool IsAcceptedAsPrimary(OsdMap map, int osd, uint crushInput)
     {
-        uint affinity = map.Osds[osd]!.PrimaryAffinity;
+        uint affinity = GetEffectiveAffinity(map.Osds[osd]!);
         if (affinity >= OsdState.FullWeight)
         {
             return true;
@@ -256,11 +266,13 @@ public static class PgPlacement
         return draw < affinity;
     }
 
+    private static uint GetEffectiveAffinity(OsdState osd) => osd.IsSlow ? 0 : osd.PrimaryAffinity;
+
     private static bool HasNonDefaultAffinity(this OsdMap map, ReadOnlySpan<int> set)
     {
         foreach (int osd in set)
         {
-            if (osd != Hole && map.Osds[osd]!.PrimaryAffinity != OsdState.FullWeight)
+            if (osd != Hole && GetEffectiveAffinity(map.Osds[osd]!) != OsdState.FullWeight)
             {
                 return true;
             }
@@ -327,16 +339,28 @@ public static class PgPlacement
         return NoPrimary;
     }
 
-    private static int FindFirstOsd(ImmutableArray<OsdId> set)
+    /// <summary>Returns the first OSD of a <c>pg_temp</c> entry that is not slow, or else its first OSD.</summary>
+    private static int ChooseTempPrimary(this OsdMap map, ImmutableArray<OsdId> set)
     {
+        int firstSlow = NoPrimary;
         foreach (OsdId osd in set)
         {
-            if (osd != OsdId.None)
+            if (osd == OsdId.None)
+            {
+                continue;
+            }
+
+            if (!map.IsSlow(osd))
             {
                 return osd.Value;
             }
+
+            if (firstSlow == NoPrimary)
+            {
+                firstSlow = osd.Value;
+            }
         }
 
-        return NoPrimary;
+        return firstSlow;
     }
 }

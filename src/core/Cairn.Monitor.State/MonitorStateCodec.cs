@@ -198,6 +198,7 @@ public static class MonitorStateCodec
             Osd = osd.Value,
             DownSinceUnixMs = record.DownSinceUnixMs,
             DownByCommand = record.DownByCommand,
+            SlowDiskRestoredUnixMs = record.SlowDiskRestoredUnixMs,
             FlapDownsUnixMs = { record.FlapDownsUnixMs },
             BootDelayedUntilUnixMs = record.BootDelayedUntilUnixMs,
             WeightBeforeOut = record.WeightBeforeOut,
@@ -214,6 +215,7 @@ public static class MonitorStateCodec
         {
             DownSinceUnixMs = record.DownSinceUnixMs,
             DownByCommand = record.DownByCommand,
+            SlowDiskRestoredUnixMs = record.SlowDiskRestoredUnixMs,
             FlapDownsUnixMs = [.. record.FlapDownsUnixMs],
             BootDelayedUntilUnixMs = record.BootDelayedUntilUnixMs,
             WeightBeforeOut = record.WeightBeforeOut,

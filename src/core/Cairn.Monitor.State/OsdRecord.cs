@@ -28,6 +28,9 @@ public sealed record OsdRecord
     /// <summary>The time before which the OSD is not allowed to boot.</summary>
     public long BootDelayedUntilUnixMs { get; init; }
 
+    /// <summary>When the monitors last returned the OSD to service after its disk had been slow, or 0.</summary>
+    public long SlowDiskRestoredUnixMs { get; init; }
+
     /// <summary>The weight to restore when the OSD is marked in again.</summary>
     public uint WeightBeforeOut { get; init; }
 
@@ -58,6 +61,7 @@ public sealed record OsdRecord
         other is not null
         && DownSinceUnixMs == other.DownSinceUnixMs
         && BootDelayedUntilUnixMs == other.BootDelayedUntilUnixMs
+        && SlowDiskRestoredUnixMs == other.SlowDiskRestoredUnixMs
         && WeightBeforeOut == other.WeightBeforeOut
         && Incarnation == other.Incarnation
         && FeatureLevel == other.FeatureLevel

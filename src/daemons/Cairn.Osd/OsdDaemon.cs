@@ -487,6 +487,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
 
     private async Task RunTickLoopAsync(CancellationToken stopping)
     {
+        var probe = new DiskProbe(_store);
         using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1), Time);
         while (await timer.WaitForNextTickAsync(stopping))
         {
@@ -494,6 +495,10 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _memory.Tick();
             _diskLatency.Tick();
             _schedulingPolicyTuner.Tick();
+            if (_maps.Newest.IsSlow(Id))
+            {
+                probe.Start();
+            }
         }
     }
 }

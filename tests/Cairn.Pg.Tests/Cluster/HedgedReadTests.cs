@@ -1,3 +1,4 @@
+using Cairn.Maps;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Backends.Erasure;
 
@@ -63,6 +64,19 @@ public sealed class HedgedReadTests
         _cluster.RunFor(ms: 10_000);
 
         Assert.Equal(reads.Count, _parityReads.Count);
+    }
+
+    [Fact]
+    public void A_read_does_not_wait_for_a_shard_that_the_map_marks_as_slow()
+    {
+        OsdState slow = _cluster.Map.Osds[1]! with { SlowDisk = SlowDiskState.Avoided };
+        _cluster.AdvanceMap(change: map => map with { Osds = map.Osds.SetItem(1, slow) });
+        _cluster.Run();
+
+        ulong read = SubmitRead();
+        _cluster.RunFor(ms: 10, stepMs: 10);
+
+        Assert.Equal(OpStatus.Ok, _cluster.FindReply(read)?.Status);
     }
 
     private ulong SubmitRead() => _cluster.Submit("a", new ReadOp(0, (ulong)Content.Length));

@@ -42,6 +42,11 @@ internal static class OsdStateCodec
             wire.Hold = EncodeHold(state.Hold);
         }
 
+        if (state.SlowDisk != old.SlowDisk)
+        {
+            wire.SlowDisk = (uint)state.SlowDisk;
+        }
+
         EncodeEpochs(state, old, wire);
         EncodeAddresses(state, old, wire);
         return wire;
@@ -146,6 +151,7 @@ internal static class OsdStateCodec
             UpThru = wire.HasUpThru ? new Epoch(wire.UpThru) : old.UpThru,
             DownAt = wire.HasDownAt ? new Epoch(wire.DownAt) : old.DownAt,
             Hold = wire.Hold is null ? old.Hold : DecodeHold(wire.Hold),
+            SlowDisk = DecodeSlowDisk(wire, old),
             LostAt = wire.HasLostAt ? new Epoch(wire.LostAt) : old.LostAt,
             CreatedIn = wire.HasCreatedIn ? new Epoch(wire.CreatedIn) : old.CreatedIn,
             LastCleanBegin = wire.HasLastCleanBegin ? new Epoch(wire.LastCleanBegin) : old.LastCleanBegin,
@@ -155,6 +161,9 @@ internal static class OsdStateCodec
             AdminAddress = wire.HasAdminAddress ? wire.AdminAddress : old.AdminAddress,
         };
     }
+
+    private static SlowDiskState DecodeSlowDisk(Wire.OsdState wire, OsdState old) =>
+        wire.HasSlowDisk ? (SlowDiskState)wire.SlowDisk : old.SlowDisk;
 
     private static Status GetStatus(OsdState state)
     {

@@ -382,6 +382,7 @@ internal sealed class EntryApplier
             Change.KindOneofCase.OsdBooted => OsdBootHandler.Apply(draft, change.OsdBooted),
             Change.KindOneofCase.OsdMarkDown => OsdDownHandler.Apply(draft, change.OsdMarkDown),
             Change.KindOneofCase.OsdMarkOut => OsdOutHandler.Apply(draft, change.OsdMarkOut),
+            Change.KindOneofCase.SlowDiskStep => SlowDiskHandler.Apply(draft, change.SlowDiskStep),
             Change.KindOneofCase.OsdAlive => OsdAliveHandler.Apply(draft, change.OsdAlive),
             Change.KindOneofCase.PgTemp => PgTempHandler.Apply(draft, change.PgTemp),
             Change.KindOneofCase.PoolFull => PoolFullHandler.Apply(draft, change.PoolFull),

@@ -75,7 +75,8 @@ internal static class OsdLifecycleHandler
         }
 
         OsdState state = draft.Map.GetOsd(osd)!;
-        draft.SetOsd(osd, state with { Destroyed = true, New = true, Hold = null });
+        draft.SetOsd(osd, state with { Destroyed = true, New = true, Hold = null, SlowDisk = SlowDiskState.None });
+        draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { SlowDiskRestoredUnixMs = 0 });
         KeyRevocationHandler.RevokeOnRemoval(draft, osd.ToString());
         return ChangeResult.Ok($"destroyed {osd}; its ID and CRUSH location are reserved for a replacement disk");
     }

@@ -10,6 +10,7 @@ namespace Cairn.Monitor.State.Commands;
 /// <remarks>A command changes all of its OSDs or none: one unknown ID fails the entire command.</remarks>
 internal static class OsdStateHandler
 {
+    /// <summary>Marks OSDs in, and no longer treats their disks as slow.</summary>
     public static ChangeResult MarkIn(Draft draft, OsdIn command)
     {
         ChangeResult? refusal = CheckCanMarkIn(draft, command.Osds);
@@ -22,6 +23,12 @@ internal static class OsdStateHandler
         {
             OsdId osd = new(id);
             OsdState state = GetExistingOsd(draft, osd);
+            if (state.IsSlow)
+            {
+                state = state with { SlowDisk = SlowDiskState.None };
+                draft.SetOsd(osd, state);
+            }
+
             if (!state.In)
             {
                 RestoreWeight(draft, osd, state);
@@ -168,7 +175,7 @@ internal static class OsdStateHandler
     }
 
     /// <summary>Marks an OSD in with the weight that it had before, or with full weight if none was recorded.</summary>
-    private static void RestoreWeight(Draft draft, OsdId osd, OsdState state)
+    public static void RestoreWeight(Draft draft, OsdId osd, OsdState state)
     {
         OsdRecord record = draft.GetOsdRecord(osd);
         uint weight = OsdState.FullWeight;

@@ -147,6 +147,14 @@ internal static class OsdBootHandler
             return ChangeResult.RetryLater("the noup flag is set", BootRetryMs);
         }
 
+        if (draft.Map.GetOsd(osd)!.SlowDisk == SlowDiskState.Held)
+        {
+            return ChangeResult.RetryLater(
+                $"{osd} is kept down because its disk is slow; see 'cairn health detail'",
+                BootRetryMs
+            );
+        }
+
         long remainingDelayMs = record.BootDelayedUntilUnixMs - draft.ClockMs;
         if (remainingDelayMs > 0)
         {
@@ -258,7 +266,7 @@ internal static class OsdBootHandler
 
     /// <summary>
     /// Marks an OSD up, and records what it announced in its boot request. Unless the noin flag is set, a new OSD or
-    /// one that was marked out automatically is marked in too.
+    /// one that was marked out automatically is marked in too, but not while its disk is slow.
     /// </summary>
     private static void MarkUp(Draft draft, OsdId osd, OsdState state, OsdRecord record, OsdBooted boot)
     {
@@ -273,7 +281,7 @@ internal static class OsdBootHandler
             AdminAddress = boot.AdminAddress,
         };
 
-        bool canMarkIn = !draft.Map.Flags.HasFlag(OsdMapFlags.NoIn);
+        bool canMarkIn = !draft.Map.Flags.HasFlag(OsdMapFlags.NoIn) && !state.IsSlow;
         if (canMarkIn)
         {
             // An OSD is in (assigned data) if its weight is positive. Only a new or AutoOut OSD gets a new weight here.

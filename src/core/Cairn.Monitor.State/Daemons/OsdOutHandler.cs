@@ -19,9 +19,14 @@ internal static class OsdOutHandler
             return ChangeResult.Ok($"{osd} is already out, or is up again");
         }
 
+        MarkOut(draft, osd, state, change.Reason);
+        return ChangeResult.Ok($"marked {osd} out");
+    }
+
+    public static void MarkOut(Draft draft, OsdId osd, OsdState state, string reason)
+    {
         draft.SetOsd(osd, state with { Weight = 0, AutoOut = true });
         draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { WeightBeforeOut = state.Weight });
-        draft.SetChangeReason(osd, change.Reason);
-        return ChangeResult.Ok($"marked {osd} out");
+        draft.SetChangeReason(osd, reason);
     }
 }

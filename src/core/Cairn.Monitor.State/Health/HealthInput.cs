@@ -88,6 +88,9 @@ public sealed record HealthInput(
     /// <summary>When each OSD that is down but in will be marked out, or why it will not.</summary>
     public IReadOnlyList<MarkOutForecast> MarkOutForecasts { get; init; } = [];
 
+    /// <summary>For each OSD that is marked as slow: its latency, and what the cluster will do next.</summary>
+    public IReadOnlyDictionary<OsdId, string> SlowDisks { get; init; } = ImmutableDictionary<OsdId, string>.Empty;
+
     /// <summary>The maps that OSDs have but the monitors have lost, or null if there are none.</summary>
     public LostHistory? LostHistory { get; init; }
 

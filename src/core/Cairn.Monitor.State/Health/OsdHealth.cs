@@ -153,6 +153,11 @@ internal static class OsdHealth
     private static string DescribeDownOsd(OsdMap map, int id, OsdState osd)
     {
         string location = OsdLocationFormatter.Format(map, id);
+        if (osd.SlowDisk == SlowDiskState.Held)
+        {
+            return $"osd.{id} ({location}) is kept down because its disk is slow";
+        }
+
         return osd.Destroyed ? $"osd.{id} ({location}) has been destroyed" : $"osd.{id} ({location}) is down";
     }
 

@@ -309,13 +309,12 @@ public static class OsdOperationPolicy
 
     /// <summary>
     /// Whether an OSD has failed while it was drained for replacement, and therefore has nothing more to contribute. An
-    /// OSD that is in maintenance, was marked down by a command or is behind a broken link has not failed, and will be
-    /// back.
+    /// OSD that is in maintenance, was marked down by a command or is held has not failed, and can come back.
     /// </summary>
     private static bool HasReplacedOsdFailed(MonitorState state, OperationRecord operation, OsdId[] osds)
     {
         bool MayBeHealthy(OsdId osd) =>
-            state.RequireMap().GetOsd(osd) is { Up: true } or { IsKeptDown: true }
+            state.RequireMap().GetOsd(osd) is { Up: true } or { IsHeld: true }
             || state.InMaintenance.Contains(osd)
             || state.GetOsdRecord(osd).DownByCommand;
 
@@ -382,6 +381,15 @@ public static class OsdOperationPolicy
                 ErrorCode.OsdDown,
                 $"{osd} is kept down because it cannot reach other OSDs, and its disk may be healthy. Nothing was "
                     + "changed; repair the network so that it can be drained, or use --now to replace it without draining"
+            );
+        }
+
+        if (state.RequireMap().GetOsd(osd) is { SlowDisk: SlowDiskState.Held })
+        {
+            return ChangeResult.Refused(
+                ErrorCode.OsdDown,
+                $"{osd} is kept down because its disk is slow, but its data is intact. Nothing was changed; "
+                    + "wait until its PGs have recovered on other OSDs, or use --now to replace it without waiting"
             );
         }
 

@@ -58,6 +58,11 @@ internal sealed class OsdRemedies(HealthInput input)
             return ForFailingDisk(osd, state);
         }
 
+        if (state.SlowDisk == SlowDiskState.Held)
+        {
+            return [CheckDisk(osd), .. RecoverElsewhere(osd, state), ReturnToService(osd), ReplaceHeldDisk(osd)];
+        }
+
         return
         [
             .. RepairLinks(osd, state),
@@ -194,10 +199,12 @@ internal sealed class OsdRemedies(HealthInput input)
     /// <summary>The monitors refuse or delay each of these while a PG of a known pool needs the OSD.</summary>
     private IEnumerable<Remedy> ForFailingDisk(OsdId osd, OsdState state)
     {
-        RemedyStep check = DaemonSteps
-            .ForOsd(input.Map, osd)
-            .Create(HostAction.Inspect, "look for errors, and for other users of the disk", "smartctl -a DISK");
-        yield return Safe($"Check the disk of {osd}", check);
+        yield return CheckDisk(osd);
+
+        if (state.IsSlow)
+        {
+            yield return ReturnToService(osd);
+        }
 
         if (state.In)
         {
@@ -210,6 +217,25 @@ internal sealed class OsdRemedies(HealthInput input)
         RemedyRisk risk = GetRiskOfReplacing(osd, RemedyRisk.ReducesRedundancy);
         yield return Risky(risk, $"Replace {osd} without draining it", steps)
             .If(ConditionKind.LastResort, "no other OSD can take its data", $"{osd}");
+    }
+
+    private Remedy CheckDisk(OsdId osd)
+    {
+        RemedyStep check = DaemonSteps
+            .ForOsd(input.Map, osd)
+            .Create(HostAction.Inspect, "look for errors, and for other users of the disk", "smartctl -a DISK");
+        return Safe($"Check the disk of {osd}", check);
+    }
+
+    private static Remedy ReturnToService(OsdId osd) =>
+        Safe($"Return {osd} to normal service", Run("osd in", $"{osd}")).If("its disk is fast again");
+
+    /// <summary>The monitors refuse this while a PG needs the OSD.</summary>
+    private Remedy ReplaceHeldDisk(OsdId osd)
+    {
+        RemedyStep[] steps = [Run("osd replace", $"{osd}", Flag("--now")), InstallDisk(osd)];
+        RemedyRisk risk = GetRiskOfReplacing(osd, RemedyRisk.ReducesRedundancy);
+        return Risky(risk, $"Replace {osd} now", steps).If("its disk is failing");
     }
 
     private RemedyStep InstallDisk(OsdId osd, bool encrypt = false) =>

@@ -16,6 +16,9 @@ public sealed class ClusterStats
     /// <summary>OSDs report at least every ten seconds.</summary>
     private const long LoadLifetimeMs = 15_000;
 
+    /// <summary>A busy host can delay a report for a few seconds, however short the interval is.</summary>
+    private const long MinReportLifetimeMs = 7000;
+
     private const string Peering = "peering";
 
     /// <summary>
@@ -47,6 +50,15 @@ public sealed class ClusterStats
 
     /// <summary>Returns when the OSD last reported, or null if it never has.</summary>
     public long? GetLastReportMs(OsdId osd) => _osds.GetValueOrDefault(osd)?.AtMs;
+
+    /// <summary>Lists the reports of the OSDs, up or down, that have not missed one since.</summary>
+    public OsdStat[] ListCurrentReports(long nowMs)
+    {
+        bool IsCurrent(CachedReport report) =>
+            nowMs - report.AtMs <= Math.Max(MinReportLifetimeMs, 2 * (long)report.Stat.ReportIntervalMs);
+
+        return [.. _osds.Values.Where(IsCurrent).Select(static report => report.Stat)];
+    }
 
     /// <summary>
     /// Returns the client load on each OSD. Down or silent OSDs are omitted, because their last reports are stale.

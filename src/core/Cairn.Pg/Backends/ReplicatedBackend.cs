@@ -42,7 +42,9 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
             return null;
         }
 
-        return ActingChoice.Calculate(authority.Value, copies, pg.Interval, pg.Pool.Size, pg.Options.MaxPrimaryBehind);
+        int maxBehind = pg.Options.MaxPrimaryBehind;
+        ActingChoice choice = ActingChoice.Calculate(authority.Value, copies, pg.Interval, pg.Pool.Size, maxBehind);
+        return choice.AvoidSlowPrimary(pg.Map);
     }
 
     /// <summary>

@@ -118,6 +118,16 @@ internal sealed record ActingChoice(
     private static IEnumerable<PeerId> ListUpReplicas(Interval interval, PeerId primary, KnownCopies known) =>
         interval.Up.Where(o => o.IsValid && o != primary).OrderByDescending(known.HasData);
 
+    /// <summary>
+    /// Moves the first replica that is not slow to the front. The map passes over a slow OSD in a <c>pg_temp</c> entry,
+    /// so a PG that asked for one as its primary would wait forever.
+    /// </summary>
+    public ActingChoice AvoidSlowPrimary(OsdMap map)
+    {
+        PeerId primary = Acting.FirstOrDefault(replica => !map.IsSlow(replica.Osd), Acting[0]);
+        return this with { Acting = [primary, .. Acting.Remove(primary)] };
+    }
+
     /// <summary>Whether the chosen acting set is the one that the interval already has.</summary>
     public bool MatchesActingSet(Interval interval) => Matches(interval.Acting, interval.Primary);
 

@@ -141,9 +141,27 @@ internal sealed class MonitorDaemon(
         core.Node.Cluster.LeaderChanged += (_, _) => leaderTasks.Wake();
 
         AutoOutTask autoOut = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, core.Clock, _logger);
+        SlowDiskTask slowDisks = new(
+            core.Node,
+            core.Proposer,
+            feed,
+            leaderState,
+            settingsProvider,
+            core.Clock,
+            _logger
+        );
         BalancerTask balancer = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, time, _logger);
         AutoscalerTask autoscaler = new(core.Node, core.Proposer, feed, leaderState, settingsProvider, time, _logger);
-        return new LeaderComponents(directories, volumes, operations, leaderTasks, autoOut, balancer, autoscaler);
+        return new LeaderComponents(
+            directories,
+            volumes,
+            operations,
+            leaderTasks,
+            autoOut,
+            slowDisks,
+            balancer,
+            autoscaler
+        );
     }
 
     /// <summary>
@@ -266,6 +284,7 @@ internal sealed class MonitorDaemon(
             leaderWork.Volumes,
             leaderWork.Operations,
             leaderWork.AutoOut,
+            leaderWork.SlowDisks,
             time
         );
     }
@@ -363,6 +382,7 @@ internal sealed class MonitorDaemon(
             leaderWork.LeaderTasks.RunAsync,
             _workers!.RunAsync,
             leaderWork.AutoOut.RunAsync,
+            leaderWork.SlowDisks.RunAsync,
             leaderWork.Balancer.RunAsync,
             leaderWork.Autoscaler.RunAsync,
             observers.StatPoller.RunAsync,
@@ -657,6 +677,7 @@ internal sealed class MonitorDaemon(
         OperationRpcHandler Operations,
         LeaderTaskRunner LeaderTasks,
         AutoOutTask AutoOut,
+        SlowDiskTask SlowDisks,
         BalancerTask Balancer,
         AutoscalerTask Autoscaler
     );

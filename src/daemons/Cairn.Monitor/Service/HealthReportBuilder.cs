@@ -30,6 +30,7 @@ internal sealed class HealthReportBuilder(
     VolumeRpcHandler volumes,
     OperationRpcHandler operations,
     AutoOutTask autoOut,
+    SlowDiskTask slowDisks,
     TimeProvider time
 )
 {
@@ -145,6 +146,7 @@ internal sealed class HealthReportBuilder(
             StalledOperations = operations.GetStalled(),
             CatalogProblems = volumes.CatalogProblems,
             MarkOutForecasts = autoOut.Forecast(state),
+            SlowDisks = slowDisks.Descriptions,
         };
     }
 }

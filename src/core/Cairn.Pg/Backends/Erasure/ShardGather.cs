@@ -106,7 +106,7 @@ internal sealed class ShardGather(
     public void Start()
     {
         backend.Reader.HedgeBudget.RecordRead();
-        if (CanReadDirectly())
+        if (CanReadDirectly() && !CanAvoidSlowDisk())
         {
             RequestDirectly();
         }
@@ -208,6 +208,15 @@ internal sealed class ShardGather(
     }
 
     private bool HasCandidate(int shard) => candidates.Exists(copy => copy.Shard.Value == shard);
+
+    /// <summary>Whether a wanted shard is on a slow disk, and can be decoded from shards that are not.</summary>
+    private bool CanAvoidSlowDisk()
+    {
+        bool isAnyWantedShardSlow = candidates.Exists(c => IsOnSlowDisk(c) && _wantedShards.Contains(c.Shard.Value));
+        return isAnyWantedShardSlow && backend.Locator.HasEnoughShards(candidates.FindAll(c => !IsOnSlowDisk(c)));
+    }
+
+    private bool IsOnSlowDisk(PeerId copy) => pg.Map.IsSlow(copy.Osd);
 
     /// <summary>
     /// Whether a copy has left the peer table, as it does when its OSD goes down. That happens during a gather only to
@@ -410,6 +419,7 @@ internal sealed class ShardGather(
     {
         return candidates
             .OrderBy(HasSlowRead)
+            .ThenBy(IsOnSlowDisk)
             .ThenBy(IsStray)
             .ThenByDescending(copy => _wantedShards.Contains(copy.Shard.Value))
             .ToList();
