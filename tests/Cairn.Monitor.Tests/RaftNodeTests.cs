@@ -182,6 +182,61 @@ public sealed class RaftNodeTests : IDisposable
         Assert.Equal(["c"], a.Unresolved);
     }
 
+    /// <summary>This also pins the private fields of DotNext that <see cref="ElectionPacer"/> sets.</summary>
+    /// <param name="syncMs">The time that each running monitor's disk takes. The election timeout is 50 ms.</param>
+    [Theory]
+    [InlineData(3, new[] { 200, 200 })]
+    [InlineData(5, new[] { 1, 200, 200 })]
+    public async Task Monitors_with_slow_disks_elect_a_leader_and_keep_it(int count, int[] syncMs)
+    {
+        const int ElectionTimeoutMs = 50;
+        MonitorPeer[] peers = CreatePeers([.. "abcde"[..count].Select(static name => $"{name}")]);
+        List<RaftNode> nodes = [];
+        try
+        {
+            foreach ((MonitorPeer peer, int delayMs) in peers.Zip(syncMs))
+            {
+                RaftNode node = await CreateAsync(peer.Name, peers, isNew: false, static _ => { }, ElectionTimeoutMs);
+                ((DurableRaftLog)node.Cluster.AuditTrail).BeforeSync = token => Task.Delay(delayMs, token);
+                nodes.Add(node);
+            }
+
+            await Task.WhenAll(nodes.Select(static node => node.StartAsync(CancellationToken.None)));
+            using CancellationTokenSource limit = new(Hang.Limit);
+            await Task.WhenAll(
+                nodes.Select(node => node.Cluster.AuditTrail.WaitForApplyAsync(1, limit.Token).AsTask())
+            );
+
+            RaftNode leader = nodes.Single(static node => node.IsLeader);
+            long term = leader.Term;
+            for (int i = 0; i < 3; i++)
+            {
+                await leader.Cluster.ReplicateAsync(new EmptyLogEntry { Term = term }, limit.Token);
+            }
+
+            // The next failover must be as fast as usual.
+            Assert.All(nodes, node => Assert.Equal(term, node.Term));
+            Assert.All(nodes, static node =>
+                Assert.True(node.Cluster.ElectionTimeout.TotalMilliseconds < 2 * ElectionTimeoutMs)
+            );
+        }
+        finally
+        {
+            await Task.WhenAll(nodes.Select(static node => node.DisposeAsync().AsTask()));
+        }
+    }
+
+    [Theory]
+    [InlineData(0, 50, 1)]
+    [InlineData(2, 50, 4)]
+    [InlineData(0, 3000, 40)]
+    [InlineData(2000, 3000, 64)]
+    public void The_election_timeout_is_stretched_only_by_a_slow_disk_or_failed_elections(
+        int failedElections,
+        int syncMs,
+        int stretch
+    ) => Assert.Equal(stretch, ElectionPacer.GetStretch(failedElections, TimeSpan.FromMilliseconds(syncMs), 300));
+
     /// <summary>
     /// The forwarded call never ends by itself, so only the change of leader can release the request.
     /// </summary>
@@ -307,7 +362,8 @@ public sealed class RaftNodeTests : IDisposable
         string name,
         MonitorPeer[] members,
         bool isNew,
-        Action<AppliedEntry> applied
+        Action<AppliedEntry> applied,
+        int electionTimeoutMs = 1000
     )
     {
         EntityName entity = EntityName.Monitor(name);
@@ -318,7 +374,7 @@ public sealed class RaftNodeTests : IDisposable
                 members.Single(p => p.Name == name),
                 nodeDirectory.FullName,
                 members,
-                ElectionTimeoutMs: 1000,
+                electionTimeoutMs,
                 isNew
             ),
             EntityIdentity.Load(Tls, entity),

@@ -172,6 +172,12 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     /// <summary>Whether this monitor is currently eligible for election.</summary>
     public Func<bool> CanBecomeLeader { get; set; } = static () => true;
 
+    /// <summary>Performs each write of this monitor's term or vote, so that its duration can be measured.</summary>
+    public Func<Func<ValueTask>, ValueTask> RunElectionWrite { get; set; } = static write => write();
+
+    /// <summary>Runs before each write to the disk, so that tests can make it slow.</summary>
+    public Func<CancellationToken, Task> BeforeSync { get; set; } = static _ => Task.CompletedTask;
+
     /// <summary>Whether this monitor can grant its vote to the candidate.</summary>
     bool IPersistentState.IsVotedFor(in ClusterMemberId candidate)
     {
@@ -197,10 +203,24 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
     {
         bool canWin = CanBecomeLeader();
         await SkipTermsOnceAsync(token);
-        long term = await IncrementTermAsync(this, member, token);
+        long term = 0;
+        await SaveElectionStateAsync(async () => term = await IncrementTermAsync(this, member, token), token);
         Volatile.Write(ref _forfeitedTerm, canWin ? NoTerm : term);
         return term;
     }
+
+    ValueTask IPersistentState.UpdateTermAsync(long term, bool resetLastVote, CancellationToken token) =>
+        SaveElectionStateAsync(() => UpdateTermAsync(this, term, resetLastVote, token), token);
+
+    ValueTask IPersistentState.UpdateVotedForAsync(ClusterMemberId member, CancellationToken token) =>
+        SaveElectionStateAsync(() => UpdateVotedForAsync(this, member, token), token);
+
+    private ValueTask SaveElectionStateAsync(Func<ValueTask> save, CancellationToken token) =>
+        RunElectionWrite(async () =>
+        {
+            await BeforeSync(token);
+            await save();
+        });
 
     /// <summary>
     /// Skips a random number of terms before this process first becomes a candidate. Raft takes two entries with the
@@ -217,7 +237,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
 
         IPersistentState raft = this;
         long newTerm = raft.Term + Random.Shared.Next(1, MaxSkippedTerms);
-        return raft.UpdateTermAsync(newTerm, resetLastVote: true, token);
+        return UpdateTermAsync(this, newTerm, resetLastVote: true, token);
     }
 
     /// <summary>
@@ -364,6 +384,27 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         Name = "DotNext.Net.Cluster.Consensus.Raft.IPersistentState.IncrementTermAsync"
     )]
     private static extern ValueTask<long> IncrementTermAsync(
+        WriteAheadLog log,
+        ClusterMemberId member,
+        CancellationToken token
+    );
+
+    [UnsafeAccessor(
+        UnsafeAccessorKind.Method,
+        Name = "DotNext.Net.Cluster.Consensus.Raft.IPersistentState.UpdateTermAsync"
+    )]
+    private static extern ValueTask UpdateTermAsync(
+        WriteAheadLog log,
+        long term,
+        bool resetLastVote,
+        CancellationToken token
+    );
+
+    [UnsafeAccessor(
+        UnsafeAccessorKind.Method,
+        Name = "DotNext.Net.Cluster.Consensus.Raft.IPersistentState.UpdateVotedForAsync"
+    )]
+    private static extern ValueTask UpdateVotedForAsync(
         WriteAheadLog log,
         ClusterMemberId member,
         CancellationToken token
@@ -525,6 +566,7 @@ internal sealed class DurableRaftLog : WriteAheadLog, IPersistentState
         {
             await write();
             long last = LastEntryIndex;
+            await BeforeSync(token);
             await FlushAsync(token);
 
             // The marker holds the first index being overwritten (0 if none), so that a restart can truncate a partly

@@ -29,9 +29,6 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     /// </summary>
     private const double HeartbeatFraction = 0.4;
 
-    // The entire backlog of a lagging follower is sent in one request. With the default limit (the election timeout),
-    // it would be canceled and restarted forever. Elections do not depend on this timeout.
-    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan DisconnectInterval = TimeSpan.FromSeconds(1);
 
     private static readonly TimeSpan MembershipPollInterval = TimeSpan.FromMilliseconds(2);
@@ -42,6 +39,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     private readonly TimeProvider _time;
     private readonly RaftMembershipStorage _members;
     private readonly ReadBarrier _readBarrier;
+    private readonly ElectionPacer _pacer;
     private volatile ImmutableDictionary<EndPoint, MonitorPeer> _peers;
     private CancellationTokenSource _leaderChange = new();
     private long _leaderTerm;
@@ -51,6 +49,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     private RaftNode(
         DurableRaftLog log,
         RaftCluster cluster,
+        ElectionPacer pacer,
         MonitorStateMachine machine,
         RaftMembershipStorage members,
         ImmutableDictionary<EndPoint, MonitorPeer> peers,
@@ -59,6 +58,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     {
         _log = log;
         _time = time;
+        _pacer = pacer;
         _members = members;
         _readBarrier = new ReadBarrier(RunReadBarrierAsync, time);
         _peers = peers;
@@ -66,6 +66,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         Cluster = cluster;
         StateMachine = machine;
         log.CanBecomeLeader = () => !_isHandingOver && IsMembershipCurrent;
+        log.RunElectionWrite = pacer.RunElectionWriteAsync;
+        cluster.MemberAdded += (_, added) => pacer.ApplyRequestTimeout(added.Member);
         cluster.LeaderChanged += (_, leader) => OnLeaderChanged(leader);
     }
 
@@ -165,7 +167,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 
         // AuditTrail is the Raft library's name for the persistent log.
         RaftCluster cluster = new(configuration) { AuditTrail = log };
-        return new RaftNode(log, cluster, machine, storage, peers, identity.Time) { Tls = tls };
+        ElectionPacer pacer = new(cluster, transport, settings, identity.Time);
+        return new RaftNode(log, cluster, pacer, machine, storage, peers, identity.Time) { Tls = tls };
     }
 
     /// <summary>Configures the Raft library's transport, membership storage and timeouts.</summary>
@@ -189,7 +192,11 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             // The threshold is relative to this monitor's own timeout. It is scaled so that all monitors get the same
             // heartbeat interval.
             HeartbeatThreshold = HeartbeatFraction * settings.ElectionTimeoutMs / lowerTimeoutMs,
-            RequestTimeout = RequestTimeout,
+            // A leader sends no heartbeats while it waits for a quorum to save its entries. A follower with a faster
+            // disk then times out, and must not depose it.
+            AggressiveLeaderStickiness = true,
+            // This also limits the requests that this monitor serves. The pacer sets the limit for those that it sends.
+            RequestTimeout = ElectionPacer.SlowRequestTimeout,
             ConnectTimeout = settings.ConnectTimeout,
             ConfigurationStorage = storage,
             LoggerFactory = logs,
@@ -212,7 +219,14 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         return log;
     }
 
-    public Task StartAsync(CancellationToken cancellationToken) => Cluster.StartAsync(cancellationToken);
+    public async Task StartAsync(CancellationToken cancellationToken)
+    {
+        await Cluster.StartAsync(cancellationToken);
+        foreach (RaftClusterMember member in Cluster.Members)
+        {
+            _pacer.ApplyRequestTimeout(member);
+        }
+    }
 
     /// <summary>
     /// Throws the failure that stops the log, such as a lack of space for a snapshot. Raft itself would keep running
@@ -233,7 +247,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     /// <summary>
     /// Periodically closes connections to the leader. One is left open if this monitor requested votes while the leader
     /// was merely slow. If that leader later hung, the next election would wait for it until
-    /// <see cref="RequestTimeout"/>.
+    /// its request timed out.
     /// </summary>
     public async Task CloseLeaderConnectionsAsync(CancellationToken stop)
     {
@@ -434,6 +448,10 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         _log.HasLeader = leader is not null;
         _log.IsLeader = leader is { IsRemote: false };
         Volatile.Write(ref _leaderTerm, _log.IsLeader ? Term : 0);
+        if (leader is not null)
+        {
+            _pacer.OnLeaderElected(leader);
+        }
 
         CancellationTokenSource previous = Interlocked.Exchange(ref _leaderChange, new CancellationTokenSource());
         _ = previous.CancelAsync();
@@ -537,7 +555,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 
     /// <summary>
     /// Closes Raft's connection to a member. A candidate requests a vote from every monitor and waits for each. For a
-    /// hung one, it waits until <see cref="RequestTimeout"/> if a connection is left from the last election, but only
+    /// hung one, it waits until its request times out if a connection is left from the last election, but only
     /// until <see cref="RaftSettings.ConnectTimeout"/> otherwise.
     /// </summary>
     private static async Task DisconnectAsync(RaftClusterMember member)

@@ -12,7 +12,7 @@ namespace Cairn.Monitor.Raft;
 /// </param>
 /// <param name="ElectionTimeoutMs">
 /// How long the leader must be silent before another monitor stands for election. Every monitor's own timeout is less
-/// than twice this.
+/// than twice this, except while <see cref="ElectionPacer"/> stretches it.
 /// </param>
 /// <param name="IsNew">
 /// Whether the monitor is new. Until <see cref="RaftNode.EnableElectionsAsync"/> is called, a new monitor does not

@@ -16,7 +16,6 @@ namespace Cairn.Monitor.Raft;
 /// transport has the same wire format, but it accepts any number of connections, and stops listening for good when the
 /// process runs out of descriptors.
 /// </summary>
-/// <param name="unclaimedLifetime">How long the connection of a late handshake waits for Raft's next attempt.</param>
 internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeSpan unclaimedLifetime, TimeProvider time)
     : IConnectionFactory,
         IConnectionListenerFactory
@@ -33,6 +32,9 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeSpan uncl
 
     /// <summary>The outgoing handshakes that Raft has stopped waiting for, which may have finished since.</summary>
     private readonly ConcurrentDictionary<EndPoint, Task<RaftConnection>> _abandonedHandshakes = new();
+
+    /// <summary>How long the connection of a late handshake waits for Raft's next attempt.</summary>
+    public TimeSpan UnclaimedLifetime { get; set; } = unclaimedLifetime;
 
     /// <summary>
     /// Connects to a peer. Raft waits only briefly, so that a hung monitor does not delay an election. A handshake that
@@ -113,7 +115,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeSpan uncl
         await ((Task)handshake).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (isOffered && handshake.IsCompletedSuccessfully)
         {
-            await Task.Delay(unclaimedLifetime, time);
+            await Task.Delay(UnclaimedLifetime, time);
         }
 
         bool isUnclaimed = !isOffered || _abandonedHandshakes.TryRemove(KeyValuePair.Create(endpoint, handshake));
