@@ -203,11 +203,11 @@ groups:
           summary: "A daemon recently crashed or was killed"
           command: "cairn crash ls; cairn crash archive --all"
       - alert: CairnBadDisk
-        expr: (ceph_health_detail{name=~"OSD_SLOW_DISK|OSD_TOO_MANY_REPAIRS"} == 1) unless on (cluster, name) cairn_health_muted
+        expr: (ceph_health_detail{name=~"OSD_DISK_FAILING|OSD_SLOW_DISK|OSD_TOO_MANY_REPAIRS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "A disk is much slower than its peers or is returning corrupt data, and may be about to fail"
+          summary: "A disk has SMART warnings, is much slower than its peers or is returning corrupt data, and may be about to fail"
           command: "cairn osd perf; cairn osd out ID"
       - alert: CairnSlowNetwork
         expr: >-

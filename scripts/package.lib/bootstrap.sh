@@ -273,5 +273,5 @@ stop_for_removal() {
             "as an administrator to check that the cluster can do without them," \
             "and then 'systemctl stop cairn.target' on this host"
     fi
-    systemctl stop 'cairn-*.service' 'cairn-*.socket'
+    systemctl stop 'cairn-*.service' 'cairn-*.socket' 'cairn-*.timer'
 }

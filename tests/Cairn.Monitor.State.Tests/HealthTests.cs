@@ -261,6 +261,31 @@ public sealed class HealthTests
     }
 
     [Theory]
+    [InlineData(1, "")]
+    [InlineData(30, " (last checked 30 hours ago; see 'journalctl -u cairn-smart' on its host)")]
+    public void A_SMART_warning_names_the_disk_however_old_it_is(int ageHours, string remark)
+    {
+        World world = World.WithOsds(3);
+        SmartReport disk = new()
+        {
+            Device = "/dev/sdb",
+            Model = "HD4000",
+            Serial = "Z123",
+            Warnings = { "8 sector(s) cannot be read" },
+            CheckedUnixMs = -ageHours * 3_600_000L,
+        };
+        OsdStat stat = Stat(world, 1, used: 10);
+        stat.FailingDisks.Add(disk);
+        _stats.Record(world.Map, stat, [], world.NowMs);
+
+        HealthCheck check = Evaluate(world).Checks.Single(static c => c.Code == "OSD_DISK_FAILING");
+
+        const string Expected =
+            "osd.1 (root=default,host=host1): /dev/sdb (HD4000, serial number Z123): 8 sector(s) cannot be read";
+        Assert.Equal([Expected + remark], check.Detail);
+    }
+
+    [Theory]
     [InlineData(70, 400, "MON_DISK_CRIT")] // In MiB. The monitor stops at 64.
     [InlineData(900, 2000, null)] // A large fraction of a small disk is free.
     [InlineData(900, 100_000, "MON_DISK_LOW")]

@@ -55,6 +55,17 @@ internal static class DeviceClassDetector
         return $"/dev/{disk.Name}";
     }
 
+    /// <summary>Lists the directories in <c>/sys</c> of the devices that hold an OSD's data, WAL and index.</summary>
+    public static IEnumerable<string> ListStoreDevices(string dataDirectory)
+    {
+        DirectoryInfo?[] devices =
+        [
+            FindStoreDevice(dataDirectory),
+            FindDevice(Path.Combine(dataDirectory, "block.db")),
+        ];
+        return devices.OfType<DirectoryInfo>().Select(static device => device.FullName);
+    }
+
     /// <summary>
     /// Returns the directory in <c>/sys</c> that describes a block device, or null if the path is not a block device.
     /// </summary>

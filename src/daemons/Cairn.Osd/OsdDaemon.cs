@@ -16,6 +16,7 @@ using Cairn.Osd.Memory;
 using Cairn.Osd.Reports;
 using Cairn.Osd.Scheduling;
 using Cairn.Osd.Shards;
+using Cairn.Osd.Smart;
 using Cairn.Osd.Tracing;
 using Cairn.Pg.Hosting;
 using Cairn.Security;
@@ -63,6 +64,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
     // Statistics, metrics and traces.
     private readonly PgStatsTable _pgStats = new();
     private readonly DiskLatencyTracker _diskLatency;
+    private readonly SmartReporter _smart;
     private readonly OsdStatsReporter _statsReporter;
     private readonly MetricsEndpoint _metrics;
     private readonly TraceExporter _traces;
@@ -104,6 +106,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _diskLatency = new DiskLatencyTracker(store);
         string disk = DeviceClassDetector.GetDiskPath(options.DataDirectory);
         _logger = loggers.CreateLogger("Cairn.Osd");
+        _smart = SmartReporter.Create(options.DataDirectory, _logger);
         _supervisor = new OsdSupervisor(_logger, _stopping.Token);
         _traces = new TraceExporter(options.Id, options.Fsid, _logger);
         _traces.SetEndpoint(options.Traces.Endpoint);
@@ -322,6 +325,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _network,
             _watchdog,
             _diskLatency,
+            _smart,
             _metrics,
             _identity,
             disk
@@ -467,6 +471,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             _supervisor.SuperviseAsync(_monitorRequests.RunAsync(stopping)),
             _supervisor.SuperviseAsync(_statsReporter.RunAsync(stopping)),
             _supervisor.SuperviseAsync(RunTickLoopAsync(stopping)),
+            _supervisor.SuperviseAsync(_smart.RunAsync(Time, stopping)),
             _supervisor.SuperviseAsync(RotateDiskKeysAsync(stopping)),
             _supervisor.SuperviseAsync(_watchdog.RunAsync(stopping)),
             _supervisor.SuperviseAsync(_supervisor.AbortOnStoreFailureAsync(_store))

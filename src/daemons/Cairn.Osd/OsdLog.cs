@@ -143,4 +143,7 @@ internal static partial class OsdLog
 
     [LoggerMessage(3072, LogLevel.Warning, "cannot replace the disk key; retrying: {Reason}")]
     public static partial void KeyRotationFailed(this ILogger logger, string reason);
+
+    [LoggerMessage(3073, LogLevel.Warning, "new SMART warnings will not be reported: {Problem}")]
+    public static partial void SmartSummaryUnreadable(this ILogger logger, string problem);
 }

@@ -21,6 +21,17 @@ public static class Tool
     public static Task<string?> TryRunAsync(string[] command, int notFound, CancellationToken token) =>
         TryRunAsync(command, input: default, (code, errors) => code == notFound && errors.Length == 0, token);
 
+    /// <summary>Runs a tool that describes its failures in its standard output, and returns that output.</summary>
+    /// <exception cref="IOException">The tool could not be started.</exception>
+    public static async Task<string> RunIgnoringExitCodeAsync(string[] command, CancellationToken token)
+    {
+        using Process process = Start(command);
+        using CancellationTokenRegistration kill = token.Register(process.Kill);
+        (string output, _) = await CommunicateAsync(process, input: default, token).ConfigureAwait(false);
+        await process.WaitForExitAsync(token).ConfigureAwait(false);
+        return output;
+    }
+
     /// <summary>Runs a tool to completion. Cancellation kills it.</summary>
     /// <param name="input">The standard input. Unlike arguments, it is hidden from other users.</param>
     /// <param name="isExpected">

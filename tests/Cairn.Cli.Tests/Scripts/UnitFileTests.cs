@@ -36,6 +36,7 @@ public sealed class UnitFileTests
     [InlineData("cairn-attach@")]
     [InlineData("cairn-attach-encrypted@")]
     [InlineData("cairn-unlock@")]
+    [InlineData("cairn-smart")]
     public void A_unit_that_runs_as_root_is_confined(string unit)
     {
         Assert.Contains("~@privileged", GetValues(unit, "SystemCallFilter"));

@@ -45,6 +45,7 @@ public static class HealthCodes
         "OPERATION_STALLED",
         "OSDMAP_FLAGS",
         "OSD_BACKFILLFULL",
+        "OSD_DISK_FAILING",
         "OSD_DOWN",
         "OSD_FLAGS",
         "OSD_HOST_DOWN",

@@ -82,7 +82,7 @@ public sealed class RemedyCatalog
             "OSDMAP_FLAGS" => ForEach(names, static flag => [PgRemedies.Unset(flag)]),
 
             "OSD_DOWN" or "OSD_SLOW_DISK" or "OSD_TOO_MANY_REPAIRS" => ForEach(names, _daemons.ForFailed),
-            "FAILED_DAEMON" or "MON_DOWN" => ForEach(names, _daemons.ForFailed),
+            "OSD_DISK_FAILING" or "FAILED_DAEMON" or "MON_DOWN" => ForEach(names, _daemons.ForFailed),
             "OSD_NEVER_STARTED" => ForEach(names, _daemons.ForNeverStarted),
             "OSD_NOT_IN_CRUSH_MAP" => ForEach(names, _daemons.ForUnplaced),
             "OSD_NOT_REPORTING" => DaemonRemedies.ForSilentOsds(),

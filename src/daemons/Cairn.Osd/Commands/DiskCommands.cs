@@ -8,6 +8,7 @@ using Cairn.Maps;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Disks;
+using Cairn.Osd.Smart;
 using Cairn.Security;
 using Cairn.Store;
 using Cairn.Store.Tools;
@@ -54,6 +55,26 @@ internal static class DiskCommands
         {
             Guid fsid = GetFsidIfConfigured(parsed, conf);
             PrintDisks(fsid, parsed.GetValue(encoded), parsed.GetValue(json), parsed.GetValue(free));
+        }
+    }
+
+    /// <summary>Creates the command that cairn-smart.service runs.</summary>
+    public static Command CreateSmartCommand(ToolRunner runWithErrorHandling)
+    {
+        Command smart = new("smart", "Check the disks of this host with smartctl, and save the results for the OSDs.");
+        smart.SetAction((_, _) => runWithErrorHandling(RunAsync));
+        return smart;
+
+        static async Task<int> RunAsync()
+        {
+            SmartCollector collector = new(
+                ["smartctl"],
+                SmartSummaryFile.DefaultPath,
+                Console.Out,
+                TimeProvider.System
+            );
+            await collector.CollectAsync(PhysicalDisk.ListAll());
+            return 0;
         }
     }
 

@@ -27,6 +27,7 @@ internal static class OsdCommandLine
         root.Subcommands.Add(DiskCommands.CreateListCommand(ConfOption, Daemon.RunToolAsync));
         root.Subcommands.Add(DiskCommands.CreateIdentifyCommand(ConfOption, Daemon.RunToolAsync));
         root.Subcommands.Add(DiskCommands.CreateZapCommand(ConfOption, Daemon.RunToolAsync));
+        root.Subcommands.Add(DiskCommands.CreateSmartCommand(Daemon.RunToolAsync));
 
         Option[] osdOptions = [IdOption, ConfOption, SetOption];
         root.Subcommands.Add(StoreCommands.Create(osdOptions, LoadConfig, Daemon.RunToolAsync));

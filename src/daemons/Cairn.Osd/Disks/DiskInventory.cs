@@ -123,7 +123,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         return disks;
     }
 
-    private static bool IsExcluded(string name) =>
+    public static bool IsExcluded(string name) =>
         ExcludedPrefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal));
 
     /// <summary>Describes a block device and its contents, or returns null if it should not be listed.</summary>
@@ -226,7 +226,7 @@ internal sealed class DiskInventory(string devices, Func<string, string?> findSy
         return long.TryParse(text, CultureInfo.InvariantCulture, out long sectors) ? sectors * SectorBytes : 0;
     }
 
-    private static string ReadSerial(string sysfsPath)
+    public static string ReadSerial(string sysfsPath)
     {
         foreach (string attribute in SerialAttributes)
         {

@@ -4,6 +4,7 @@ using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Messaging.DataPlane;
 using Cairn.Osd.Shards;
+using Cairn.Osd.Smart;
 using Cairn.Security;
 using Cairn.Store;
 
@@ -19,6 +20,7 @@ internal sealed class OsdStatCollector(
     OsdNetwork network,
     OsdWatchdog watchdog,
     DiskLatencyTracker diskLatency,
+    SmartReporter smart,
     MetricsEndpoint metrics,
     EntityIdentity identity,
     string disk
@@ -65,6 +67,7 @@ internal sealed class OsdStatCollector(
             MetricsProblem = metrics.Problem,
             Host = Environment.MachineName,
             Disk = disk,
+            FailingDisks = { smart.FailingDisks },
         };
 
         AddStallAsSlowOp(stat);
