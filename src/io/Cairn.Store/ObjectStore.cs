@@ -122,7 +122,7 @@ public sealed class ObjectStore : IObjectStore
         using IBlockStorage storage = BlockStorageFactory.Create(directory, identity, options);
         long capacity = storage.DeviceCapacityBytes ?? options.CapacityBytes;
         Create(storage, identity, options with { CapacityBytes = capacity });
-        BlockStorageFactory.CompleteCreation(directory);
+        BlockStorageFactory.CompleteCreation(directory, storage);
     }
 
     /// <summary>

@@ -321,7 +321,8 @@ internal static class RunCommand
         {
             throw new OsdStartException(
                 ErrorCode.StoreMismatch,
-                $"the store in {options.DataDirectory} belongs to osd.{identity.OsdId}, not osd.{options.Id.Value}"
+                $"the store in {options.DataDirectory} belongs to osd.{identity.OsdId}, not osd.{options.Id.Value}; "
+                    + "if the host's devices have changed names, run 'cairn-bootstrap-osd --activate'"
             );
         }
     }

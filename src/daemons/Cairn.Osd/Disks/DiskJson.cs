@@ -5,7 +5,7 @@ using Cairn.Store.Tools;
 namespace Cairn.Osd.Disks;
 
 /// <summary>
-/// Writes the output of <c>cairn-osd disks --json</c>, in which cairn-bootstrap-osd finds the OSDs to activate. Only a
+/// Writes the output of <c>cairn-osd disks --json</c>, from which provisioning learns the host's disks. Only a
 /// disk that belongs to an OSD of this cluster has the fields <c>osd</c>, <c>role</c> and <c>encrypted</c>.
 /// </summary>
 internal static class DiskJson
@@ -35,10 +35,18 @@ internal static class DiskJson
         if (owner is not null && owner.Fsid == fsid)
         {
             json.WriteNumber("osd", owner.OsdId);
-            json.WriteString("role", inspected.Content.Kind == DiskContentKind.WalAndIndex ? "db" : "data");
+            json.WriteString("role", GetRole(inspected.Content.Kind));
             json.WriteBoolean("encrypted", inspected.Content.IsEncrypted);
         }
 
         json.WriteEndObject();
     }
+
+    private static string GetRole(DiskContentKind kind) =>
+        kind switch
+        {
+            DiskContentKind.Store => "data",
+            DiskContentKind.WalAndIndex => "db",
+            _ => "incomplete",
+        };
 }

@@ -53,6 +53,12 @@ internal sealed class EncryptedDisks
     {
         ThrowUnlessAllEmpty();
 
+        // cryptsetup writes its keyslots before the header that names the owner.
+        foreach (MappedDevice disk in _disks)
+        {
+            DiskTool.Claim(disk.Device.Path, owner);
+        }
+
         DiskKeyManager manager = new(owner, GetDevices(_config), store);
         await manager.FormatAsync(policy, token);
         Secret[] keys = await manager.FetchKeysAsync(token);
@@ -129,7 +135,8 @@ internal sealed class EncryptedDisks
         string description = content.Owner is null ? $"{content}" : $"contains {content}";
         throw new OsdStartException(
             ErrorCode.StoreMismatch,
-            $"{_disks[index].Device.Path} is not the encrypted {role} device of osd.{osdId}: it {description}"
+            $"{_disks[index].Device.Path} is not the encrypted {role} device of osd.{osdId}: it {description}; "
+                + "if the host's devices have changed names, run 'cairn-bootstrap-osd --activate'"
         );
     }
 

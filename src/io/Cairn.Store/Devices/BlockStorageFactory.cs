@@ -67,7 +67,7 @@ internal static class BlockStorageFactory
             return new DirectoryStorage(directory);
         }
 
-        return CreateBlockStorage(directory, options);
+        return CreateBlockStorage(directory, identity, options);
     }
 
     /// <summary>Deletes the symlink to the DB device, which an interrupted mkfs may have left.</summary>
@@ -84,8 +84,19 @@ internal static class BlockStorageFactory
     /// Marks the storage from <see cref="Create"/> as a finished store. A mkfs that is interrupted before this can be
     /// run again.
     /// </summary>
-    public static void CompleteCreation(string directory)
+    public static void CompleteCreation(string directory, IBlockStorage storage)
     {
+        IReadOnlyList<DeviceStorage> devices = storage switch
+        {
+            SplitStorage pair => pair.Devices,
+            DeviceStorage device => [device],
+            _ => [],
+        };
+        foreach (DeviceStorage device in devices.Where(static device => device.IsDedicated))
+        {
+            DeviceClaim.Clear(device.Device);
+        }
+
         string unfinished = Path.Combine(directory, UnfinishedName);
         if (File.Exists(unfinished))
         {
@@ -203,11 +214,11 @@ internal static class BlockStorageFactory
         }
     }
 
-    private static DeviceStorage CreateBlockStorage(string directory, StoreOptions options)
+    private static DeviceStorage CreateBlockStorage(string directory, StoreIdentity identity, StoreOptions options)
     {
         if (options.BlockDevice is not null)
         {
-            return CreateOnDevice(options.BlockDevice, Path.Combine(directory, BlockName));
+            return CreateOnDevice(options.BlockDevice, Path.Combine(directory, BlockName), identity);
         }
 
         return CreateInFile(Path.Combine(directory, UnfinishedName), options.CapacityBytes);
@@ -241,9 +252,9 @@ internal static class BlockStorageFactory
             // The fast device is checked first and formatted last. In between, CreateBlockStorage checks the data
             // device.
             ThrowIfNotEmpty(fastRaw);
-            data = CreateBlockStorage(directory, options);
+            data = CreateBlockStorage(directory, identity, options);
 
-            DeviceStorage.Format(fastRaw);
+            ClaimAndFormat(fastRaw, identity);
             File.CreateSymbolicLink(Path.Combine(directory, FastName), Path.GetFullPath(fastDevice));
             Posix.SyncDirectory(directory);
             return SplitStorage.Create(data, new DeviceStorage(fastRaw) { IsDedicated = true }, identity);
@@ -268,13 +279,13 @@ internal static class BlockStorageFactory
         }
     }
 
-    private static DeviceStorage CreateOnDevice(string device, string link)
+    private static DeviceStorage CreateOnDevice(string device, string link, StoreIdentity identity)
     {
         var raw = new RawDevice(device);
         try
         {
             ThrowIfNotEmpty(raw);
-            DeviceStorage.Format(raw);
+            ClaimAndFormat(raw, identity);
             File.CreateSymbolicLink(link, Path.GetFullPath(device));
             Posix.SyncDirectory(Path.GetDirectoryName(link)!);
             return new DeviceStorage(raw) { IsDedicated = true };
@@ -284,6 +295,16 @@ internal static class BlockStorageFactory
             raw.Dispose();
             throw;
         }
+    }
+
+    /// <summary>The first write names the owner, so that an interrupted mkfs can recognize its own device.</summary>
+    private static void ClaimAndFormat(RawDevice device, StoreIdentity owner)
+    {
+        // This throws if the device is too small, before anything has been written.
+        DeviceLayout.Create(device.Length);
+
+        DeviceClaim.Write(device, owner);
+        DeviceStorage.Format(device);
     }
 
     /// <summary>

@@ -118,7 +118,7 @@ internal sealed record DeviceLabel(DeviceLayout Layout, IReadOnlyList<BadCopy> B
     private static bool IsValid(ReadOnlySpan<byte> label) =>
         HasMagic(label) && HasCorrectChecksum(label) && GetVersion(label) == FormatVersion;
 
-    private static bool HasMagic(ReadOnlySpan<byte> label) => BinaryPrimitives.ReadUInt64LittleEndian(label) == Magic;
+    public static bool HasMagic(ReadOnlySpan<byte> label) => BinaryPrimitives.ReadUInt64LittleEndian(label) == Magic;
 
     private static bool HasCorrectChecksum(ReadOnlySpan<byte> label) =>
         BinaryPrimitives.ReadUInt32LittleEndian(label[ChecksumOffset..]) == Crc32C.Compute(label[UnitBytesOffset..]);

@@ -30,6 +30,9 @@ internal sealed class SplitStorage : IBlockStorage
         _label = label;
     }
 
+    /// <summary>The data device and the fast device.</summary>
+    public IReadOnlyList<DeviceStorage> Devices => [_data, _fast];
+
     public long FreeBytes => _data.FreeBytes;
 
     public long? FastBytes => _fast.CapacityBytes;

@@ -10,6 +10,9 @@ public sealed record DiskContent(DiskContentKind Kind, StoreIdentity? Owner = nu
     /// <summary>Whether the store is inside a LUKS container.</summary>
     public bool IsEncrypted { get; init; }
 
+    /// <summary>Whether the disk's first MiB is zeroed although it has other data. That is enough for mkfs.</summary>
+    public bool HasZeroedStart { get; init; }
+
     /// <summary>Returns the owner's name, or else a description that can follow the disk's name in a message.</summary>
     public override string ToString() =>
         Kind switch
@@ -17,6 +20,7 @@ public sealed record DiskContent(DiskContentKind Kind, StoreIdentity? Owner = nu
             DiskContentKind.Empty => "is empty",
             DiskContentKind.Store => $"osd.{Owner!.OsdId}",
             DiskContentKind.WalAndIndex => $"the WAL and index of osd.{Owner!.OsdId}",
+            DiskContentKind.Incomplete => $"an incomplete store of osd.{Owner!.OsdId}",
             DiskContentKind.Other => "contains a file system or other data",
             _ => $"cannot be read: {Problem}",
         };
@@ -35,10 +39,13 @@ public enum DiskContentKind
     /// <summary>The fast device of a store.</summary>
     WalAndIndex,
 
+    /// <summary>A device whose formatting or wiping was interrupted. It still names its owner.</summary>
+    Incomplete,
+
     Other,
 
     /// <summary>
-    /// The disk has I/O errors, access is denied, or its store is corrupt or was never fully created.
+    /// The disk has I/O errors, access is denied, or its store is corrupt.
     /// </summary>
     Unreadable,
 }

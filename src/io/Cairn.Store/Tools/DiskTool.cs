@@ -27,13 +27,20 @@ public static class DiskTool
         return Directory.Exists(path) ? LockDirectory(path) : LockDevice(path);
     }
 
+    /// <summary>Names the owner of an empty device, before another program formats it.</summary>
+    /// <exception cref="StoreInUseException">The device is mounted or in use by another process.</exception>
+    public static void Claim(string device, StoreIdentity owner)
+    {
+        using RawDevice raw = new(device);
+        DeviceClaim.Write(raw, owner);
+    }
+
     /// <summary>Locks a device. It is wiped by zeroing its two ends, and its LUKS header if it is encrypted.</summary>
     private static LockedDisk LockDevice(string path)
     {
         RawDevice device = new(path);
         DiskContent content = Inspect(path);
-        int headerBytes = content.IsEncrypted ? Linux.LuksDevice.HeaderBytes : 0;
-        return new LockedDisk(device, content, wipe: () => ZeroHeadAndTail(device, headerBytes));
+        return new LockedDisk(device, content, wipe: () => Wipe(device, content));
     }
 
     /// <summary>Locks the store in a directory, and rejects one that only links to a device.</summary>
@@ -79,7 +86,7 @@ public static class DiskTool
     /// Identifies what a device contains. It is empty if both of its ends are zeroed. Otherwise it is an encrypted
     /// store, a plain store, or something else.
     /// </summary>
-    private static DiskContent IdentifyContent(IBlockFile device)
+    internal static DiskContent IdentifyContent(IBlockFile device)
     {
         using AlignedBuffer buffer = new(EndBytes);
         foreach ((long offset, int bytes) in GetHeadAndTailRanges(device))
@@ -93,7 +100,19 @@ public static class DiskTool
 
             // A LUKS header can only be at the start of the device.
             DiskContent? encrypted = offset == 0 ? LuksLabel.Parse(buffer.Span) : null;
-            return encrypted ?? IdentifyUnencryptedContent(device);
+            DiskContent content = encrypted ?? InspectOrReportUnreadable(() => IdentifyUnencryptedContent(device));
+            if (content.Owner is not null)
+            {
+                return content;
+            }
+
+            StoreIdentity? claimant = DeviceClaim.Read(device);
+            return claimant is null
+                ? content with
+                {
+                    HasZeroedStart = offset > 0,
+                }
+                : new DiskContent(DiskContentKind.Incomplete, claimant);
         }
 
         return new DiskContent(DiskContentKind.Empty);
@@ -129,23 +148,36 @@ public static class DiskTool
         return [(0, bytes), (length - bytes, bytes)];
     }
 
-    /// <param name="headerBytes">
-    /// The size of a LUKS header to zero as well. Without its keyslots, no key can decrypt the rest.
-    /// </param>
-    private static void ZeroHeadAndTail(RawDevice device, int headerBytes)
+    /// <summary>
+    /// Zeroes both ends of a device, and its LUKS header, without whose keyslots no key can decrypt the rest. The
+    /// identity is erased last, so that the device is always either identified or empty.
+    /// </summary>
+    internal static void Wipe(IBlockFile device, DiskContent content)
+    {
+        long length = device.Length & -IBlockFile.BlockSize;
+        long lastBlock = Math.Max(length - IBlockFile.BlockSize, 0);
+        if (content.Owner is not null && DeviceClaim.Fits(device))
+        {
+            DeviceClaim.Write(device, content.Owner);
+        }
+
+        // The claim counts as soon as the signatures have been zeroed. An incomplete store may have a partial header.
+        bool mayHaveHeader = content.IsEncrypted || content.Kind == DiskContentKind.Incomplete;
+        int headBytes = mayHaveHeader ? Linux.LuksDevice.HeaderBytes : EndBytes;
+        ZeroDurably(device, 0, Math.Min(DeviceClaim.SignatureBytes, lastBlock));
+        ZeroDurably(device, 0, Math.Min(headBytes, lastBlock));
+        ZeroDurably(device, Math.Max(length - EndBytes, 0), lastBlock);
+        ZeroDurably(device, lastBlock, length);
+    }
+
+    private static void ZeroDurably(IBlockFile device, long start, long end)
     {
         using AlignedBuffer zeroes = new(EndBytes);
         zeroes.Span.Clear();
-
-        foreach ((long offset, int bytes) in GetHeadAndTailRanges(device))
+        for (long offset = start; offset < end; offset += EndBytes)
         {
+            int bytes = (int)Math.Min(end - offset, EndBytes);
             device.Write(offset, zeroes.Span[..bytes]);
-        }
-
-        int headerWrites = headerBytes / EndBytes;
-        for (int i = 0; i < headerWrites; i++)
-        {
-            device.Write((long)i * EndBytes, zeroes.Span);
         }
 
         device.Sync();
@@ -165,7 +197,10 @@ public static class DiskTool
             "admin_addr",
             "mon_addrs",
         ];
-        foreach (FileSystemInfo entry in new DirectoryInfo(directory).GetFileSystemInfos())
+
+        // The block file is deleted last, because it identifies the store.
+        FileSystemInfo[] entries = new DirectoryInfo(directory).GetFileSystemInfos();
+        foreach (FileSystemInfo entry in entries.OrderBy(static entry => entry.Name == BlockStorageFactory.BlockName))
         {
             if (!knownNames.Contains(entry.Name))
             {
