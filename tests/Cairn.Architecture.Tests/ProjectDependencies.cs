@@ -16,6 +16,7 @@ internal static class ProjectDependencies
         ["Cairn.Erasure"] = [],
         ["Cairn.Pg"] = ["Cairn.Objects", "Cairn.Erasure"],
         ["Cairn.Monitor.State"] = ["Cairn.Maps", "Cairn.Metrics"],
+        ["Cairn.Provisioning"] = ["Cairn.Maps"],
         ["Cairn.Linux"] = [],
         ["Cairn.Configuration"] = ["Cairn.Common"],
         ["Cairn.Security"] = ["Cairn.Maps", "Cairn.Linux"],
@@ -23,7 +24,7 @@ internal static class ProjectDependencies
         ["Cairn.Messaging"] = ["Cairn.Objects", "Cairn.Configuration", "Cairn.Security"],
         ["Cairn.Hosting"] = ["Cairn.Messaging"],
         ["Cairn.Daemons"] = ["Cairn.Hosting", "Cairn.Metrics"],
-        ["Cairn.Osd"] = ["Cairn.Pg", "Cairn.Store", "Cairn.Messaging", "Cairn.Daemons"],
+        ["Cairn.Osd"] = ["Cairn.Pg", "Cairn.Provisioning", "Cairn.Store", "Cairn.Messaging", "Cairn.Daemons"],
         ["Cairn.Monitor"] = ["Cairn.Monitor.State", "Cairn.Messaging", "Cairn.Daemons", "Cairn.Client"],
         ["Cairn.Client"] = ["Cairn.Messaging"],
         ["Cairn.Client.DependencyInjection"] = ["Cairn.Client"],
@@ -48,7 +49,8 @@ internal static class ProjectDependencies
         ["Cairn.Csi"] = ["Cairn.Volumes", "Cairn.Control", "Cairn.Daemons"],
         ["Cairn.Bench"] = ["Cairn.Admin"],
         ["Cairn.Dev"] = ["Cairn.Admin"],
-        ["Cairn.Cli"] = ["Cairn.Admin", "Cairn.Bench", "Cairn.Dev"],
+        ["Cairn.Setup"] = ["Cairn.Admin", "Cairn.Provisioning", "Cairn.Store"],
+        ["Cairn.Cli"] = ["Cairn.Admin", "Cairn.Bench", "Cairn.Dev", "Cairn.Setup"],
         ["Cairn.Web"] = ["Cairn.Admin", "Cairn.Daemons"],
         ["Cairn.App"] =
         [
@@ -73,6 +75,7 @@ internal static class ProjectDependencies
         "Cairn.Metrics",
         "Cairn.Objects",
         "Cairn.Pg",
+        "Cairn.Provisioning",
         "Cairn.Monitor.State",
     ];
 

@@ -10,6 +10,9 @@ public sealed class PodTests
     public Task An_interrupted_creation_never_gives_two_disks_one_UUID() => RunAsync("interrupted_creation");
 
     [Fact]
+    public Task A_device_whose_formatting_was_killed_is_formatted_again() => RunAsync("interrupted_device");
+
+    [Fact]
     public Task A_missing_disk_is_not_replaced_by_an_empty_one() => RunAsync("missing_disk");
 
     [Fact]

@@ -44,7 +44,12 @@ public sealed class MarkdownPageTests
     [InlineData("docs/operations.md until Check cluster status", "docs/virtual-machines.md")]
     public Task The_commands_in_the_documentation_work(params string[] pages) => RunAsync(pages);
 
-    internal static async Task RunAsync(params string[] pages)
+    internal static Task RunAsync(params string[] pages) =>
+        RunOnFreshHostAsync(root => $"{PageScript.Generate(root, pages)}at=results\n{GetResultChecks(pages)}\n");
+
+    /// <summary>Runs a script as root in the sandbox.</summary>
+    /// <param name="getScript">Returns the script's text for the root directory of the repository.</param>
+    internal static async Task RunOnFreshHostAsync(Func<string, string> getScript)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "creating an isolated host requires root");
         ClusterLimit.RecordStart();
@@ -58,8 +63,7 @@ public sealed class MarkdownPageTests
         try
         {
             string script = Path.Combine(work.FullName, "script");
-            string results = GetResultChecks(pages);
-            await File.WriteAllTextAsync(script, $"{PageScript.Generate(root, pages)}at=results\n{results}\n");
+            await File.WriteAllTextAsync(script, getScript(root));
             ProcessResult run = await CairnExecutable.RunAsync(
                 Path.Combine(AppContext.BaseDirectory, "Documentation/host"),
                 [Path.GetDirectoryName(CairnExecutable.GetPath("cairn"))!, root, work.FullName, script],

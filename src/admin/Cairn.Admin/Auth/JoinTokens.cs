@@ -20,6 +20,9 @@ namespace Cairn.Admin.Auth;
 /// </summary>
 internal static class JoinTokens
 {
+    /// <summary>The suffix of a file with a key whose claim may have to be redeemed again.</summary>
+    public const string PendingSuffix = ".pending";
+
     private const string Prefix = "cairn1.";
     private const int FsidBytes = 16;
 
@@ -47,6 +50,32 @@ internal static class JoinTokens
         CancellationToken cancellationToken
     )
     {
+        JoinResult result = await RedeemAsync(text, configFile, expectedEntity, directory, cancellationToken);
+        DeletePendingKeys(result.TlsDirectory, [result.Entity, .. GetDaemons(text)]);
+        return result;
+    }
+
+    /// <summary>Deletes the keys that were saved for another attempt to redeem a token.</summary>
+    private static void DeletePendingKeys(string directory, IEnumerable<string> entities)
+    {
+        foreach (string entity in entities)
+        {
+            File.Delete(GetPendingKeyPath(directory, entity));
+        }
+    }
+
+    /// <summary>
+    /// Is like <see cref="JoinAsync"/>, but keeps the pending keys. The same token can then be redeemed again, until the
+    /// caller has recorded the result.
+    /// </summary>
+    public static async Task<JoinResult> RedeemAsync(
+        string text,
+        string configFile,
+        string? expectedEntity,
+        string? directory,
+        CancellationToken cancellationToken
+    )
+    {
         Token token = ParseToken(text);
         EntityName entity = GetEntity(token.Claim);
         if (expectedEntity is not null && expectedEntity != $"{entity}")
@@ -59,7 +88,7 @@ internal static class JoinTokens
 
         CairnConfig config = LoadOrCreateConfig(configFile, token, entity);
         directory ??= config.TlsDirectory;
-        List<EntityName> redeemed = await RedeemAsync(token, directory, TimeProvider.System, cancellationToken);
+        List<EntityName> redeemed = await RedeemClaimsAsync(token, directory, TimeProvider.System, cancellationToken);
 
         // The last entity is the token's own. Any others are the daemons of a host.
         IEnumerable<string> daemons = redeemed.SkipLast(1).Select(static e => $"{e}");
@@ -97,7 +126,7 @@ internal static class JoinTokens
     /// each daemon that needs a key.
     /// </summary>
     /// <returns>The entities that have new keys. The token's own is the last.</returns>
-    private static async Task<List<EntityName>> RedeemAsync(
+    private static async Task<List<EntityName>> RedeemClaimsAsync(
         Token token,
         string directory,
         TimeProvider time,
@@ -123,10 +152,6 @@ internal static class JoinTokens
 
         EntityName owner = await RedeemClaimAsync(token, token.Claim, directory, time, cancellationToken);
         redeemed.Add(owner);
-
-        // RedeemClaimAsync has saved each key in a pending file for a retry, which is no longer needed.
-        DeletePendingKeys(token, directory);
-
         return redeemed;
     }
 
@@ -147,7 +172,7 @@ internal static class JoinTokens
 
         // The monitors accept a claim again only for the same key. So this saves the new key for a retry, or overwrites
         // it in place with the key that an interrupted attempt has saved.
-        await RestoreOrSavePendingKeyAsync(key, GetPendingKeyPath(directory, entity), cancellationToken);
+        await RestoreOrSavePendingKeyAsync(key, GetPendingKeyPath(directory, $"{entity}"), cancellationToken);
 
         (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
             new Token(token) { Claim = claim },
@@ -158,14 +183,6 @@ internal static class JoinTokens
         PemFile.WriteTrustedCas(directory, trustedCas);
         PemFile.WriteIdentity(directory, entity, key, certificate);
         return entity;
-    }
-
-    private static void DeletePendingKeys(Token token, string directory)
-    {
-        foreach (ByteString claim in GetClaims(token))
-        {
-            File.Delete(GetPendingKeyPath(directory, GetEntity(claim)));
-        }
     }
 
     /// <summary>
@@ -232,8 +249,11 @@ internal static class JoinTokens
         }
     }
 
-    private static string GetPendingKeyPath(string directory, EntityName entity) =>
-        Path.Combine(directory, $"{entity}.pending");
+    private static string GetPendingKeyPath(string directory, string entity) =>
+        Path.Combine(directory, entity + PendingSuffix);
+
+    private static IEnumerable<string> GetDaemons(string text) =>
+        ParseToken(text).DaemonClaims.Select(static claim => $"{GetEntity(claim)}");
 
     private static ByteString[] GetClaims(Token token) => [token.Claim, .. token.DaemonClaims];
 

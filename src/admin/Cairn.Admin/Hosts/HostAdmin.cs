@@ -316,7 +316,17 @@ public sealed record HostJoinOptions
 
 /// <summary>The join token of a host. It is a secret until it has been redeemed.</summary>
 /// <param name="Daemons">The monitor and the existing OSDs for which it also yields keys.</param>
-public sealed record HostToken(string Host, string Token, IReadOnlyList<string> Daemons);
+public sealed record HostToken(string Host, string Token, IReadOnlyList<string> Daemons)
+{
+    /// <summary>Returns the lines that show an administrator how to use the token.</summary>
+    /// <param name="command">The command that reads the token.</param>
+    public IEnumerable<string> FormatInstructions(string command, TimeSpan lifetime)
+    {
+        string daemons = Daemons.Count > 0 ? $" (it also starts {string.Join(", ", Daemons)})" : "";
+        yield return $"On {Host}, run this as root within {UnitFormatter.FormatDuration(lifetime)}{daemons}:";
+        yield return $"  {command} <<<{Token}";
+    }
+}
 
 /// <summary>A host and the totals of its OSDs.</summary>
 /// <param name="NoOut">The host's OSDs that have the per-OSD noout flag.</param>

@@ -42,7 +42,9 @@ internal static class HostCommands
         Group(
             "host",
             "Manage OSD hosts: add them, list their disks, put them into maintenance mode or remove them.",
+            ProvisioningCommands.DefineHostInit(),
             DefineAdd(),
+            ProvisioningCommands.DefineHostJoin(),
             DefineGrant(),
             DefineRevoke(),
             DefineList(),
@@ -66,15 +68,8 @@ internal static class HostCommands
         await cli.Show(tokens, _ => FormatJoinInstructions(tokens, options.Lifetime));
     }
 
-    private static IEnumerable<string> FormatJoinInstructions(IReadOnlyList<HostToken> tokens, TimeSpan lifetime)
-    {
-        foreach (HostToken token in tokens)
-        {
-            string daemons = token.Daemons.Count > 0 ? $" (it also starts {string.Join(", ", token.Daemons)})" : "";
-            yield return $"On {token.Host}, run this as root within {FormatDuration(lifetime)}{daemons}:";
-            yield return $"  cairn-bootstrap --join <<<{token.Token}";
-        }
-    }
+    private static IEnumerable<string> FormatJoinInstructions(IReadOnlyList<HostToken> tokens, TimeSpan lifetime) =>
+        tokens.SelectMany(token => token.FormatInstructions("cairn-bootstrap --join", lifetime));
 
     private static int ParseOsdNumber(string text)
     {

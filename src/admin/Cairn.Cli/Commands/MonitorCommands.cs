@@ -16,7 +16,11 @@ internal static class MonitorCommands
             DefineReplace(),
             DefineRemove(),
             DefineOkToStop(),
-            DefineBackup()
+            DefineBackup(),
+            ProvisioningCommands.DefineMonitorCreate(),
+            ProvisioningCommands.DefineMonitorJoin(),
+            ProvisioningCommands.DefineMonitorStart(),
+            ProvisioningCommands.DefineMonitorPrepare()
         );
 
     /// <summary>Returns a line such as "3 daemons, quorum a,b,c (leader a, term 4)".</summary>

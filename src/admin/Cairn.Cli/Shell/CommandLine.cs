@@ -98,6 +98,7 @@ internal static class CommandLine
             StatusCommands.SupportBundle,
             OsdCommands.Create(),
             HostCommands.Create(),
+            ProvisioningCommands.CreateDiskGroup(),
             ServiceCommands.Create(),
             OperationCommands.Create(),
             PoolCommands.Create(),

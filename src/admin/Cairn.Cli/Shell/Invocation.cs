@@ -62,23 +62,16 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
         ?? ClusterDiscovery.FindSystemConfigFile();
 
     /// <summary>The name to authenticate with, without the prefix "client.".</summary>
-    public string ClientId
+    public string ClientId => ChosenClientId ?? ClusterDiscovery.FindClientId(ConfigFile);
+
+    /// <summary>The name that --id or the environment specifies, if any.</summary>
+    public string? ChosenClientId
     {
         get
         {
-            string? fromOption = parsed.GetValue(GlobalOptions.Id);
-            if (fromOption is not null)
-            {
-                return fromOption;
-            }
-
             string? fromEnvironment = Environment.GetEnvironmentVariable("CAIRN_ID");
-            if (!string.IsNullOrEmpty(fromEnvironment))
-            {
-                return fromEnvironment;
-            }
-
-            return ClusterDiscovery.FindClientId(ConfigFile);
+            return parsed.GetValue(GlobalOptions.Id)
+                ?? (string.IsNullOrEmpty(fromEnvironment) ? null : fromEnvironment);
         }
     }
 

@@ -295,7 +295,6 @@ internal static class DiskCommands
         }
 
         Console.WriteLine($"wiped {path}, which contained {content}");
-        Console.WriteLine($"osd_id={content.Owner.OsdId}"); // cairn-zap-disk parses this line.
     }
 
     private static async Task<OsdMap> FetchMapAsync(CairnConfig config, CancellationToken stopping)

@@ -1,0 +1,193 @@
+using System.Collections.Immutable;
+using Cairn.Admin;
+using Cairn.Hosting.Options;
+using Cairn.Maps;
+using Cairn.Provisioning.Disks;
+using Cairn.Provisioning.Hosts;
+
+namespace Cairn.Setup;
+
+/// <summary>
+/// A Kubernetes node, seen from a privileged container. The configuration is read-only, and the container itself gives
+/// the daemon its files and starts it.
+/// </summary>
+public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
+{
+    private static readonly TimeSpan PauseDuration = TimeSpan.FromSeconds(2);
+
+    private readonly string _configPath;
+    private readonly string _directory;
+    private readonly SetupOptions _options;
+    private readonly StateDirectory _state;
+    private readonly ClusterSteps _cluster;
+
+    /// <param name="configPath">The configuration file, with the keys in the directory "tls" next to it.</param>
+    /// <param name="directory">
+    /// The directory on the node that its containers share. It has a subdirectory for each daemon, such as "osd.3".
+    /// </param>
+    public ContainerHost(string configPath, string directory, SetupOptions options)
+    {
+        _configPath = configPath;
+        _directory = Path.GetFullPath(directory);
+        _options = options;
+        _state = new StateDirectory(_directory, options.Time);
+        _cluster = new ClusterSteps(Connect, options.Report);
+    }
+
+    public Task<IDisposable> LockAsync(CancellationToken cancellationToken) => _state.LockAsync(cancellationToken);
+
+    public async Task<HostState> ObserveAsync(Goal goal, CancellationToken cancellationToken)
+    {
+        ConfigText? config = StateDirectory.ReadConfig(_configPath);
+        string keyDirectory = KnownOptions.LoadConfig(_configPath, "client.admin").TlsDirectory;
+        ImmutableArray<OsdIntent> intents = _state.ReadIntents();
+        return new HostState
+        {
+            ConfigPath = _configPath,
+            KeyDirectory = keyDirectory,
+            NewUuid = Guid.NewGuid(),
+            Config = config,
+            KeyFiles = StateDirectory.ListFiles(keyDirectory),
+            Disks = await new DiskInspector(_configPath, config).InspectNamedAsync(goal, intents, cancellationToken),
+            Intents = intents,
+            CanEncrypt = HostTool.CanEncrypt,
+            MonitorDirectories = StateDirectory.ListMonitors(_directory),
+        };
+    }
+
+    /// <summary>All pods start at once, so the monitors may not be running yet, or may not know this client.</summary>
+    public async Task<OsdMap?> TryGetMapAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await _cluster.GetMapAsync(cancellationToken);
+        }
+        catch (AdminException e) when (!cancellationToken.IsCancellationRequested)
+        {
+            _options.Notify($"waiting for the monitors: {e.Message}");
+            await _cluster.DisposeAsync();
+            return null;
+        }
+    }
+
+    public Task ApplyAsync(Step step, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        if (TryApplyToFiles(step))
+        {
+            return Task.CompletedTask;
+        }
+
+        return step switch
+        {
+            Step.Pause => Task.Delay(PauseDuration, _options.Time, cancellationToken),
+            Step.IssueCertificate issue => IssueCertificateAsync(issue, cancellationToken),
+            Step.DisableOsd osd => LockDevicesAsync(osd.Id, cancellationToken),
+            Step.CreateStore create => CreateStoreAsync(create.Osd, cancellationToken),
+            Step.EraseDisk erase => DiskInspector.EraseAsync(erase, cancellationToken),
+            Step.CreateMonitorDirectory monitor => CreateMonitorDirectoryAsync(monitor, cancellationToken),
+            _ => _cluster.ApplyAsync(step, cancellationToken),
+        };
+    }
+
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
+
+    /// <summary>Applies a step if it only writes a file or a message.</summary>
+    private bool TryApplyToFiles(Step step)
+    {
+        switch (step)
+        {
+            case Step.Report report:
+                _options.Report(report.Message);
+                return true;
+            case Step.SaveIntent save:
+                _state.SaveIntent(save.Intent);
+                return true;
+            case Step.DeleteIntent delete:
+                _state.DeleteIntent(delete.Uuid);
+                return true;
+            case Step.DeleteOsdLinks osd:
+                DeleteLinks(osd.Id);
+                return true;
+            case Step.RemoveConfigSection:
+                // A section in the shared configuration is the administrator's.
+                return true;
+            default:
+                return false;
+        }
+    }
+
+    private CairnAdmin Connect()
+    {
+        string client = _options.ClientId ?? ClusterDiscovery.FindClientId(_configPath);
+        return new CairnAdmin(new() { Entity = $"client.{client}", ConfigFile = _configPath }, _options.Notify);
+    }
+
+    /// <summary>Returns the data directory of an OSD on a block device.</summary>
+    private string GetOwnDirectory(int osd) => $"{_directory}/osd.{osd}/data";
+
+    private void DeleteLinks(int osd)
+    {
+        string directory = GetOwnDirectory(osd);
+        if (Directory.Exists(directory))
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+    }
+
+    private Task IssueCertificateAsync(Step.IssueCertificate step, CancellationToken cancellationToken)
+    {
+        string keys = $"{_directory}/{step.Daemon}/tls";
+        StateDirectory.CreatePublicDirectory(keys);
+        return _cluster.IssueCertificateAsync(step, keys, cancellationToken);
+    }
+
+    /// <summary>The mappings outlive the container. Another cluster on the node may have an OSD with the same ID.</summary>
+    private async Task LockDevicesAsync(int osd, CancellationToken cancellationToken)
+    {
+        foreach (OsdIntent intent in _state.ReadIntents())
+        {
+            string mapping = $"cairn-osd.{osd}-{intent.Uuid}";
+            if (File.Exists($"/dev/mapper/{mapping}"))
+            {
+                await HostTool.RunAsync(["dmsetup", "remove", "--retry", mapping], cancellationToken);
+            }
+        }
+    }
+
+    private async Task CreateStoreAsync(OsdSetup osd, CancellationToken cancellationToken)
+    {
+        DeleteLinks(osd.Id);
+
+        List<ConfigEntry> settings = [new("tls_dir", $"{_directory}/osd.{osd.Id}/tls"), .. osd.StoreOptions];
+        if (osd.Request.Directory is null)
+        {
+            settings.Add(new("osd_data", GetOwnDirectory(osd.Id)));
+        }
+
+        string[] arguments =
+        [
+            .. new[] { "--id", $"{osd.Id}", "--uuid", $"{osd.Uuid}", "--conf", _configPath },
+            .. settings.SelectMany(static setting => new[] { "--set", $"{setting.Name}={setting.Value}" }),
+        ];
+        if (osd.IsEncrypted)
+        {
+            await HostTool.RunAsync(["cairn-osd", "encrypt", .. arguments], cancellationToken);
+        }
+
+        _options.Report(await HostTool.RunAsync(["cairn-osd", "mkfs", .. arguments], cancellationToken));
+    }
+
+    private Task<string> CreateMonitorDirectoryAsync(
+        Step.CreateMonitorDirectory step,
+        CancellationToken cancellationToken
+    )
+    {
+        string[] newCluster = step.IsNewCluster ? ["--new-cluster"] : [];
+        string[] location = ["--conf", _configPath, "--set", $"mon_data={_directory}/mon.{step.Name}"];
+        return HostTool.RunAsync(
+            ["cairn-mon", "mkfs", "--id", step.Name, .. location, .. newCluster],
+            cancellationToken
+        );
+    }
+}

@@ -1,0 +1,156 @@
+using Cairn.Maps;
+using static Cairn.Provisioning.ProvisioningPlan;
+
+namespace Cairn.Provisioning.Disks;
+
+/// <summary>
+/// Starts existing OSDs on this host. It trusts only what the disks say, and writes each key, link and unit again, so
+/// it also repairs a host whose devices have changed names. It never writes to a disk.
+/// </summary>
+internal static class ActivationPlanner
+{
+    public static ProvisioningPlan Plan(ActivateDisk goal, HostState host)
+    {
+        ProvisioningPlan? refusal = OsdRequestChecker.Check(goal.Osd, host) ?? CheckContents(goal.Osd, host);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        HostDisk disk = host.GetDisk(goal.Osd.DataPath);
+        DiskOwner owner = disk.Contents.Owner!;
+        if (host.Map is not OsdMap map)
+        {
+            return NeedsMap;
+        }
+
+        refusal = CheckIsInCluster(disk, host, map);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        if (host.RunningOsds.Contains(owner.Id))
+        {
+            return Do(new Step.Report($"osd.{owner.Id} is already running"));
+        }
+
+        if (map.FindOsd(owner.Id)!.Up)
+        {
+            return Refuse(
+                ErrorCode.OsdUp,
+                $"cannot activate osd.{owner.Id}: it is up; only an OSD that is down can be activated"
+            );
+        }
+
+        OsdRequest request = goal.Osd with
+        {
+            Db = goal.Osd.Db ?? FindDb(owner, host),
+            Encrypt = disk.Contents.IsEncrypted,
+        };
+        OsdSetup osd = new(owner.Id, owner.Uuid, OsdRequestChecker.Resolve(request, host));
+
+        // The certificate comes first, because it is the step that the monitors may refuse.
+        return OsdRequestChecker.CheckHost(osd.Request, host)
+            ?? Do(
+                CreationPlanner.IssueCertificate(osd, keepsOld: true),
+                new Step.DisableOsd(osd.Id),
+                new Step.WriteConfig(osd.AddTo(host.Config!)),
+                new Step.StartOsd(osd),
+                new Step.Report(osd.DescribeRunning())
+            );
+    }
+
+    public static ProvisioningPlan Plan(ActivateAllDisks goal, HostState host)
+    {
+        HostDisk[] disks = [.. host.Disks.DistinctBy(static disk => disk.Identity).Where(disk => HasData(disk, host))];
+        if (disks.Length > 0 && host.Map is null)
+        {
+            return NeedsMap;
+        }
+
+        // The old disk of a replaced or removed OSD may stay in the host.
+        ILookup<bool, HostDisk> byUse = disks.ToLookup(disk => host.Map!.Contains(disk.Contents.Owner!));
+        if (!byUse[true].Any() && !goal.IsPartOfJoin)
+        {
+            return Refuse(
+                ErrorCode.StoreNotFound,
+                "no disk on this host contains an OSD of this cluster; mount its file system, or add --data DIR"
+            );
+        }
+
+        IEnumerable<Step> notices = byUse[false].Select(static disk => new Step.Report(DescribeFormerOsd(disk)));
+        IEnumerable<Goal> activations = byUse[true]
+            .Where(disk => !goal.IsPartOfJoin || !IsBeingCreated(disk, host, host.Map!))
+            .Select(disk => new ActivateDisk(WithDisk(goal.Osd, disk)));
+        return Do(notices).Then(new IndependentGoals([.. activations]));
+    }
+
+    private static bool HasData(HostDisk disk, HostState host) =>
+        host.GetOwner(disk) is not null && disk.Contents.Kind != ContentsKind.Db;
+
+    private static bool IsBeingCreated(HostDisk disk, HostState host, OsdMap map) =>
+        host.FindIntent(disk) is not null && map.HasNeverBeenUp(disk.Contents.Owner!.Id);
+
+    private static OsdRequest WithDisk(OsdRequest osd, HostDisk disk) =>
+        disk.Type == DiskType.Device ? osd with { Block = disk.Path } : osd with { Directory = disk.Path };
+
+    private static string? FindDb(DiskOwner owner, HostState host) =>
+        host.Disks.FirstOrDefault(disk => IsDbOf(owner, disk))?.Path;
+
+    private static bool IsDbOf(DiskOwner owner, HostDisk disk) =>
+        disk.Contents.Kind == ContentsKind.Db && disk.Contents.Owner == owner;
+
+    private static ProvisioningPlan? CheckContents(OsdRequest osd, HostState host)
+    {
+        HostDisk disk = host.GetDisk(osd.DataPath);
+        if (!HasData(disk, host))
+        {
+            string advice = osd.Directory is null ? "check 'cairn-osd disks'" : "check that its disk is mounted";
+            return Refuse(
+                ErrorCode.StoreNotFound,
+                $"{disk.Path} contains no store of this cluster: it {disk.Contents.Phrase}; {advice}"
+            );
+        }
+
+        DiskOwner owner = disk.Contents.Owner!;
+        if (osd.Id is not null && osd.Id != owner.Id)
+        {
+            return Refuse(ErrorCode.StoreMismatch, $"{disk.Path} contains osd.{owner.Id}, not osd.{osd.Id}");
+        }
+
+        if (osd.Db is not null && !IsDbOf(owner, host.GetDisk(osd.Db)))
+        {
+            return Refuse(
+                ErrorCode.StoreMismatch,
+                $"{osd.Db} is not the DB device of osd.{owner.Id}: it {host.GetDisk(osd.Db).Contents.Phrase}"
+            );
+        }
+
+        return null;
+    }
+
+    private static ProvisioningPlan? CheckIsInCluster(HostDisk disk, HostState host, OsdMap map)
+    {
+        DiskOwner owner = disk.Contents.Owner!;
+        if (!map.Contains(owner))
+        {
+            return Refuse(ErrorCode.OsdNotFound, $"cannot activate osd.{owner.Id}: {DescribeFormerOsd(disk)}");
+        }
+
+        if (IsBeingCreated(disk, host, map) || disk.Contents.Kind == ContentsKind.Incomplete)
+        {
+            return Refuse(
+                ErrorCode.StoreNotFound,
+                $"cannot activate osd.{owner.Id}: the command that was creating or wiping {disk.Path} was interrupted; "
+                    + $"run it again, or run 'cairn-zap-disk {disk.Path}' to abandon the OSD"
+            );
+        }
+
+        return null;
+    }
+
+    private static string DescribeFormerOsd(HostDisk disk) =>
+        $"{disk.Path} contains an osd.{disk.Contents.Owner!.Id} that is no longer in the cluster; "
+        + $"to wipe it, run 'cairn-zap-disk {disk.Path}'";
+}

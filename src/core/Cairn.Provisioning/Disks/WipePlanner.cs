@@ -1,0 +1,122 @@
+using Cairn.Maps;
+using static Cairn.Provisioning.ProvisioningPlan;
+
+namespace Cairn.Provisioning.Disks;
+
+/// <summary>
+/// Decides whether a disk may be wiped. Without confirmation, that is allowed only if its contents are known to be
+/// unneeded.
+/// </summary>
+public static class WipePlanner
+{
+    /// <summary>Allows an empty disk to be wiped, as well as the store of an OSD that has left this cluster.</summary>
+    /// <param name="description">What the disk contains, as in <see cref="DiskContents.Description"/>.</param>
+    /// <param name="owner">The OSD that the disk belongs to, if any.</param>
+    /// <param name="map">The cluster's newest map. It is needed only for a store of this cluster.</param>
+    /// <returns>The reason not to wipe the disk, or null if there is none.</returns>
+    public static string? GetRefusalReason(bool isEmpty, string description, DiskOwner? owner, Guid fsid, OsdMap? map)
+    {
+        if (isEmpty)
+        {
+            return null;
+        }
+
+        // The disk contains something other than a store, which may still be needed.
+        if (owner is null)
+        {
+            return description;
+        }
+
+        if (owner.Fsid != fsid)
+        {
+            return $"contains {description} of another cluster ({owner.Fsid})";
+        }
+
+        ArgumentNullException.ThrowIfNull(map);
+        if (map.Contains(owner))
+        {
+            return $"contains {description}, which is still part of the cluster; "
+                + $"run 'cairn osd replace {owner.Id}' or 'cairn osd retire {owner.Id}' first";
+        }
+
+        return null;
+    }
+
+    internal static ProvisioningPlan Plan(WipeDisk goal, HostState host)
+    {
+        HostDisk disk = host.GetDisk(goal.Path);
+        if (disk.Type is not (DiskType.Device or DiskType.Directory))
+        {
+            return Refuse(
+                ErrorCode.WrongFileType,
+                $"{goal.Path} is neither a block device nor the directory of a store"
+            );
+        }
+
+        if (goal.IsForced)
+        {
+            return PlanWipe(disk, host);
+        }
+
+        // Wiping the disk of an interrupted creation abandons that creation, also if the disk is still empty.
+        bool isEmpty = disk.Contents.Kind == ContentsKind.Empty;
+        bool mayUndo = host.FindIntent(disk) is not null || (isEmpty && !host.Intents.IsEmpty);
+        if (host.Map is null && (mayUndo || host.GetOwner(disk) is not null))
+        {
+            return NeedsMap;
+        }
+
+        List<Step> undo = mayUndo ? CreationPlanner.PlanUndo([goal.Path], host, host.Map!) : [];
+        if (undo.Count > 0)
+        {
+            bool isEmptyAfterward = isEmpty || undo.OfType<Step.EraseDisk>().Any();
+            return isEmptyAfterward ? Do(undo) : Do(undo).Then(goal);
+        }
+
+        string? reason = GetRefusalReason(isEmpty, disk.Contents.Description, disk.Contents.Owner, host.Fsid, host.Map);
+        if (reason is not null)
+        {
+            return Refuse(
+                ErrorCode.UnsafeToDestroy,
+                $"{goal.Path} {reason}. Nothing was changed; pass --yes-i-really-mean-it to wipe it anyway"
+            );
+        }
+
+        return PlanWipe(disk, host);
+    }
+
+    private static ProvisioningPlan PlanWipe(HostDisk disk, HostState host)
+    {
+        if (disk.Type == DiskType.Directory && disk.Contents.Kind == ContentsKind.Empty)
+        {
+            return Refuse(ErrorCode.StoreNotFound, $"{disk.Path} contains no store; check that its disk is mounted");
+        }
+
+        // If the OSD's ID has been reused for another disk, the configuration refers to that disk and is kept.
+        DiskOwner? owner = host.GetOwner(disk);
+        int? localOsd = owner is not null && disk.ConfiguredOsds.Contains(owner.Id) ? owner.Id : null;
+
+        // An encrypted OSD that was removed while it ran keeps restarting, and so keeps its disks unlocked.
+        bool isOnlyUnlocked =
+            localOsd is int stopped && disk.Contents.IsEncrypted && !host.RunningOsds.Contains(stopped);
+        if (disk.IsInUse && !isOnlyUnlocked)
+        {
+            return Refuse(ErrorCode.StoreInUse, $"{disk.Path} is mounted or in use by another process");
+        }
+
+        // The disk is erased last, because an empty one would not show which OSD is left to disable.
+        List<Step> steps = [];
+        if (localOsd is int id)
+        {
+            steps.Add(new Step.DisableOsd(id));
+            steps.Add(new Step.DeleteOsdLinks(id));
+            steps.Add(new Step.RemoveConfigSection($"osd.{id}"));
+            steps.Add(new Step.Report($"disabled osd.{id} on this host"));
+        }
+
+        string former = disk.Contents.Owner is null ? "" : $", which contained {disk.Contents.Description}";
+        steps.Add(new Step.EraseDisk(disk.Path, disk.Contents));
+        steps.Add(new Step.Report($"wiped {disk.Path}{former}"));
+        return Do(steps);
+    }
+}

@@ -1,0 +1,349 @@
+using Cairn.Provisioning;
+using Cairn.Provisioning.Disks;
+
+namespace Cairn.Admin.Tests.Provisioning;
+
+/// <summary>Tests what the commands for disks refuse, and the configuration that they write.</summary>
+public sealed class DiskPlanningTests
+{
+    private const string Sdb = "/dev/sdb";
+    private const string Sdc = "/dev/sdc";
+    private const string Data = "/srv/disk 1";
+
+    private static readonly OsdRequest Osd = new(SimulatedHost.Name);
+    private static readonly OsdRequest OnSdb = Osd with { Block = Sdb };
+    private static readonly OsdRequest OnSdc = Osd with { Block = Sdc };
+    private static readonly OsdRequest InDirectory = Osd with { Directory = Data };
+
+    private readonly SimulatedHost _host = SimulatedHost.InCluster(Sdb, Sdc, Data);
+
+    [Fact]
+    public async Task Invalid_options_are_refused_before_anything_is_created()
+    {
+        (OsdRequest Osd, string Error)[] cases =
+        [
+            (Osd, "--block DEVICE or --data DIR"),
+            (Osd with { Block = Data }, "is not a block device"),
+            (Osd with { Directory = Sdb }, "is a block device; use --block"),
+            (Osd with { Directory = "srv" }, "is not an absolute path"),
+            (Osd with { Directory = "/srv/a #b" }, "has a meaning in the configuration file"),
+            (OnSdb with { SizeBytes = 1L << 30 }, "omit --data and --size"),
+            (OnSdb with { Db = Sdb }, "is the same device"),
+            (OnSdb with { Db = Data }, "--db /srv/disk 1 is not a block device"),
+            (OnSdb with { Address = "node1" }, "expected an IP address"),
+            (OnSdb with { Address = "10.0.1" }, "expected an IP address"),
+            (OnSdb with { Host = "a\n[global]" }, "invalid --host"),
+            (InDirectory with { SizeBytes = 1 << 20 }, "needs between 64 MiB"),
+            (InDirectory with { Encrypt = true }, "needs a block device"),
+        ];
+        foreach ((OsdRequest osd, string error) in cases)
+        {
+            await AssertRefusedAsync(new PrepareDisk(osd), error);
+        }
+
+        await AssertRefusedAsync(new PrepareFreeDisks(OnSdb), "--all selects the disks");
+        _host.Route = null;
+        await AssertRefusedAsync(new PrepareDisk(OnSdb), "specify --address");
+    }
+
+    [Theory]
+    [InlineData(ContentsKind.Other)]
+    [InlineData(ContentsKind.Unreadable)]
+    [InlineData(ContentsKind.Store)]
+    [InlineData(ContentsKind.Db)]
+    [InlineData(ContentsKind.Incomplete)]
+    public async Task A_disk_with_unknown_contents_is_neither_formatted_nor_wiped(ContentsKind kind)
+    {
+        bool hasOwner = kind is not (ContentsKind.Other or ContentsKind.Unreadable);
+        DiskOwner? foreign = hasOwner ? new(_host.CreateUuid(), _host.CreateUuid(), 0) : null;
+        _host.Disk(Sdb).Contents = new DiskContents(kind, "something", foreign);
+        _host.Disk(Data).Contents = new DiskContents(kind, "something", foreign);
+
+        await AssertRefusedAsync(new PrepareDisk(OnSdb) { AdoptsExisting = true }, "is not empty");
+        await AssertRefusedAsync(new PrepareDisk(OnSdc with { Db = Sdb }), "is not empty");
+        await AssertRefusedAsync(new PrepareDisk(InDirectory), "is not empty");
+        await AssertRefusedAsync(new PrepareListedDisk(OnSdb, [Sdb]), "is neither empty nor");
+        await AssertRefusedAsync(new ActivateDisk(OnSdb), "contains no store of this cluster");
+        await AssertRefusedAsync(new WipeDisk(Sdb, IsForced: false), "--yes-i-really-mean-it");
+
+        _host.HasQuorum = false;
+        await _host.RunAsync(new WipeDisk(Sdb, IsForced: true));
+        Assert.Equal(DiskContents.Empty, _host.Disk(Sdb).Contents);
+    }
+
+    [Fact]
+    public async Task The_disk_of_an_existing_OSD_is_neither_formatted_nor_wiped()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        await AssertRefusedAsync(new WipeDisk(Sdb, IsForced: true), "in use");
+        await AssertRefusedAsync(new PrepareDisk(OnSdb with { Id = 0 }) { Replaces = true }, "is not empty");
+        await AssertRefusedAsync(new PrepareDisk(OnSdb with { Encrypt = true }), "is not empty");
+
+        _host.Stop(0);
+        await AssertRefusedAsync(new WipeDisk(Sdb, IsForced: false), "still part of the cluster");
+        _host.Config = _host.Config!.WithoutSection("osd.0");
+        await AssertRefusedAsync(new PrepareDisk(OnSdb), "--activate");
+        _host.HasQuorum = false;
+        await AssertRefusedAsync(new WipeDisk(Sdb, IsForced: false), "no quorum");
+    }
+
+    [Fact]
+    public async Task A_leftover_intent_does_not_erase_an_OSD_that_has_been_up()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        _host.Stop(0);
+        DiskContents contents = _host.Disk(Sdb).Contents;
+        _host.Intents.Add(new OsdIntent(contents.Owner!.Uuid, [Sdb], IdWasRequested: false));
+
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+
+        Assert.Equal(contents, _host.Disk(Sdb).Contents);
+        Assert.Equal([0], _host.RunningOsds);
+    }
+
+    [Fact]
+    public async Task A_failure_to_create_the_store_is_rolled_back_and_a_retry_succeeds()
+    {
+        var config = _host.Config;
+        _host.Fails = static step => step is Step.CreateStore;
+        await Assert.ThrowsAsync<IOException>(() => _host.RunAsync(new PrepareDisk(InDirectory)));
+        Assert.Equal(config, _host.Config);
+        Assert.Equal([null], _host.Map.Osds);
+
+        _host.Fails = static _ => false;
+        await _host.RunAsync(new PrepareDisk(InDirectory));
+        Assert.Equal([0], _host.RunningOsds);
+    }
+
+    [Fact]
+    public async Task The_ID_of_a_destroyed_OSD_is_reused_and_destroyed_again_on_failure()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        _host.Destroy(0);
+        _host.Fails = static step => step is Step.CreateStore;
+
+        await Assert.ThrowsAsync<IOException>(() => _host.RunAsync(new PrepareDisk(OnSdc with { Id = 0 })));
+
+        Assert.True(Assert.Single(_host.Map.Osds)!.Destroyed);
+    }
+
+    [Fact]
+    public async Task An_OSD_that_has_a_store_but_fails_to_start_is_kept()
+    {
+        _host.Fails = static step => step is Step.StartOsd;
+
+        await Assert.ThrowsAsync<IOException>(() => _host.RunAsync(new PrepareDisk(InDirectory)));
+
+        Assert.Equal([0], _host.Osds);
+        Assert.Equal(ContentsKind.Store, _host.Disk(Data).Contents.Kind);
+        Assert.True(_host.Config!.HasSection("osd.0"));
+    }
+
+    [Fact]
+    public async Task If_encryption_is_the_default_a_plain_OSD_must_be_requested_explicitly()
+    {
+        _host.Map = _host.Map.WithEncryption(static policy => policy.EncryptNewOsds = true);
+
+        await AssertRefusedAsync(new PrepareDisk(InDirectory), "needs a block device");
+        await _host.RunAsync(new PrepareDisk(InDirectory with { Encrypt = false }));
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        Assert.True(_host.Disk(Sdb).Contents.IsEncrypted);
+    }
+
+    [Theory]
+    [InlineData("xfs", 1_000_000, "850000MiB")]
+    [InlineData("ext4", 20_000_000, "14680064MiB")]
+    public async Task By_default_the_store_uses_most_of_the_disk_and_the_OSD_listens_on_predictable_ports(
+        string fileSystem,
+        long freeMiB,
+        string size
+    )
+    {
+        _host.Disk(Data).Facts = _host.Disk(Data).Facts with { FileSystem = fileSystem, FreeBytes = freeMiB << 20 };
+        await _host.RunAsync(new PrepareDisk(OnSdb with { Address = "fd00::5" }));
+        await _host.RunAsync(new PrepareDisk(InDirectory));
+
+        Assert.EndsWith(
+            $"""
+
+            [osd.1]
+            osd_addr = 10.0.0.5:6802
+            osd_admin_addr = 10.0.0.5:6803
+            crush_location = root=default host=host1
+            osd_data = {Data}
+            osd_store_size = {size}
+
+            """,
+            _host.Config!.Text
+        );
+        Assert.Equal("[fd00::5]:6800", _host.Config.GetOption("osd.0", "osd_addr"));
+    }
+
+    [Fact]
+    public async Task A_new_OSD_replaces_the_configuration_section_of_a_removed_OSD_with_the_same_ID()
+    {
+        _host.Config = new($"{_host.Config!.Text}\n[osd.0] # old\nosd_data = /srv/dead\n\n[osd.01]\n# kept\n");
+
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+
+        Assert.Equal(
+            ["[global]", "[osd.01]", "[osd.0]"],
+            _host.Config.Text.Split('\n').Where(static l => l.StartsWith('['))
+        );
+        Assert.DoesNotContain("/srv/dead", _host.Config.Text);
+        Assert.Contains("# kept", _host.Config.Text);
+    }
+
+    [Fact]
+    public void A_unit_can_write_only_to_its_own_disks()
+    {
+        OsdSetup directory = new(7, Guid.Empty, Osd with { Directory = "/srv/100%" });
+        Assert.Equal("[Service]\nDeviceAllow=\n", directory.FormatDiskDropIn());
+        ErrorAssert.Mentions(
+            directory.FormatDataDropIn(),
+            "RequiresMountsFor=\"/srv/100%%\"",
+            "ReadWritePaths=\"/srv/100%%\""
+        );
+
+        OsdSetup encrypted = new(7, Guid.Empty, OnSdb with { Db = Sdc, Encrypt = true });
+        ErrorAssert.Mentions(
+            encrypted.FormatDiskDropIn(),
+            "Requires=cairn-unlock@7.service",
+            $"DeviceAllow=/dev/mapper/cairn-osd.7-{Guid.Empty} rw",
+            $"DeviceAllow=/dev/mapper/cairn-osd.7-db-{Guid.Empty} rw",
+            "DeviceAllow=/dev/sdb rw\nDeviceAllow=/dev/sdc rw"
+        );
+    }
+
+    [Fact]
+    public async Task An_OSD_is_replaced_only_if_it_is_on_this_host_and_the_new_disk_is_usable()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        PrepareDisk replace = new(OnSdc with { Id = 0 }) { Replaces = true };
+        await AssertRefusedAsync(replace with { Osd = Osd with { Id = 0 } }, "--block DEVICE or --data DIR");
+        await AssertRefusedAsync(replace with { Osd = OnSdc with { Id = 7 } }, "no [osd.7] section");
+
+        HostDisk usable = _host.Disk(Sdc).Facts;
+        HostDisk[] unusable =
+        [
+            usable with
+            {
+                IsReadOnly = true,
+            },
+            usable with
+            {
+                IsInUse = true,
+            },
+            usable with
+            {
+                Bytes = 1 << 29,
+            },
+        ];
+        foreach (HostDisk disk in unusable)
+        {
+            _host.Disk(Sdc).Facts = disk;
+            await AssertRefusedAsync(replace, "read-only, in use or smaller than 1 GiB");
+        }
+
+        _host.Disk(Sdc).Facts = usable;
+        _host.SetOsd(0, _host.Map.Osds[0]! with { DataAddress = "10.0.0.6:6800" });
+        await AssertRefusedAsync(replace, "is now 10.0.0.6:6800");
+    }
+
+    [Fact]
+    public async Task A_replacement_that_the_monitors_refuse_leaves_the_host_as_it_is()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        _host.Steps.Clear();
+        _host.Fails = static step => step is Step.DrainAndDestroyOsd;
+
+        await Assert.ThrowsAsync<IOException>(() =>
+            _host.RunAsync(new PrepareDisk(OnSdc with { Id = 0 }) { Replaces = true })
+        );
+
+        Assert.Single(_host.Steps);
+    }
+
+    [Fact]
+    public async Task Wiping_a_disk_disables_its_OSD_but_not_a_successor_on_another_disk()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        await _host.RunAsync(new PrepareDisk(InDirectory with { Id = 0 }) { Replaces = true });
+
+        await _host.RunAsync(new WipeDisk(Sdb, IsForced: false));
+        Assert.True(_host.Config!.HasSection("osd.0"));
+
+        _host.Destroy(0);
+        await _host.RunAsync(new WipeDisk(Data, IsForced: false));
+        Assert.False(_host.Config.HasSection("osd.0"));
+        await AssertRefusedAsync(new WipeDisk(Data, IsForced: false), "check that its disk is mounted");
+    }
+
+    [Fact]
+    public async Task Activation_follows_devices_that_have_changed_names_and_skips_the_disk_of_a_replaced_OSD()
+    {
+        _host.AddEmptyDisks("/dev/sdd");
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        await _host.RunAsync(new PrepareDisk(OnSdc with { Db = "/dev/sdd", Id = 0 }) { Replaces = true });
+        _host.Stop(0);
+        _host.RotateDeviceNames(distance: 1);
+        await AssertRefusedAsync(new ActivateDisk(OnSdc), "no longer in the cluster");
+
+        await _host.RunAsync(new ActivateAllDisks(Osd));
+
+        Assert.Equal([0], _host.RunningOsds);
+        Assert.Equal(Sdb, _host.Config!.GetOption("osd.0", "osd_store_db"));
+        Assert.Contains("cairn-zap-disk /dev/sdc", _host.Output);
+    }
+
+    [Fact]
+    public async Task An_OSD_that_is_up_elsewhere_is_not_activated()
+    {
+        await AssertRefusedAsync(new ActivateAllDisks(Osd), "no disk on this host contains an OSD");
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        _host.RunningOsds.Clear();
+
+        await AssertRefusedAsync(new ActivateDisk(OnSdb), "only an OSD that is down");
+        await AssertRefusedAsync(new ActivateDisk(OnSdb with { Id = 1 }), "contains osd.0, not osd.1");
+    }
+
+    [Fact]
+    public async Task A_listed_directory_must_be_certain_to_survive_a_reboot()
+    {
+        HostDisk usable = _host.Disk(Data).Facts;
+        (HostDisk Disk, string Error)[] cases =
+        [
+            (usable with { IsMountPoint = true }, "is a mount point"),
+            (usable with { FileSystem = "tmpfs" }, "is in memory"),
+            (usable with { Bytes = 1 << 29 }, "but its file system has only"),
+            (usable with { Type = DiskType.Missing }, "does not exist"),
+        ];
+        foreach ((HostDisk disk, string error) in cases)
+        {
+            _host.Disk(Data).Facts = disk;
+            await AssertRefusedAsync(new PrepareListedDisk(InDirectory with { SizeBytes = 1L << 30 }, [Data]), error);
+        }
+    }
+
+    [Fact]
+    public async Task A_listed_disk_takes_the_place_of_a_missing_one_only_after_that_OSD_has_been_destroyed()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        await AssertRefusedAsync(new PrepareListedDisk(OnSdc, [Sdc]), "osd.0 is on none of the disks");
+
+        _host.Destroy(0);
+        await _host.RunAsync(new PrepareListedDisk(OnSdc, [Sdc]));
+        Assert.Equal(0, _host.Disk(Sdc).Contents.Owner!.Id);
+
+        // An existing OSD needs no quorum.
+        _host.HasQuorum = false;
+        await _host.RunAsync(new PrepareListedDisk(OnSdc, [Sdc]));
+    }
+
+    private async Task AssertRefusedAsync(Goal goal, string error)
+    {
+        _host.Steps.Clear();
+        Assert.Contains(error, await _host.TryAsync(goal));
+        Assert.Empty(_host.Steps);
+    }
+}
