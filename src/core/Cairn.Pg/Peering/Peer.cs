@@ -176,5 +176,7 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
     /// <summary>Records that this version was requested from the peer, which does not have it.</summary>
     public void RecordAbsent(ObjectId id, Eversion version) => _absent.Add((id, version));
 
+    public void CopyAbsentFrom(Peer earlier) => _absent.UnionWith(earlier._absent);
+
     public bool IsKnownAbsent(ObjectId id, Eversion version) => _absent.Contains((id, version));
 }

@@ -43,11 +43,21 @@ internal sealed class PeerTable
 
     public bool Contains(PeerId osd) => TryGet(osd, out _);
 
-    /// <summary>Records the info that a peer sent, and discards anything else that was known about that peer.</summary>
+    /// <summary>
+    /// Records the info that a peer sent, and discards anything else that was known about that peer, except for the
+    /// objects that an unchanged copy has turned out not to have.
+    /// </summary>
     public void SetInfo(PeerId osd, PgInfo info, Epoch epoch)
     {
         IEnumerable<Peer> others = _peers.Where(p => p.Id != osd);
         var peer = new Peer(osd, info, epoch);
+
+        // A stray repeats its info in every epoch. Unfound objects would otherwise seem to be found again each time.
+        if (TryGet(osd, out Peer? known) && known.Info.LastUpdate == info.LastUpdate)
+        {
+            peer.CopyAbsentFrom(known);
+        }
+
         _peers = [.. others.Append(peer).OrderBy(static p => p.Id)];
     }
 
