@@ -112,6 +112,8 @@ internal static class RemedyExamples
             ],
             "OSD_HOST_DOWN" or "FAILED_DAEMON" => [Down(Degraded)],
             "PG_DAMAGED" => [Running(), WithUnrepairableObject()],
+            "OSD_NEARFULL" or "OSD_BACKFILLFULL" or "POOL_BACKFILLFULL" => [WithOverloadedOsd()],
+            "PG_BACKFILL_FULL" or "LOW_RECOVERY_SPACE" or "OSD_FULL" or "PG_RECOVERY_FULL" => [WithOverloadedOsd()],
             "PG_ORPHANED" => [WithOrphanedPgs()],
             "TOO_FEW_OSDS" => [WithDataOnOutOsd()],
             "MON_NOT_JOINED" => [Running(), WithMovingMonitor()],
@@ -177,6 +179,27 @@ internal static class RemedyExamples
         HealthInput input = Running();
         LossRecord loss = new(input.Pgs[0].Pg, PgNum: 8, LossKind.AllObjects) { Epoch = new Epoch(42) };
         return input with { Map = input.Map with { Losses = LossTable.Empty.With(loss) } };
+    }
+
+    /// <summary>Returns an input in which osd.1 is nearly full, and has all PGs instead of half of them.</summary>
+    private static HealthInput WithOverloadedOsd()
+    {
+        World world = World.WithOsds(6);
+        world.CreatePool("data");
+        HealthInput input = CreateInput(world, "active+clean");
+        OsdStat report = new()
+        {
+            Osd = 1,
+            UpFrom = world.Osd(1).UpFrom.Value,
+            CapacityBytes = 100,
+            AvailableBytes = 12,
+        };
+        input.Stats.Record(world.Map, report, [], nowMs: 0);
+
+        PgId[] pgs = [.. world.Map.EnumeratePgs()];
+        PgMapping onOsd = pgs.Select(pg => world.Map.MapPg(pg)).First(static m => m.Up.Contains(new OsdId(1)));
+        PgView[] views = [.. pgs.Select(pg => input.Pgs[0] with { Pg = pg, Mapping = onOsd })];
+        return input with { Pgs = views };
     }
 
     private static HealthInput WithDataOnOutOsd()

@@ -31,6 +31,38 @@ public sealed class LossTests
     }
 
     [Fact]
+    public void The_loss_can_be_accepted_if_the_new_primary_has_learned_only_the_history_of_the_lost_replicas()
+    {
+        var cluster = new TestCluster(6, 0, 1, 2) { OldestEpoch = new Epoch(1) };
+        cluster.Run();
+        cluster.Write("a", "old");
+        cluster.MessageFilter = static (from, _, _) => from.Value != 1;
+        cluster.AdvanceMap([3, 4, 5]);
+        cluster.Osds[3].CreateFromMaps(cluster.Pg);
+        cluster.RunFor(1000);
+        cluster.Down([0, 1, 2], [3, 4, 5]);
+        MarkLost(cluster, 0, 1, 2);
+
+        cluster.AcceptLoss(LossKind.AllObjects);
+
+        Assert.Equal(OpStatus.Ok, cluster.Write("a", "new").Status);
+    }
+
+    [Fact]
+    public void A_PG_that_is_down_reports_its_members_since_it_was_last_clean()
+    {
+        var cluster = new TestCluster(7, 0, 1, 2) { OldestEpoch = new Epoch(1) };
+        cluster.Run();
+        cluster.Write("a", "old");
+
+        cluster.Down([0, 1, 2], [3, 4, 5]);
+        cluster.Osds[3].CreateFromMaps(cluster.Pg);
+        cluster.RunFor(SettleMs);
+
+        Assert.Equal([0, 1, 2, 3, 4, 5], cluster.Primary.LastStats!.PossibleHolders.Select(static osd => osd.Value));
+    }
+
+    [Fact]
     public void A_replica_that_returns_before_the_loss_is_accepted_is_used()
     {
         TestCluster cluster = LoseAllReplicas();

@@ -20,7 +20,13 @@ internal sealed class DaemonRemedies(HealthInput input, OsdRemedies osds)
         DaemonSteps daemon = GetOsd(osd);
         RemedyStep activate = daemon.Create(HostAction.StartDaemon, "activate it", "cairn-bootstrap-osd --activate");
         yield return Safe($"Activate {osd}", activate);
-        yield return Safe($"Remove {osd}", Run("osd rm", osd)).If("no disk was prepared for it");
+        if (input.Map.Flags.HasFlag(OsdMapFlags.NoUp))
+        {
+            yield return PgRemedies.Unset("noup");
+        }
+
+        yield return Safe($"Remove {osd}", Run("osd rm", osd))
+            .If(ConditionKind.DiskLost, "no disk was prepared for it", osd);
     }
 
     /// <summary>The OSD stores no data, so its restart affects no PG.</summary>

@@ -37,7 +37,7 @@ internal static class LossRemedies
         yield return Safe(
             "Restore what was lost, and acknowledge the loss",
             ListAffected(),
-            Manually("Restore them from backups, or remove them"),
+            Perform(HostAction.RestoreData, "Restore them from backups, or remove them"),
             Run("loss ack", $"{newest}")
         );
     }

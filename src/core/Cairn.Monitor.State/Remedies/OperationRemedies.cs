@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
@@ -15,6 +16,13 @@ internal sealed class OperationRemedies(HealthInput input)
     public IEnumerable<Remedy> ForFailed(string id)
     {
         OperationRecord operation = Find(id);
+        if (operation.IsHalted && LacksSpace(operation))
+        {
+            RemedyStep makeRoom = Manually("Follow the remedies of POOL_FULL or OSD_FULL");
+            Remedy resume = Safe($"Make room, and resume operation {id}", makeRoom, GetResumeStep(operation));
+            return [resume, .. Cancel(operation)];
+        }
+
         if (operation.IsHalted)
         {
             return ForHalted(operation);
@@ -32,6 +40,26 @@ internal sealed class OperationRemedies(HealthInput input)
             Run("operation wait", id)
         );
         return [unblock, .. Cancel(Find(id))];
+    }
+
+    /// <summary>Whether an operation writes a volume in a pool that has reached its quota, or while an OSD is full.</summary>
+    private bool LacksSpace(OperationRecord operation)
+    {
+        bool writesVolume =
+            operation.Kind
+            is OperationKind.Import
+                or OperationKind.ImportDiff
+                or OperationKind.Copy
+                or OperationKind.Flatten
+                or OperationKind.BackupRestore;
+        if (!writesVolume || operation.Undoing)
+        {
+            return false;
+        }
+
+        Pool? pool = input.Map.Pools.GetValueOrDefault(operation.Request.Volume.Pool);
+        bool isPoolFull = pool is not null && pool.Flags.HasFlag(PoolFlags.Full);
+        return isPoolFull || input.GetUpOsdStats().Any(static stat => stat.Full);
     }
 
     private OperationRecord Find(string id) =>

@@ -2,7 +2,6 @@ using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
-using Cairn.Monitor.State.Stats;
 using static Cairn.Monitor.State.Remedies.RemedyFactory;
 
 namespace Cairn.Monitor.State.Remedies;
@@ -13,22 +12,9 @@ namespace Cairn.Monitor.State.Remedies;
 /// <remarks>The PGs are examined at most once for each report, however many OSDs it is about.</remarks>
 internal sealed class OsdRemedies(HealthInput input)
 {
-    private PgCondition? _pgCondition;
+    private PgDependencies? _dependencies;
 
-    /// <summary>The condition of the worst PG without the OSDs that are down, from best to worst.</summary>
-    private enum PgCondition
-    {
-        Clean,
-        Active,
-
-        /// <summary>The PG has all of its data, but too few replicas to become active.</summary>
-        Inactive,
-
-        /// <summary>The PG cannot show that it has all of its data, so any OSD that is down may hold some.</summary>
-        NeedsDownOsds,
-    }
-
-    private PgCondition WorstPg => _pgCondition ??= input.Pgs.Select(GetCondition).DefaultIfEmpty().Max();
+    private PgDependencies Dependencies => _dependencies ??= new PgDependencies(input.Map, input.Pgs);
 
     /// <summary>Returns the OSD with a name such as "osd.3".</summary>
     public static OsdId Parse(string name) => new(int.Parse(name["osd.".Length..], CultureInfo.InvariantCulture));
@@ -50,7 +36,7 @@ internal sealed class OsdRemedies(HealthInput input)
 
         if (state.Destroyed)
         {
-            return [Safe($"Give {osd} a new disk", InstallDisk(osd)), .. RecoverElsewhere(osd, state)];
+            return ForDestroyed(osd, state);
         }
 
         if (state.Up)
@@ -66,7 +52,7 @@ internal sealed class OsdRemedies(HealthInput input)
         return
         [
             .. RepairLinks(osd, state),
-            .. Start(osd),
+            .. Start(osd, state),
             .. RecoverElsewhere(osd, state),
             ReplaceLostDisk(osd, state),
         ];
@@ -120,6 +106,13 @@ internal sealed class OsdRemedies(HealthInput input)
             .Where(id => input.Map.Osds[id] is OsdState osd && predicate(osd))
             .Select(static id => new OsdId(id));
 
+    private IEnumerable<Remedy> ForDestroyed(OsdId osd, OsdState state)
+    {
+        // The OSD cannot be marked out while the other hosts are too few, or too full, to take its data.
+        Remedy addHost = SpaceRemedies.AddHost().If("it replaces a host that is permanently lost");
+        return [Safe($"Give {osd} a new disk", InstallDisk(osd)), .. RecoverElsewhere(osd, state), addHost];
+    }
+
     private IEnumerable<Remedy> RepairLinks(OsdId osd, OsdState state)
     {
         if (state.Hold is not { IsConfirmed: true } hold)
@@ -133,10 +126,13 @@ internal sealed class OsdRemedies(HealthInput input)
         yield return Safe($"Reconnect {osd}", repair);
     }
 
-    private IEnumerable<Remedy> Start(OsdId osd)
+    private IEnumerable<Remedy> Start(OsdId osd, OsdState state)
     {
         DaemonSteps daemon = DaemonSteps.ForOsd(input.Map, osd);
-        yield return Safe($"Start {osd}", daemon.ReadLog(), daemon.Start());
+        Remedy start = Safe($"Start {osd}", daemon.ReadLog(), daemon.Start());
+
+        // An OSD that is kept down was running when it last tried to boot, and a restart does not end its hold.
+        yield return state.IsKeptDown ? start.If(ConditionKind.DaemonStopped, "it is not running", $"{osd}") : start;
 
         if (input.Map.Flags.HasFlag(OsdMapFlags.NoUp))
         {
@@ -150,7 +146,7 @@ internal sealed class OsdRemedies(HealthInput input)
     /// </summary>
     private IEnumerable<Remedy> RecoverElsewhere(OsdId osd, OsdState state)
     {
-        bool mayBeNeeded = !state.Destroyed && WorstPg > PgCondition.Active;
+        bool mayBeNeeded = !state.Destroyed && !Dependencies.AreAllActive;
         if (!state.In || mayBeNeeded)
         {
             yield break;
@@ -173,7 +169,7 @@ internal sealed class OsdRemedies(HealthInput input)
         List<RemedyStep> steps = [];
 
         // The replacement waits while a PG is inactive, unless the OSD has been marked lost.
-        if (WorstPg >= PgCondition.Inactive && !state.IsMarkedLost)
+        if (Dependencies.BlocksReplacements && !state.IsMarkedLost)
         {
             steps.Add(Run("osd lost", $"{osd}", Confirmation));
         }
@@ -184,14 +180,13 @@ internal sealed class OsdRemedies(HealthInput input)
         steps.Add(isDownOnPurpose ? Run("osd replace", $"{osd}", Flag("--now")) : Run("osd replace", $"{osd}"));
         steps.Add(InstallDisk(osd));
 
-        // An OSD that has never started has no data.
-        if (WorstPg == PgCondition.NeedsDownOsds && !state.New)
+        if (Dependencies.CanLoseDataWith(osd, state))
         {
             return Risky(RemedyRisk.LosesData, $"Give up the data on {osd}", [.. steps])
                 .If(ConditionKind.DownOsdsLost, "no OSD that is down can ever be started again", $"{osd}");
         }
 
-        RemedyRisk risk = WorstPg == PgCondition.Clean ? RemedyRisk.None : RemedyRisk.ReducesRedundancy;
+        RemedyRisk risk = Dependencies.AreAllClean ? RemedyRisk.None : RemedyRisk.ReducesRedundancy;
         return Risky(risk, $"Replace {osd}", [.. steps])
             .If(ConditionKind.DiskLost, "its disk is permanently lost", $"{osd}");
     }
@@ -246,24 +241,4 @@ internal sealed class OsdRemedies(HealthInput input)
                 $"recreate {osd} on an empty disk",
                 $"cairn-bootstrap-osd --id {osd.Value} --block DISK{(encrypt ? " --encrypt" : "")}"
             );
-
-    private PgCondition GetCondition(PgView view)
-    {
-        // An OSD that is down may have the only good replica of an inconsistent object.
-        bool isKnown = view.Stat is not null && !view.States.HasFlag(PgStates.Stale);
-        if (!isKnown || view.Stat!.ObjectsUnfound > 0 || view.Stat.ScrubErrors > 0)
-        {
-            return PgCondition.NeedsDownOsds;
-        }
-
-        if (view.States.HasFlag(PgStates.Active))
-        {
-            return view.States.HasFlag(PgStates.Clean) ? PgCondition.Clean : PgCondition.Active;
-        }
-
-        // One complete replica has all of the data, but one shard does not.
-        bool isReplicated = input.Map.Pools[view.Pg.Pool].Type == PoolType.Replicated;
-        bool hasAllData = isReplicated && view.States.HasFlag(PgStates.Peered) && view.CompleteReplicas.Any();
-        return hasAllData ? PgCondition.Inactive : PgCondition.NeedsDownOsds;
-    }
 }

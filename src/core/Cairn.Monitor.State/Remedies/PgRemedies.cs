@@ -7,7 +7,7 @@ using static Cairn.Monitor.State.Remedies.RemedyFactory;
 namespace Cairn.Monitor.State.Remedies;
 
 /// <summary>The remedies for PGs that are unavailable, degraded, damaged or not scrubbed.</summary>
-internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
+internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemedies space)
 {
     private const OsdMapFlags RecoveryFlags = OsdMapFlags.NoRecover | OsdMapFlags.NoBackfill | OsdMapFlags.NoRebalance;
 
@@ -57,7 +57,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
     {
         const PgStates TooFull = PgStates.BackfillTooFull | PgStates.RecoveryTooFull;
         bool lacksSpace = input.Pgs.Any(static view => (view.States & TooFull) != PgStates.None);
-        return [.. UnsetFlags(RecoveryFlags), .. osds.ForDownOsds(), .. lacksSpace ? SpaceRemedies.ForShortage() : []];
+        return [.. UnsetFlags(RecoveryFlags), .. osds.ForDownOsds(), .. lacksSpace ? space.ForShortage() : []];
     }
 
     /// <summary>
@@ -77,7 +77,9 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
         IEnumerable<PgView> withUnfound = input.Pgs.Where(static view => view.States.HasFlag(PgStates.RecoveryUnfound));
         string[] unfound = [.. withUnfound.Take(pgs.Length).Select(static view => $"{view.Pg}")];
         IEnumerable<Remedy> repairs = ForEach(pgs.Except(unfound), ForInconsistent);
-        return unfound.Length == 0 ? repairs : [.. repairs, .. ForUnfound(unfound)];
+
+        // An OSD that is down may have the only good copy, even if it is out.
+        return [.. repairs, .. osds.ForAwaitedOsds(), .. ForEach(unfound, GiveUpUnfound)];
     }
 
     public IEnumerable<Remedy> ForUnfound(string[] pgs) => [.. osds.ForAwaitedOsds(), .. ForEach(pgs, GiveUpUnfound)];
@@ -90,42 +92,45 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
             return [Safe("Wait for the pending deep scrub", wait)];
         }
 
-        return ForEach(osdNames, osd => [RepairOrRestore(osd), .. osds.For(OsdRemedies.Parse(osd))]);
+        return ForEach(osdNames, ForOsdWithScrubErrors);
     }
 
     private IEnumerable<Remedy> ForInconsistent(string pg)
     {
-        bool isFutile = input.Pgs.Any(view => HasOnlyUnrepairableErrors(view) && $"{view.Pg}" == pg);
-        if (!isFutile)
+        // Only a clean PG can be scrubbed, and without a scrub the list of its damaged objects may be out of date.
+        PgView? view = input.Pgs.FirstOrDefault(view => $"{view.Pg}" == pg);
+        if (view is null || !HasOnlyUnrepairableErrors(view) || !view.States.HasFlag(PgStates.Clean))
         {
             return [Repair($"Repair PG {pg}", pg)];
         }
 
-        return
-        [
-            Risky(
-                    RemedyRisk.LosesData,
-                    $"Replace the objects of PG {pg} that cannot be repaired",
-                    Run("pg list-inconsistent", pg).Noting("List the objects that have no authoritative copy"),
-                    Manually("Restore or remove them, or the volumes and S3 objects that they are part of"),
-                    Manually("Remove the snapshots of them that cannot be read"),
-                    Run("scrub", pg, Flag("--repair"))
-                )
-                .If("a repair has found that too few good copies of some data exist"),
-        ];
+        Remedy replace = Risky(
+            RemedyRisk.LosesData,
+            $"Replace the objects of PG {pg} that cannot be repaired",
+            Run("scrub", pg, Flag("--repair")).Noting("Exclude the objects that have been overwritten since"),
+            Run("pg list-inconsistent", pg).Noting("List the objects that have no authoritative copy"),
+            Perform(
+                HostAction.RestoreData,
+                "Restore or remove them, or the volumes and S3 objects that they are part of"
+            ),
+            Perform(HostAction.RestoreData, "Remove the snapshots of them that cannot be read"),
+            Run("scrub", pg, Flag("--repair"))
+        );
+        return [replace.If(ConditionKind.DownOsdsLost, LossRemedies.AllDownOsdsLost)];
     }
 
-    private Remedy RepairOrRestore(string osd)
+    /// <summary>Damage that cannot be repaired moves with the data, so another disk would not help either.</summary>
+    private IEnumerable<Remedy> ForOsdWithScrubErrors(string osd)
     {
         int id = OsdRemedies.Parse(osd).Value;
         PgView[] affected = [.. input.Pgs.Where(view => view.Stat?.ScrubErrorsByOsd.Any(e => e.Osd == id) == true)];
         bool isFutile = affected.Length > 0 && affected.All(HasOnlyUnrepairableErrors);
         if (isFutile)
         {
-            return Safe($"Resolve the errors on {osd}", Manually("Follow the remedies of PG_DAMAGED"));
+            return [Safe($"Resolve the errors on {osd}", Manually("Follow the remedies of PG_DAMAGED"))];
         }
 
-        return Repair($"Repair the PGs of {osd}", osd);
+        return [Repair($"Repair the PGs of {osd}", osd), .. osds.For(new OsdId(id))];
     }
 
     private static bool HasOnlyUnrepairableErrors(PgView view) =>
@@ -171,7 +176,8 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds)
         IEnumerable<Remedy> markIn = ForEach(outOsds, static osd =>
             [Safe($"Mark {osd} in", Run("osd in", $"{osd}")).If("its disk is healthy")]
         );
-        return [SpaceRemedies.AddHost(), SpaceRemedies.AddDisk(), .. markIn];
+        IEnumerable<long> poolIds = input.Pgs.Where(HasTooFewOsds).Select(static view => view.Pg.Pool).Distinct();
+        return [.. space.AddFailureDomains([.. poolIds.Select(id => input.Map.Pools[id])]), .. markIn];
     }
 
     /// <summary>If no OSD that is in is down, a PG can have too few OSDs only because CRUSH finds no more.</summary>

@@ -25,8 +25,8 @@ public sealed class RemedyCatalog
     {
         _input = input;
         _osds = new OsdRemedies(input);
-        _pgs = new PgRemedies(input, _osds);
         _space = new SpaceRemedies(input);
+        _pgs = new PgRemedies(input, _osds, _space);
         _daemons = new DaemonRemedies(input, _osds);
         _services = new ServiceRemedies(input);
         _keys = new KeyRemedies(input, _osds);
@@ -100,8 +100,8 @@ public sealed class RemedyCatalog
             "OSD_DIVERGENT_HISTORY" => ForEach(names, _daemons.ForDivergentOsd),
             "PG_ORPHANED" => ForEach(names, _daemons.ForOrphanedPgs),
 
-            "OSD_NEARFULL" or "OSD_BACKFILLFULL" or "POOL_BACKFILLFULL" => SpaceRemedies.ForShortage(),
-            "PG_BACKFILL_FULL" or "LOW_RECOVERY_SPACE" => SpaceRemedies.ForShortage(),
+            "OSD_NEARFULL" or "OSD_BACKFILLFULL" or "POOL_BACKFILLFULL" => _space.ForShortage(),
+            "PG_BACKFILL_FULL" or "LOW_RECOVERY_SPACE" => _space.ForShortage(),
             "OSD_FULL" or "PG_RECOVERY_FULL" => _space.ForFullOsds(),
             "POOL_FULL" or "POOL_NEAR_FULL" => ForEach(check.Subjects, SpaceRemedies.ForQuota),
             "POOL_NO_REDUNDANCY" => ForEach(names, _space.ForSingleReplica),

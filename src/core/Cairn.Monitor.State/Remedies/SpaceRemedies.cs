@@ -1,8 +1,12 @@
 using System.Globalization;
+using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Redundancy;
+using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Stats;
 using static Cairn.Monitor.State.Remedies.RemedyFactory;
 
 namespace Cairn.Monitor.State.Remedies;
@@ -12,6 +16,9 @@ internal sealed class SpaceRemedies(HealthInput input)
 {
     /// <summary>The highest full ratio that is advised. An OSD needs the rest to process deletions.</summary>
     private const double EmergencyFullRatio = 0.97;
+
+    /// <summary>The PGs are counted at most once for each report, however many checks need them.</summary>
+    private ILookup<long, PgView>? _pgsOnFullestOsd;
 
     public static Remedy AddHost() =>
         Safe(
@@ -30,13 +37,37 @@ internal sealed class SpaceRemedies(HealthInput input)
             )
         );
 
-    public static IEnumerable<Remedy> ForShortage() =>
-        [
-            Safe("Balance the OSDs", Run("osd balance", Flag("--apply"))).If("some OSDs are much fuller than others"),
-            AddDisk(),
-            AddHost(),
-            DeleteData(),
-        ];
+    /// <summary>Returns the ways to relieve the fullest OSD.</summary>
+    public IEnumerable<Remedy> ForShortage()
+    {
+        (OsdId fullest, _) = input.Stats.GetFullestOsd(input.Map);
+        PoolWeights[] pools = [.. ListPoolsOn(fullest)];
+        if (pools.Any(pool => HasExcessPgs(pool, fullest)))
+        {
+            yield return Safe("Balance the OSDs", Run("osd balance", Flag("--apply")));
+        }
+
+        string? host = pools.Length > 0 ? FindHostForNewDisk(pools[0], fullest) : null;
+        yield return host is null ? AddDisk() : AddDiskTo(host);
+        yield return AddHost();
+        yield return DeleteData();
+    }
+
+    /// <summary>Returns the ways to add failure domains for pools that have too few.</summary>
+    public IEnumerable<Remedy> AddFailureDomains(Pool[] pools)
+    {
+        if (pools.Length == 0 || !pools.All(NeedsDifferentHosts))
+        {
+            return [AddDisk(), AddHost()];
+        }
+
+        // A further disk helps only in a host that has none in service.
+        OsdMap map = input.Map;
+        IEnumerable<OsdId> osds = Enumerable.Range(0, map.Osds.Length).Select(static id => new OsdId(id));
+        IEnumerable<string> hosts = OsdHostResolver.GetCrushHosts(map, osds.Where(osd => map.GetOsd(osd) is not null));
+        IEnumerable<string> inService = OsdHostResolver.GetCrushHosts(map, osds.Where(o => map.GetOsd(o)?.In == true));
+        return [AddHost(), .. ForEach(hosts.Except(inService), static host => [AddDiskTo(host)])];
+    }
 
     public IEnumerable<Remedy> ForFullOsds()
     {
@@ -146,6 +177,62 @@ internal sealed class SpaceRemedies(HealthInput input)
             ),
         ];
 
+    private static Remedy AddDiskTo(string host)
+    {
+        string instruction = $"On {host}, create an OSD on an empty disk";
+        RemedyStep create = Perform(HostAction.AddDisk, instruction, "cairn-bootstrap-osd --block DISK", host: host);
+        return Safe($"Add a disk to {host}", create);
+    }
+
+    private bool NeedsDifferentHosts(Pool pool)
+    {
+        CrushRule? rule = input.Map.Crush.Rules.GetValueOrDefault(pool.CrushRule);
+        SimpleRule? simpleRule = rule is null ? null : SimpleRule.Parse(input.Map.Crush, rule);
+        return simpleRule?.FailureDomain == RedundancyPolicy.HostDomain;
+    }
+
+    private IEnumerable<PoolWeights> ListPoolsOn(OsdId osd)
+    {
+        foreach (IGrouping<int, Pool> pools in input.Map.Pools.Values.GroupBy(static pool => pool.CrushRule))
+        {
+            IReadOnlyDictionary<int, double> weights = UpmapBalancer.GetWeights(input.Map, pools.First());
+            if (!weights.ContainsKey(osd.Value))
+            {
+                continue;
+            }
+
+            foreach (Pool pool in pools)
+            {
+                yield return new PoolWeights(pool, weights);
+            }
+        }
+    }
+
+    /// <summary>Whether an OSD has more PGs of a pool than the balancer tolerates.</summary>
+    private bool HasExcessPgs(PoolWeights pool, OsdId osd)
+    {
+        _pgsOnFullestOsd ??= input.Pgs.Where(view => view.Mapping.Up.Contains(osd)).ToLookup(static v => v.Pg.Pool);
+        double fairShare = pool.Pool.PgNum * pool.Pool.Size * pool.Weights[osd.Value] / pool.Weights.Values.Sum();
+        return _pgsOnFullestOsd[pool.Pool.Id].Count() > fairShare + new BalancerOptions().MaxDeviation;
+    }
+
+    /// <summary>
+    /// Returns the host with the least weight. A pool with a replica on every host fills that one first, and a disk in
+    /// the heaviest host adds no room for the loss of that host.
+    /// </summary>
+    private string? FindHostForNewDisk(PoolWeights pool, OsdId fullest)
+    {
+        OsdMap map = input.Map;
+        IEnumerable<OsdId> running = pool.Weights.Keys.Select(static id => new OsdId(id)).Where(map.IsUp);
+        IGrouping<string, OsdId>? lightest = running
+            .GroupBy(osd => DaemonSteps.ForOsd(map, osd).Host)
+            .Where(static host => host.Key.Length > 0)
+            .OrderBy(host => host.Sum(osd => pool.Weights[osd.Value]))
+            .ThenByDescending(host => host.Contains(fullest))
+            .FirstOrDefault();
+        return lightest?.Key;
+    }
+
     private IEnumerable<Remedy> ForMissingCapacity(OsdStat stat)
     {
         DaemonSteps daemon = DaemonSteps.ForOsd(input.Map, new OsdId(stat.Osd));
@@ -164,4 +251,7 @@ internal sealed class SpaceRemedies(HealthInput input)
 
     private static RemedyStep SetFullRatio(double ratio) =>
         Run("osd set-ratios", Option("--full", ratio.ToString("0.####", CultureInfo.InvariantCulture)));
+
+    /// <summary>A pool, and the weight of each OSD that can store its data.</summary>
+    private sealed record PoolWeights(Pool Pool, IReadOnlyDictionary<int, double> Weights);
 }

@@ -87,6 +87,9 @@ public sealed record PgStats
     /// <summary>The number of client operations that are waiting in the PG.</summary>
     public int WaitingOps { get; init; }
 
+    /// <summary>For a PG that may lack data, its members since it was last clean. Empty if they are unknown.</summary>
+    public ImmutableArray<OsdId> PossibleHolders { get; init; } = [];
+
     /// <summary>The OSDs that block peering, for <c>pg query</c> and health checks.</summary>
     public ImmutableArray<OsdId> BlockedBy { get; init; } = [];
 

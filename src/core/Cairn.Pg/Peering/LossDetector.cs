@@ -20,7 +20,8 @@ internal static class LossDetector
         if (copies.TrueForAll(static copy => copy.Info.IsEmpty))
         {
             // A new PG has only empty copies too.
-            bool mayHaveHadData = HasLostInterval(pg, copies) || MayHaveLostUnknownInterval(pg);
+            bool mayHaveHadData =
+                HasLostLastActivation(copies) || HasLostInterval(pg, copies) || MayHaveLostUnknownInterval(pg);
             return mayHaveHadData ? LossKind.AllObjects : LossKind.None;
         }
 
@@ -48,6 +49,13 @@ internal static class LossDetector
         }
 
         return awaited.ToImmutable();
+    }
+
+    /// <summary>Whether the copies have heard of an activation in which none of them took part.</summary>
+    private static bool HasLostLastActivation(List<(PeerId Osd, PgInfo Info)> copies)
+    {
+        Epoch lastStarted = ActingChoice.GetMaxLastEpochStarted(copies).Epoch;
+        return copies.TrueForAll(copy => copy.Info.LastEpochStarted < lastStarted);
     }
 
     /// <summary>Whether an interval may have accepted writes that no copy knows of, and that were not given up.</summary>

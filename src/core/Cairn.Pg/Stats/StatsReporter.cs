@@ -80,6 +80,7 @@ internal sealed class StatsReporter(
         long snapshotBytes = pg.Catalog.GetCloneBytes(pg.Id) * pg.Backend.DataShards;
         bool mayHaveUnfound = pg.IsActive && copies.Missing > 0;
         long unfound = mayHaveUnfound ? missingLocator.Unfound.Count() : 0;
+        bool mayLackData = pg.State is Down or Incomplete || unfound > 0 || scrubErrors > 0;
 
         // A clean PG reports the epoch at which it was last saved, because its history has only the epoch at which it
         // became clean.
@@ -112,6 +113,7 @@ internal sealed class StatsReporter(
             UnrepairableScrubErrors = scrub.UnrepairableCount,
             ScrubErrorsByOsd = [.. scrub.ErrorsByOsd],
             CompleteReplicas = ListCompleteReplicas(),
+            PossibleHolders = mayLackData ? ListPossibleHolders() : [],
             TrimmedThrough = snapshotTrimmer.TrimmedThrough,
             WaitingOps = clients.WaitingCount,
             BlockedBy = [.. pg.State.BlockedBy.Select(static p => p.Osd).Distinct().Order()],
@@ -194,6 +196,20 @@ internal sealed class StatsReporter(
         }
 
         return [.. pg.Interval.Acting.Where(HasAllObjects).Select(static p => p.Osd).Order()];
+    }
+
+    private ImmutableArray<OsdId> ListPossibleHolders()
+    {
+        ImmutableArray<PastInterval> past = pg.PastIntervals.Intervals;
+        if (past.Any(static interval => interval.IsUnknown))
+        {
+            return [];
+        }
+
+        // The up set counts too, because a backfill target has some of the objects.
+        IEnumerable<OsdId> former = past.SelectMany(static interval => interval.Acting.Concat(interval.Up));
+        IEnumerable<OsdId> all = former.Concat(pg.Interval.ActingOsds).Concat(pg.Interval.UpOsds);
+        return [.. all.Where(static osd => osd.IsValid).Distinct().Order()];
     }
 
     private bool HasAllObjects(PeerId osd)

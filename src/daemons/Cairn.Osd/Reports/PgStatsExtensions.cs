@@ -53,6 +53,7 @@ internal static class PgStatsExtensions
 
         wire.Up.AddRange(stats.Up.Select(static osd => osd.Value));
         wire.Acting.AddRange(stats.Acting.Select(static osd => osd.Value));
+        wire.PossibleHolders.AddRange(stats.PossibleHolders.Select(static osd => osd.Value));
         wire.CompleteReplicas.AddRange(stats.CompleteReplicas.Select(static osd => osd.Value));
         wire.BlockedBy.AddRange(stats.BlockedBy.Select(static osd => osd.Value));
         wire.MissingShards.Add(stats.MissingShards.ToDictionary(static p => p.Shard.Value, static p => p.Osd.Value));
