@@ -41,6 +41,11 @@ public sealed record ScenarioOverrides
     /// </summary>
     public bool Pairs { get; init; }
 
+    /// <summary>
+    /// Whether to run histories in which an administrator follows the remedies. The other overrides do not apply to them.
+    /// </summary>
+    public bool Administrator { get; init; }
+
     /// <summary>Whether all scenarios use an erasure-coded pool or none does.</summary>
     public bool? Erasure { get; init; }
 
@@ -99,6 +104,11 @@ public sealed record ScenarioOverrides
         if (Pairs)
         {
             options.Append(" --pairs all");
+        }
+
+        if (Administrator)
+        {
+            options.Append(" --administrator all");
         }
 
         if (Erasure is not null)

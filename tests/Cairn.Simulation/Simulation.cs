@@ -13,6 +13,7 @@ using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
 using Cairn.Simulation.History;
 using Cairn.Simulation.Randomness;
+using Cairn.Simulation.Remedies;
 using Cairn.Simulation.Volumes;
 using Cairn.Simulation.Workloads;
 
@@ -73,6 +74,11 @@ public sealed class Simulation
         if (limits.Pairs)
         {
             return PairSimulation.Run(seed, CommandPair.FromSeed(seed), traceLines);
+        }
+
+        if (limits.Administrator)
+        {
+            return RemedySimulation.Run(seed, RemedyScenario.FromSeed(seed), traceLines);
         }
 
         return Run(seed, Scenario.FromSeed(seed, limits), traceLines);

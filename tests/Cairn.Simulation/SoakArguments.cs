@@ -11,7 +11,7 @@ public sealed record SoakArguments
         + "[--reports DIR]\n"
         + "       scenario overrides: [--osds N] [--faults A,B,...] [--disasters all|none] [--volumes all|none] "
         + "[--pairs all|none] [--snapshots all|none] [--leases all|none] [--buckets all|none] "
-        + "[--attachments all|none] [--erasure all|half|none] [--seconds N]";
+        + "[--attachments all|none] [--administrator all|none] [--erasure all|half|none] [--seconds N]";
 
     private static readonly IReadOnlyList<string> FaultNames = ListFaultNames();
 
@@ -118,6 +118,7 @@ public sealed record SoakArguments
             "--attachments" => limits with { Attachments = selectsAll },
             "--leases" => limits with { Leases = selectsAll },
             "--pairs" => limits with { Pairs = selectsAll },
+            "--administrator" => limits with { Administrator = selectsAll },
             "--seconds" => limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) },
             _ => throw new FormatException($"unknown option {option}"),
         };

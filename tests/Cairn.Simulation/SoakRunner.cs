@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using Cairn.Simulation.Coverage;
+using Cairn.Simulation.Remedies;
 
 namespace Cairn.Simulation;
 
@@ -67,12 +68,19 @@ internal sealed class SoakRunner(SoakArguments arguments)
 
     private void PrintCoverage()
     {
+        bool isAboutRemedies = arguments.Limits.Administrator;
         foreach (var (kind, name, count) in _coverage.Counts)
         {
-            Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{kind, -8} {count, 12} {name}"));
+            if (!isAboutRemedies || RemedyCoverage.Kinds.Contains(kind))
+            {
+                Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{kind, -8} {count, 12} {name}"));
+            }
         }
 
-        foreach (string path in ExpectedPaths.FindUncovered(_coverage, commonOnly: false))
+        IEnumerable<string> uncovered = isAboutRemedies
+            ? RemedyCoverage.FindUncovered(_coverage)
+            : ExpectedPaths.FindUncovered(_coverage, commonOnly: false);
+        foreach (string path in uncovered)
         {
             Console.WriteLine($"NOT COVERED {path}");
         }

@@ -62,12 +62,15 @@ public sealed record ClusterOptions
     public double ResetShare { get; init; }
 
     /// <summary>
-    /// Whether OSDs send PG statistics to the monitor over the network. Only its safety checks need them.
+    /// Whether OSDs send PG statistics to the monitor over the network. Its safety checks and health need them.
     /// </summary>
     public bool ReportsPgStats { get; init; }
 
     /// <summary><c>osd_mon_report_interval</c>, with the daemon's default.</summary>
     public long ReportIntervalUs { get; init; } = 5_000_000;
+
+    /// <summary>Whether the OSDs' wall clocks are wrong, by up to some hours.</summary>
+    public bool HasClockErrors { get; init; } = true;
 
     public NetworkOptions Network { get; init; } = new();
 

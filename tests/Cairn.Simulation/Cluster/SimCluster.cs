@@ -18,6 +18,7 @@ namespace Cairn.Simulation.Cluster;
 public sealed class SimCluster
 {
     private readonly List<ClientProcess> _clients = [];
+    private readonly List<SimOsd> _osds = [];
 
     static SimCluster() => BufferRelease.IsPoisoning = true;
 
@@ -38,7 +39,11 @@ public sealed class SimCluster
         Operations = new OperationHistory(Events);
         MonitorLink = createMonitorLink?.Invoke(this) ?? new SimMonitor(this);
 
-        Osds = [.. Enumerable.Range(0, options.OsdCount).Select(i => new SimOsd(this, new OsdId(i)))];
+        for (int osd = 0; osd < options.OsdCount; osd++)
+        {
+            AddOsd(options.GetHost(osd));
+        }
+
         foreach (SimOsd osd in Osds)
         {
             osd.Start();
@@ -63,7 +68,7 @@ public sealed class SimCluster
     /// </summary>
     public bool IsSelfContained => MonitorLink is SimMonitor;
 
-    public IReadOnlyList<SimOsd> Osds { get; }
+    public IReadOnlyList<SimOsd> Osds => _osds;
 
     public IReadOnlyList<ClientProcess> Clients => _clients;
 
@@ -112,6 +117,14 @@ public sealed class SimCluster
 
     /// <summary>Whether every PG of every pool is active and clean according to its current primary.</summary>
     public bool IsClean => GetUncleanPgs().Count == 0;
+
+    /// <summary>Installs an empty disk for the next OSD ID. The OSD is neither created in the map nor started.</summary>
+    public SimOsd AddOsd(string host)
+    {
+        var osd = new SimOsd(this, new OsdId(_osds.Count), host);
+        _osds.Add(osd);
+        return osd;
+    }
 
     /// <summary>Starts a process that runs the client library.</summary>
     /// <param name="generation">The generation of its certificate.</param>

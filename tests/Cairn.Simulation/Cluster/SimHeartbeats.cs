@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Osd.Heartbeats;
+using Cairn.Pg.Inputs;
 
 namespace Cairn.Simulation.Cluster;
 
@@ -20,13 +21,27 @@ public sealed class SimHeartbeats(SimCluster simCluster, SimOsd simOsd, SimOsdPr
 
     private long NowMs => simCluster.Events.NowMs;
 
-    public OsdStat Describe() =>
-        new()
+    public OsdStat Describe()
+    {
+        var stat = new OsdStat
         {
             Osd = simOsd.Id.Value,
             UpFrom = process.UpFrom.Value,
             HeartbeatPeers = { _table.Peers.Select(static o => o.Value) },
+            Host = simOsd.Host,
+            ReportIntervalMs = (ulong)simCluster.Options.ReportIntervalUs / 1000,
         };
+        if (simOsd.CapacityBytes > 0)
+        {
+            long usedBytes = simOsd.UsedBytes;
+            stat.CapacityBytes = (ulong)simOsd.CapacityBytes;
+            stat.UsedBytes = (ulong)usedBytes;
+            stat.AvailableBytes = (ulong)Math.Max(0, simOsd.CapacityBytes - usedBytes);
+            stat.Full = simOsd.Fullness == StoreFullness.Full;
+        }
+
+        return stat;
+    }
 
     public void SendHeartbeats()
     {

@@ -9,6 +9,7 @@ using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Invariants;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Rescue;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
@@ -28,8 +29,8 @@ namespace Cairn.Simulation.Cluster;
 /// </summary>
 /// <remarks>
 /// This class owns the log and the state. <see cref="SimMapService"/> distributes the maps,
-/// <see cref="SimVolumeService"/> serves the volume catalog, <see cref="SimOperationService"/> the operation table, and
-/// <see cref="SimSafetyService"/> checks destructive commands.
+/// <see cref="SimVolumeService"/> serves the volume catalog, <see cref="SimOperationService"/> the operation table,
+/// <see cref="SimSafetyService"/> checks destructive commands, and <see cref="SimHealthService"/> evaluates health.
 /// </remarks>
 public sealed class SimMonitor : INetworkNode, IMonitorLink
 {
@@ -40,6 +41,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     private readonly SimVolumeService _volumes;
     private readonly SimOperationService _operations;
     private readonly SimSafetyService _safety;
+    private readonly SimHealthService _health;
     private readonly OsdLivenessTracker _tracker = new();
     private readonly ClusterStats _stats = new();
     private readonly LivenessOptions _liveness;
@@ -61,8 +63,9 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
         _maps = new SimMapService(simCluster, this);
         _volumes = new SimVolumeService(simCluster, this);
         _operations = new SimOperationService(simCluster, this);
-        _safety = new SimSafetyService(simCluster, this, _stats);
+        _safety = new SimSafetyService(simCluster, this, _stats, _operations);
         _liveness = simCluster.Options.Liveness ?? DeriveLivenessOptions(simCluster.Options);
+        _health = new SimHealthService(simCluster, this, _stats, _safety, _operations, _liveness);
 
         CreateCluster();
         simCluster.Network.Attach(Address.Monitor, this);
@@ -212,6 +215,18 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     /// <inheritdoc cref="SimSafetyService.RunOperations"/>
     public void RunOperations() => _safety.RunOperations();
 
+    /// <inheritdoc cref="SimSafetyService.RunBalancer"/>
+    public void RunBalancer() => _safety.RunBalancer();
+
+    /// <inheritdoc cref="SimHealthService.Evaluate"/>
+    public HealthReport EvaluateHealth() => _health.Evaluate();
+
+    /// <inheritdoc cref="SimHealthService.CreateRemedyCatalog"/>
+    public RemedyCatalog CreateRemedyCatalog() => _health.CreateRemedyCatalog();
+
+    /// <summary>Returns every PG as the leader sees it.</summary>
+    public IReadOnlyList<PgView> GetPgViews() => _safety.Observe().Pgs;
+
     public void Boot(OsdId osd, Guid uuid, string address, ulong incarnation, uint generation, OsdId[] reached)
     {
         var booted = new OsdBooted
@@ -224,7 +239,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
             Location =
             {
                 new CrushLocation { Type = "root", Name = "default" },
-                new CrushLocation { Type = "host", Name = _simCluster.Options.GetHost(osd.Value) },
+                new CrushLocation { Type = "host", Name = _simCluster.Osds[osd.Value].Host },
             },
             CrushWeight = 1,
             Incarnation = incarnation,
@@ -417,7 +432,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
     }
 
     /// <summary>Wraps a command in a change, and gives the command an ID if it has none.</summary>
-    private Change ToChange(Command command)
+    internal Change ToChange(Command command)
     {
         if (command.Id.IsEmpty)
         {
@@ -602,10 +617,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
             Propose(featureLevelChange);
         }
 
-        foreach (OsdMarkOut verdict in AutoOutPolicy.Evaluate(State, _liveness, ClockMs, leaderForMs: long.MaxValue))
-        {
-            Propose(new Change { OsdMarkOut = verdict });
-        }
+        _health.MarkOutDownOsds();
 
         foreach (NamespacesRemoved removed in PurgeCompletionDetector.Evaluate(Map, GetTrimProgress))
         {

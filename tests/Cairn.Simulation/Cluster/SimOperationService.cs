@@ -30,6 +30,12 @@ internal sealed class SimOperationService(SimCluster simCluster, SimMonitor moni
         }
     }
 
+    /// <summary>Records the progress of an operation that the leader runs itself.</summary>
+    public void Record(OperationRecord operation, OperationReport report) =>
+        _tracker.Record(operation, report, simCluster.Events.NowMs);
+
+    public List<(ulong Id, string Blocker)> GetStalled() => _tracker.GetStalled(monitor.State, simCluster.Events.NowMs);
+
     /// <summary>Discards what the leader had in memory.</summary>
     public void OnLeaderLost() => _tracker = new OperationTracker();
 

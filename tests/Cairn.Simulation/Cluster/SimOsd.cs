@@ -15,16 +15,19 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
     private readonly SimCluster _simCluster;
     private readonly Queue<Action> _deferred = new();
 
-    public SimOsd(SimCluster simCluster, OsdId id)
+    public SimOsd(SimCluster simCluster, OsdId id, string host)
     {
         _simCluster = simCluster;
         Id = id;
+        Host = host;
         Disk = CreateDisk();
-        WallClockOffsetMs = PickWallClockOffsetMs(simCluster.Random);
+        WallClockOffsetMs = simCluster.Options.HasClockErrors ? PickWallClockOffsetMs(simCluster.Random) : 0;
         simCluster.Network.Attach(Address, this);
     }
 
     public OsdId Id { get; }
+
+    public string Host { get; }
 
     public Address Address => Address.FromOsd(Id);
 
@@ -59,6 +62,13 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
 
     /// <summary>The fullness that the disk reports. It accepts more data regardless.</summary>
     public StoreFullness Fullness { get; private set; }
+
+    /// <summary>The size of the disk, from which its fullness follows. If it is 0, only faults set the fullness.</summary>
+    public long CapacityBytes { get; set; }
+
+    /// <summary>The data of all objects, without their holes. The end of a shard is a hole too.</summary>
+    public long UsedBytes =>
+        Disk.Store.Content.Values.Sum(static pg => pg.Objects.Values.Sum(static o => (long)o.IsStored.Count(true)));
 
     /// <summary>Picks a clock error of either up to two seconds or up to about three hours.</summary>
     public static long PickWallClockOffsetMs(SeededRandom random)
@@ -136,6 +146,24 @@ public sealed class SimOsd : INetworkNode, IMapSubscriber
             Fullness = fullness;
             Run(() => Process!.OnFullnessChanged());
         }
+    }
+
+    /// <summary>Compares the usage of a disk of limited size with the ratios in the map.</summary>
+    public void RefreshFullness(OsdMap map)
+    {
+        if (CapacityBytes == 0)
+        {
+            return;
+        }
+
+        double usedRatio = (double)UsedBytes / CapacityBytes;
+        if (usedRatio >= map.FullRatio)
+        {
+            SetFullness(StoreFullness.Full);
+            return;
+        }
+
+        SetFullness(usedRatio >= map.BackfillfullRatio ? StoreFullness.BackfillFull : StoreFullness.Normal);
     }
 
     public void Pause()

@@ -333,7 +333,9 @@ public sealed class SimOsdProcess
         _bootSent = true;
         string address = NetworkAddress;
         Guid uuid = _simOsd.DiskUuid;
-        ulong incarnation = ((ulong)_simOsd.ProcessNumber << 32) | (uint)_incarnation;
+
+        // A process keeps its number after it was marked down, which is how the monitors know that its hold applies.
+        ulong incarnation = (ulong)_simOsd.ProcessNumber;
         uint generation = _simOsd.Generation;
         OsdId[] reached = [.. HoldPolicy.GetPeersToProbe(Map, _simOsd.Id, isSameProcess: true).Where(CanReach)];
         _simOsd.SendToMonitor(() =>
@@ -371,6 +373,8 @@ public sealed class SimOsdProcess
             FetchFirstMaps();
             return;
         }
+
+        _simOsd.RefreshFullness(Map);
 
         // Requests to the monitor can be lost, so each tick renews the subscription and repeats the unanswered ones.
         RequestMaps();

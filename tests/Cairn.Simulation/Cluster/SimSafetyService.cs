@@ -1,6 +1,7 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
@@ -10,12 +11,18 @@ using Cairn.Simulation.Network;
 namespace Cairn.Simulation.Cluster;
 
 /// <summary>
-/// Drives <see cref="SafetyPolicy"/> and <see cref="OsdOperationPolicy"/> for <see cref="SimMonitor"/>, as the leader
+/// Drives <see cref="SafetyPolicy"/>, <see cref="OsdOperationPolicy"/> and <see cref="BalancerPolicy"/>, as the leader
 /// does. It requires <see cref="ClusterOptions.ReportsPgStats"/>.
 /// </summary>
-internal sealed class SimSafetyService(SimCluster simCluster, SimMonitor monitor, ClusterStats stats)
+internal sealed class SimSafetyService(
+    SimCluster simCluster,
+    SimMonitor monitor,
+    ClusterStats stats,
+    SimOperationService operations
+)
 {
     private const long LeaderIntervalUs = 500_000;
+    private const long BalancerIntervalUs = 5_000_000;
 
     /// <summary>The default of <c>mon_pg_stale_after</c>.</summary>
     private const long PgStaleAfterMs = 20_000;
@@ -58,11 +65,30 @@ internal sealed class SimSafetyService(SimCluster simCluster, SimMonitor monitor
         }
     }
 
+    /// <summary>Runs the balancer now, and periodically from now on.</summary>
+    public void RunBalancer()
+    {
+        simCluster.Events.Schedule(BalancerIntervalUs, RunBalancer);
+        OsdMap map = monitor.State.Map!;
+        BalancerPlan plan = BalancerPolicy.CreatePlan(map, Observe(), new BalancerOptions());
+        if (plan.IsEmpty)
+        {
+            return;
+        }
+
+        Change change = monitor.ToChange(new Command { UpmapPlan = plan.ToCommand(map) });
+        if (SafetyPolicy.CheckMove(monitor.State, change) is null)
+        {
+            simCluster.Coverage.Count("path", "the balancer moves PGs");
+            monitor.Propose(change);
+        }
+    }
+
     private void Advance(OperationRecord operation)
     {
-        OperationPlan plan = OsdOperationPolicy.Plan(monitor.State, operation, Observe(), isShuttingDown: static _ =>
-            false
-        );
+        ClusterObservation seen = Observe();
+        OperationPlan plan = OsdOperationPolicy.Plan(monitor.State, operation, seen, isShuttingDown: static _ => false);
+        operations.Record(operation, plan.ToReport(operation, seen));
         foreach (OsdId id in plan.OsdsToStop)
         {
             SimOsd osd = simCluster.Osds[id.Value];
@@ -75,7 +101,7 @@ internal sealed class SimSafetyService(SimCluster simCluster, SimMonitor monitor
         }
     }
 
-    private ClusterObservation Observe()
+    public ClusterObservation Observe()
     {
         OsdMap map = monitor.State.Map!;
         if (_mapping is null || !ReferenceEquals(_mapping.Map, map))

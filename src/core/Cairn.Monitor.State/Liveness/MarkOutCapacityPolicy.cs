@@ -43,6 +43,12 @@ public static class MarkOutCapacityPolicy
         return blockers;
     }
 
+    /// <summary>Adds the result of <see cref="FindBlockers"/> to the forecasts that nothing else blocks.</summary>
+    public static IReadOnlyList<MarkOutForecast> AddBlockers(
+        IEnumerable<MarkOutForecast> forecasts,
+        IReadOnlyDictionary<OsdId, string> blockers
+    ) => [.. forecasts.Select(f => f.IsReady ? f with { Blocker = blockers.GetValueOrDefault(f.Osd) } : f)];
+
     private static OsdMap MarkOut(OsdMap map, IEnumerable<OsdId> osds)
     {
         var states = map.Osds.ToBuilder();

@@ -486,4 +486,17 @@ public sealed record OperationPlan(double Progress, string Blocker)
     public Change? Step { get; init; }
 
     public IReadOnlyList<OsdId> OsdsToStop { get; init; } = [];
+
+    /// <summary>Returns the progress report from which the leader judges whether the operation has stalled.</summary>
+    public OperationReport ToReport(OperationRecord operation, ClusterObservation seen)
+    {
+        // A large PG takes long to move, so any recovery counts as progress, and so does a new phase.
+        long recoveredBytes = seen.Pgs.Sum(static pg => (long)(pg.Stat?.RecoveredBytes ?? 0));
+        return new OperationReport
+        {
+            Progress = Progress,
+            Steps = (ulong)recoveredBytes + (ulong)operation.Phase,
+            WaitReason = Blocker,
+        };
+    }
 }

@@ -39,27 +39,13 @@ internal sealed class AutoOutTask(
     /// <summary>Returns when each OSD that is down but in will be marked out, or why it will not.</summary>
     public IReadOnlyList<MarkOutForecast> Forecast(MonitorState state)
     {
-        IReadOnlyDictionary<OsdId, string> blockers = _capacityBlockers;
         IReadOnlyList<MarkOutForecast> forecasts = AutoOutPolicy.Forecast(
             state,
             settings.Current.Liveness,
             clock.NowMs,
             leaderState.LeaderForMs
         );
-        return [.. forecasts.Select(AddCapacityBlocker)];
-
-        MarkOutForecast AddCapacityBlocker(MarkOutForecast forecast)
-        {
-            if (!forecast.IsReady)
-            {
-                return forecast;
-            }
-
-            return forecast with
-            {
-                Blocker = blockers.GetValueOrDefault(forecast.Osd),
-            };
-        }
+        return MarkOutCapacityPolicy.AddBlockers(forecasts, _capacityBlockers);
     }
 
     private TimeSpan GetInterval() => _capacityBlockers.Count > 0 ? RecheckInterval : TimeSpan.Zero;

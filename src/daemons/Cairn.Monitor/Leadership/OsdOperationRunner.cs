@@ -61,14 +61,8 @@ internal sealed class OsdOperationRunner(OperationRpcHandler operations, EntityI
         OperationPlan plan = OsdOperationPolicy.Plan(state, operation, cluster, IsShuttingDown);
         StartStopping(plan.OsdsToStop, state);
 
-        // A large PG takes long to move, so any recovery counts as progress, and so does a new phase.
-        long recoveredBytes = cluster.Pgs.Sum(static pg => (long)(pg.Stat?.RecoveredBytes ?? 0));
-        OperationReport report = new()
-        {
-            Progress = plan.Progress,
-            Steps = (ulong)recoveredBytes + (ulong)operation.Phase,
-            WaitReason = FindStopFailure(plan.OsdsToStop) ?? plan.Blocker,
-        };
+        OperationReport report = plan.ToReport(operation, cluster);
+        report.WaitReason = FindStopFailure(plan.OsdsToStop) ?? plan.Blocker;
         operations.Record(operation, report);
         return plan.Step;
     }

@@ -1,0 +1,264 @@
+using Cairn.Maps;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
+using Cairn.Simulation.Cluster;
+using Cairn.Simulation.Coverage;
+using Cairn.Simulation.Randomness;
+
+namespace Cairn.Simulation.Remedies;
+
+/// <summary>
+/// An administrator who knows nothing about Cairn, and takes the safest remedy that is possible and has not been tried
+/// in the present situation. It reads only the typed parts of remedies, and sometimes makes a mistake.
+/// </summary>
+internal sealed class SimAdministrator(
+    SimCluster simCluster,
+    SeededRandom random,
+    RemedyScenario scenario,
+    Hardware hardware,
+    RemedyChecker checker,
+    CommandInterpreter commands,
+    ObjectWriter writer
+)
+{
+    /// <summary>The probability of taking any remedy that does not lose data, instead of the safest one.</summary>
+    private const double ImpatienceShare = 0.15;
+
+    private readonly HashSet<(string Situation, Remedy Remedy)> _tried = [];
+    private readonly Dictionary<string, int> _timesTaken = [];
+
+    /// <summary>The administrator's opinion about each condition that only a person can judge.</summary>
+    private readonly Dictionary<string, bool> _opinions = [];
+
+    /// <summary>The OSDs whose data the administrator has given up by mistake.</summary>
+    private readonly List<SimOsd> _givenUp = [];
+
+    /// <summary>The OSDs that peering does not wait for, although they are intact.</summary>
+    public SimOsd[] WronglyLostOsds =>
+        [.. _givenUp.Where(osd => simCluster.Monitor.Map.GetOsd(osd.Id) is { IsMarkedLost: true })];
+
+    /// <summary>Takes one remedy, or makes one mistake.</summary>
+    /// <param name="situation">A description of the cluster, in which each remedy is tried only once.</param>
+    /// <param name="isStable">Whether the cluster has stopped changing. Last resorts are taken only then.</param>
+    /// <returns>The remedy, or null if there is nothing to do.</returns>
+    public Remedy? Act(HealthReport report, string situation, bool isStable)
+    {
+        Remedy[] offered = [.. ListRemedies(report).Distinct()];
+        Remedy? mistake = random.NextBool(scenario.MistakeShare) ? ChooseMistake(offered) : null;
+        if (mistake is not null)
+        {
+            Take(mistake);
+            return mistake;
+        }
+
+        IEnumerable<Remedy> untried = offered.Where(remedy => !_tried.Contains((situation, remedy)));
+        Remedy? chosen = Choose([.. untried.Where(remedy => IsPossible(remedy) && IsJustified(remedy, isStable))]);
+        if (chosen is null)
+        {
+            return null;
+        }
+
+        _tried.Add((situation, chosen));
+        _timesTaken[GetName(chosen)] = _timesTaken.GetValueOrDefault(GetName(chosen)) + 1;
+        simCluster.Coverage.Count("remedy", GetName(chosen));
+        Take(chosen);
+        return chosen;
+    }
+
+    /// <summary>Lists the remedies of the health checks, of the last refusal, and of the operations that are waiting.</summary>
+    private List<Remedy> ListRemedies(HealthReport report)
+    {
+        List<Remedy> remedies = [.. report.Checks.SelectMany(static check => check.Remedies)];
+        SimMonitor monitor = simCluster.Monitor;
+        if (commands.LastRefusal is (Command command, ErrorCode code) && remedies.Count > 0)
+        {
+            remedies.AddRange(monitor.CreateRemedyCatalog().ForRefusal(command, code));
+        }
+
+        foreach (OperationRecord operation in monitor.State.Operations.Active)
+        {
+            remedies.AddRange(monitor.CreateRemedyCatalog().ForWaiting(operation));
+        }
+
+        return remedies;
+    }
+
+    private Remedy? Choose(Remedy[] candidates)
+    {
+        Remedy[] keepingData = Array.FindAll(candidates, static remedy => remedy.Risk < RemedyRisk.LosesData);
+        Remedy[] appealing = Array.FindAll(keepingData, SeemsApplicable);
+        if (appealing.Length > 0 && random.NextBool(ImpatienceShare))
+        {
+            return random.Pick(appealing);
+        }
+
+        return candidates.OrderBy(static remedy => remedy.Risk).ThenBy(GetReluctance).FirstOrDefault();
+    }
+
+    /// <summary>Remedies of the same risk take turns. One whose condition seems false is taken after the others.</summary>
+    private int GetReluctance(Remedy remedy) =>
+        _timesTaken.GetValueOrDefault(GetName(remedy)) + (SeemsApplicable(remedy) ? 0 : 2);
+
+    private static string GetName(Remedy remedy) => CoverageCounts.MaskNumbers(remedy.Title);
+
+    /// <summary>Whether a remedy has a first step that changes something, and that step can be taken now.</summary>
+    /// <remarks>A later step may be impossible. For example, a lost OSD is destroyed although its host gets no new disk.</remarks>
+    private bool IsPossible(Remedy remedy)
+    {
+        if (remedy.Steps.Any(NeedsKnowledge))
+        {
+            return false;
+        }
+
+        RemedyStep? first = remedy.Steps.FirstOrDefault(static step => !OnlyPrepares(step));
+        return first is not null && (first.Task is null || CanPerform(first.Task));
+    }
+
+    /// <summary>Whether a command needs a value that only a person can choose. Any name will do for a new host.</summary>
+    private static bool NeedsKnowledge(RemedyStep step) =>
+        step.Command is { Name: not "host add" } && step.Command.Arguments.Any(static a => a.IsPlaceholder);
+
+    private static bool OnlyPrepares(RemedyStep step) =>
+        step.Task?.Action == HostAction.Inspect || step.Command?.Name is "pg query" or "loss ls" or "host add";
+
+    private bool CanPerform(HostTask task) => task.Action == HostAction.RestoreData || hardware.CanPerform(task);
+
+    private bool IsJustified(Remedy remedy, bool isStable)
+    {
+        if (remedy.Risk == RemedyRisk.LosesData && !isStable)
+        {
+            return false;
+        }
+
+        return remedy.Condition?.Kind switch
+        {
+            null or ConditionKind.Judgment => true,
+            ConditionKind.DiskLost => !hardware.HasData(hardware.GetOsd(remedy.Condition.Subject)),
+            ConditionKind.DownOsdsLost => !ListIntactDownOsds().Any(),
+            ConditionKind.LastResort => isStable && !hardware.HasOutage,
+            ConditionKind.DaemonStopped => !hardware.GetOsd(remedy.Condition.Subject).IsRunning,
+            ConditionKind.DataExpendable => false,
+            _ => throw new NotSupportedException($"the simulator cannot judge {remedy.Condition.Kind}"),
+        };
+    }
+
+    private bool SeemsApplicable(Remedy remedy)
+    {
+        if (remedy.Condition is not { Kind: ConditionKind.Judgment })
+        {
+            return remedy.Condition?.Kind != ConditionKind.LastResort;
+        }
+
+        _opinions.TryAdd(remedy.Condition.Text, random.NextBool(0.7));
+        return _opinions[remedy.Condition.Text];
+    }
+
+    private IEnumerable<SimOsd> ListIntactDownOsds() =>
+        simCluster.Osds.Where(osd => hardware.HasData(osd) && !simCluster.Monitor.Map.IsUp(osd.Id));
+
+    /// <summary>Takes an intact OSD for lost, and either marks it so or follows the remedy for a lost disk.</summary>
+    private Remedy? ChooseMistake(Remedy[] offered)
+    {
+        SimOsd[] intact = [.. ListIntactDownOsds().Except(_givenUp)];
+        if (intact.Length == 0)
+        {
+            return null;
+        }
+
+        SimOsd osd = random.Pick(intact);
+        Remedy? forLostDisk = Array.Find(offered, remedy => AssumesLoss(remedy, osd));
+
+        // A remedy can keep its promise only if the monitors know of all failures.
+        bool isHealthCurrent = simCluster.Events.NowUs > hardware.LastFailureUs + RemedyChecker.ReportDelayUs;
+        if (forLostDisk is not null && isHealthCurrent && random.NextBool(0.7))
+        {
+            simCluster.Coverage.Count("mistake", $"an intact disk is replaced, with the risk {forLostDisk.Risk}");
+            GiveUpIfRisky(osd, forLostDisk);
+            return forLostDisk;
+        }
+
+        if (random.NextBool(0.5))
+        {
+            return null;
+        }
+
+        simCluster.Coverage.Count("mistake", "a premature osd lost");
+        Remedy markLost = CreateMarkLost(osd.Id);
+        GiveUpIfRisky(osd, markLost);
+        return markLost;
+    }
+
+    private void GiveUpIfRisky(SimOsd osd, Remedy remedy)
+    {
+        if (remedy.Risk == RemedyRisk.LosesData)
+        {
+            _givenUp.Add(osd);
+            checker.OnGivenUp([osd, .. WronglyLostOsds]);
+        }
+    }
+
+    private static bool AssumesLoss(Remedy remedy, SimOsd osd) =>
+        remedy.Condition is { Kind: ConditionKind.DiskLost or ConditionKind.DownOsdsLost }
+        && remedy.Condition.Subject == $"{osd.Id}";
+
+    private static Remedy CreateMarkLost(OsdId osd)
+    {
+        var confirmation = new RemedyArgument { Option = "--yes-i-really-mean-it" };
+        var command = new RemedyCommand { Name = "osd lost", Arguments = { $"{osd}", confirmation } };
+        return new Remedy
+        {
+            Title = $"Mark {osd} lost by mistake",
+            Risk = RemedyRisk.LosesData,
+            Steps = { new RemedyStep { Command = command } },
+        };
+    }
+
+    /// <summary>Takes the steps of a remedy until one fails. The caller waits afterward, so a wait needs no action.</summary>
+    private void Take(Remedy remedy)
+    {
+        simCluster.Trace($"admin: {RemedyFormatter.FormatHeading(remedy)}");
+        checker.OnRemedy(remedy);
+        foreach (RemedyStep step in remedy.Steps)
+        {
+            if (step.Command is not null && !commands.Run(step.Command))
+            {
+                return;
+            }
+
+            if (step.Task is not null && !TryPerform(step.Task))
+            {
+                return;
+            }
+        }
+    }
+
+    private bool TryPerform(HostTask task)
+    {
+        if (task.Action == HostAction.RestoreData)
+        {
+            RestoreUnrepairableObjects();
+            return true;
+        }
+
+        if (!hardware.CanPerform(task))
+        {
+            simCluster.Trace($"admin: cannot perform {task.Action}");
+            return false;
+        }
+
+        hardware.Perform(task);
+        return true;
+    }
+
+    /// <summary>Objects that are merely missing are not restored, so that the final reads show what was lost.</summary>
+    private void RestoreUnrepairableObjects()
+    {
+        foreach (TrackedObject target in writer.Objects.Where(o => commands.UnrepairableObjects.Contains(o.Id)))
+        {
+            checker.OnRestored(target);
+            writer.StartWriteIfIdle(target);
+        }
+
+        commands.UnrepairableObjects.Clear();
+    }
+}
