@@ -5,11 +5,13 @@ using Cairn.Security;
 namespace Cairn.Admin.Tests;
 
 /// <summary>
-/// Tests that a CA rotation does not lock out clients. The clusters have no OSDs, because the simulated ones do not
+/// Tests that a CA rotation does not lock anything out. The clusters have no OSDs, because the simulated ones do not
 /// renew their certificates.
 /// </summary>
 public sealed class CaRotationTests
 {
+    private const int RotationSteps = 3;
+
     [Fact]
     public async Task The_second_step_waits_for_an_idle_client_but_not_for_a_running_one()
     {
@@ -36,6 +38,24 @@ public sealed class CaRotationTests
         static bool NamesOnlyIdleClient(string error) =>
             error.Contains("client.idle", StringComparison.Ordinal)
             && !error.Contains("client.running", StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_daemon_that_was_renewed_in_a_rotation_needs_no_new_key()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 0);
+        for (int step = 0; step < RotationSteps; step++)
+        {
+            // A step is refused until the monitor has adopted the previous one, and waits only briefly for that.
+            await Hang.UntilAsync(() => cluster.TryCairnAsync("auth", "rotate-ca"), static run => run.ExitCode == 0);
+        }
+
+        string keyFile = Path.Combine(cluster.DataDirectory, "tls", "mon.a.key");
+        string key = await File.ReadAllTextAsync(keyFile);
+
+        await cluster.CairnAsync("auth", "issue", "mon.a", "--if-needed", "--keep-old");
+
+        Assert.Equal(key, await File.ReadAllTextAsync(keyFile));
     }
 
     /// <summary>Enrolls a client with a TLS directory of its own, and returns its configuration file.</summary>

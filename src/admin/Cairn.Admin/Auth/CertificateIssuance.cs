@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Common;
 using Cairn.Hosting.Certificates;
+using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
@@ -67,7 +68,23 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     {
         // The map lists the revocations. Offline, the existing certificate is judged without them.
         OsdMap? map = options.Offline ? null : await monitors.GetMapAsync(cancellationToken);
-        return HasValidCertificate(directory, request.Entity, map);
+        return HasValidCertificate(directory, FindDataDirectory(), request.Entity, map);
+    }
+
+    /// <summary>
+    /// Returns the directory in which a daemon on this host stores its renewed certificate, or null for a client. After
+    /// a CA rotation, that certificate is the only valid one.
+    /// </summary>
+    private string? FindDataDirectory()
+    {
+        string? configFile = monitors.Config.Path;
+        if (configFile is null || request.Entity.Type == EntityType.Client)
+        {
+            return null;
+        }
+
+        string option = request.Entity.IsOsd ? "osd_data" : "mon_data";
+        return KnownOptions.LoadConfig(configFile, $"{request.Entity}").GetText(option);
     }
 
     /// <summary>
@@ -449,11 +466,11 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         }
     }
 
-    private static bool HasValidCertificate(string tlsDirectory, EntityName entity, OsdMap? map)
+    private static bool HasValidCertificate(string tlsDirectory, string? dataDirectory, EntityName entity, OsdMap? map)
     {
         try
         {
-            using EntityIdentity identity = EntityIdentity.Load(tlsDirectory, entity);
+            using EntityIdentity identity = EntityIdentity.Load(tlsDirectory, entity, dataDirectory);
             return identity.Credential.GetRevocationReason(map) is null;
         }
         catch (IdentityException)
