@@ -111,6 +111,7 @@ public sealed class RedundancyTests
         Remedy widen = FindCheck("POOL_WEAK_REDUNDANCY")!.Remedies[^1];
 
         Assert.Equal(RemedyRisk.ReducesRedundancy, widen.Risk);
+        ErrorAssert.Mentions(Widen("data").Message, "2 replicas", "min_size");
     }
 
     [Fact]

@@ -18,7 +18,7 @@ public static class QuorumRemedies
 
         IEnumerable<Remedy> starts = silent.Select(static name => Start(name, $"mon.{name}"));
         bool isMajorityRunning = running.Count > silent.Count;
-        return isMajorityRunning ? [Reconnect(), .. starts] : [.. starts, Reconnect(), Promote(running[0])];
+        return isMajorityRunning ? [Reconnect(), .. starts] : [.. starts, Reconnect(), Promote(running)];
     }
 
     private static Remedy Start(string name, string daemon)
@@ -41,14 +41,19 @@ public static class QuorumRemedies
         return new Remedy { Title = "Reconnect the monitors", Steps = { repair } };
     }
 
-    private static Remedy Promote(string name)
+    /// <summary>Of several survivors, only one may have the latest changes, and a client cannot see which.</summary>
+    private static Remedy Promote(IReadOnlyList<string> running)
     {
-        string id = RemedyFormatter.Quote(name);
+        bool hasChoice = running.Count > 1;
+        string id = hasChoice ? "NAME" : RemedyFormatter.Quote(running[0]);
+        string compare = hasChoice
+            ? "On the host of each, see what might be lost, and choose the one with the newest epoch"
+            : "On its host, see what might be lost";
         return Recover(
-            $"Continue from mon.{name}",
+            hasChoice ? "Continue from one of the running monitors" : $"Continue from mon.{running[0]}",
             "the other monitors are permanently lost",
             Perform(HostAction.StopDaemon, "Stop all monitors that are still running"),
-            Perform(HostAction.Manual, "On its host, see what might be lost", $"cairn-mon promote --id {id}"),
+            Perform(HostAction.Manual, compare, $"cairn-mon promote --id {id}"),
             Perform(HostAction.Manual, "Follow \"Recover from the loss of the quorum\" in disasters.md")
         );
     }

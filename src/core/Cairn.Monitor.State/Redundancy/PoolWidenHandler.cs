@@ -50,12 +50,17 @@ internal static class PoolWidenHandler
             }
 
             map = map with { Pools = map.Pools.SetItem(pool.Id, widened) };
-            results.Add($"pool '{name}' is moving to {wider.Describe()}");
+            results.Add($"pool '{name}' is moving to {wider.Describe()}{DescribeMinSize(pool, widened)}");
         }
 
         draft.Map = map;
         return ChangeResult.Ok(string.Join("; ", results));
     }
+
+    private static string DescribeMinSize(Pool before, Pool after) =>
+        after.MinSize < before.MinSize
+            ? $", and accepts writes with {after.MinSize} replica(s) while a host is down (min_size)"
+            : "";
 
     /// <summary>
     /// Changes the size. A higher min_size would block I/O until the new replicas exist, so it is left to

@@ -54,15 +54,24 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, DaemonR
             remedies.Add(Safe("Wait until all PGs are clean", Run("wait clean")));
         }
 
-        // Nothing is missing, so the pools have too few copies for this command to be safe at any time.
-        if (remedies.Count == 0)
+        return remedies.Count > 0 ? remedies : [.. AddSpareCopies()];
+    }
+
+    /// <summary>Returns the remedies for a cluster that lacks nothing, and still cannot spare an OSD.</summary>
+    private IEnumerable<Remedy> AddSpareCopies()
+    {
+        RemedyStep inspect = Run("pool ls", Flag("--long")).Noting("Compare each pool's size with its min_size");
+        if (input.Map.Pools.Values.Any(static pool => pool.Type == PoolType.Replicated))
         {
-            RemedyStep inspect = Run("pool ls", Flag("--long")).Noting("Find the pools whose size is their min_size");
             RemedyStep raise = Run("pool set", Placeholder("POOL"), "size", Placeholder("VALUE"));
-            remedies.Add(Safe("Add replicas", inspect, raise).If("the cluster has the hosts for them"));
+            yield return Safe("Add replicas", inspect, raise).If("the pool is replicated, and has hosts for them");
         }
 
-        return remedies;
+        if (input.Map.Pools.Values.Any(static pool => pool.Type == PoolType.Erasure))
+        {
+            RemedyStep move = Manually("Move the data to a new pool that has more parity shards");
+            yield return Safe("Add parity shards", inspect, move).If("the pool is erasure-coded");
+        }
     }
 
     private IEnumerable<Remedy> RestoreMonitors()
