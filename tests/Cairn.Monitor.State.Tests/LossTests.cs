@@ -22,7 +22,7 @@ public sealed class LossTests
     {
         Assert.Equal(CommandStatus.Ok, Accept(Observe()).Status);
         Epoch accepted = _world.Map.Epoch;
-        Assert.Equal(["pg 1.0 of pool 'data' lost all of its objects"], FindCheck()!.Detail);
+        Assert.Equal("pg 1.0 of pool 'data' lost all of its objects", FindCheck()!.Detail[0]);
 
         Acknowledge(accepted.Value - 1);
         Assert.NotNull(FindCheck());

@@ -176,7 +176,9 @@ internal static class RemedyExamples
 
     private static HealthInput WithRecordedLoss()
     {
-        HealthInput input = Running();
+        World world = World.WithOsds(3);
+        world.CreatePool("s3");
+        HealthInput input = CreateInput(world, "active+clean");
         LossRecord loss = new(input.Pgs[0].Pg, PgNum: 8, LossKind.AllObjects) { Epoch = new Epoch(42) };
         return input with { Map = input.Map with { Losses = LossTable.Empty.With(loss) } };
     }

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Cairn.Client;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
@@ -11,7 +10,7 @@ internal static class ObjectNames
     public static PoolContext GetContext(PoolContext pool, string id) =>
         pool.WithNamespace(VolumeNamespace.GetName(id));
 
-    public static string Get(long number) => number.ToString("x16", CultureInfo.InvariantCulture);
+    public static string Get(long number) => VolumeNamespace.GetObjectName(number);
 
     /// <summary>
     /// Accepts only the names of objects that a volume can have. A host can write any name into the volume's namespace.
@@ -21,13 +20,13 @@ internal static class ObjectNames
     /// </remarks>
     public static bool TryParse(string name, int objectSize, out long number)
     {
-        if (!long.TryParse(name, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out number))
+        if (!VolumeNamespace.TryParseObjectName(name, out number))
         {
             return false;
         }
 
         ulong maxObjects = VolumeNames.MaxSize / (ulong)objectSize;
-        return (ulong)number < maxObjects && name == Get(number);
+        return (ulong)number < maxObjects;
     }
 
     public static string[] GetRange(long first, int count) =>

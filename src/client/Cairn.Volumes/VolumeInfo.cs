@@ -84,6 +84,12 @@ public sealed record VolumeInfo
     public string Damage { get; init; } = "";
 
     /// <summary>
+    /// Whether some of its objects were in a loss of data that has not been acknowledged. Not set in
+    /// <see cref="Volume.Info"/>.
+    /// </summary>
+    public bool MayHaveLostData { get; init; }
+
+    /// <summary>
     /// The processes that have the volume or one of its snapshots open. Not set in <see cref="Volume.Info"/>.
     /// </summary>
     public IReadOnlyList<VolumeUser> Users { get; init; } = [];
@@ -142,6 +148,7 @@ public sealed record VolumeInfo
             CloneDepth,
             Origin,
             Damage,
+            MayHaveLostData,
             WaitReason,
             DataEnd,
             IsFormatting,
@@ -215,6 +222,7 @@ public sealed record VolumeInfo
             Origin = volume.Origin,
             CloneDepth = FlattenPolicy.GetDepth(volume.Record, snapshot: 0, volume.Ancestors),
             Damage = volume.Damage,
+            MayHaveLostData = volume.MayHaveLostData,
             WaitReason = volume.WaitReason,
             Publications = [.. volume.Publications.Select(ToPublication)],
             Users = [.. volume.Attachments.Select(ToUser)],

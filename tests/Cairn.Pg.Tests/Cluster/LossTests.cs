@@ -26,7 +26,7 @@ public sealed class LossTests
         cluster.RunFor(SettleMs);
 
         Assert.Null(cluster.FindReply(read));
-        Assert.Contains("incomplete", cluster.Primary.LastStats!.State, StringComparison.Ordinal);
+        Assert.Equal("incomplete", cluster.Primary.LastStats!.State);
         Assert.Empty(cluster.Primary.LastStats.BlockedBy);
     }
 

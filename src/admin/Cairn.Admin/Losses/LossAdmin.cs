@@ -1,7 +1,4 @@
-using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Losses;
-using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Admin.Losses;
 
@@ -12,12 +9,12 @@ public sealed class LossAdmin
 
     internal LossAdmin(MonitorConnection monitors) => _monitors = monitors;
 
-    /// <summary>Lists the losses that have been accepted but not acknowledged.</summary>
-    public async Task<LossReport> ListAsync(CancellationToken cancellationToken = default)
-    {
-        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
-        return new LossReport(map.Epoch.Value, [.. map.Losses.Unacknowledged.Select(loss => Describe(map, loss))]);
-    }
+    /// <summary>
+    /// Lists the data that is unavailable, and the losses that have been accepted but not acknowledged, with the
+    /// volumes, buckets and objects that they affect. That reads the index of each bucket in an affected pool.
+    /// </summary>
+    public Task<LossReport> ListAsync(CancellationToken cancellationToken = default) =>
+        LossSurvey.RunAsync(_monitors, cancellationToken);
 
     /// <summary>
     /// Gives up the data that incomplete PGs are waiting for. Each continues from an outdated copy, or empty.
@@ -37,17 +34,4 @@ public sealed class LossAdmin
     /// <summary>Ends the health check for the losses that were accepted up to <see cref="LossReport.Epoch"/>.</summary>
     public Task<CommandOutcome> AcknowledgeAsync(uint throughEpoch, CancellationToken cancellationToken = default) =>
         _monitors.ApplyAsync(new() { LossAcknowledge = new() { ThroughEpoch = throughEpoch } }, cancellationToken);
-
-    private static PgLoss Describe(OsdMap map, LossRecord loss)
-    {
-        string lost = loss.Kind switch
-        {
-            LossKind.AllObjects => "all objects",
-            LossKind.RecentWrites => "latest writes",
-            LossKind.DeletedObjects => "objects",
-            _ => "latest writes to objects",
-        };
-        string pool = map.Pools.GetValueOrDefault(loss.Pg.Pool)?.Name ?? $"{loss.Pg.Pool}";
-        return new PgLoss($"{loss.Pg}", pool, lost, DateTimeOffset.FromUnixTimeMilliseconds(loss.UnixMs));
-    }
 }

@@ -2,11 +2,13 @@ using System.Net;
 using System.Security.Cryptography;
 using Cairn.Admin.Auth;
 using Cairn.Admin.Encryption;
+using Cairn.Admin.Losses;
 using Cairn.Admin.Pools;
 using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Conversion;
 using Cairn.Buckets.Index;
+using Cairn.Buckets.Losses;
 using Cairn.Buckets.Records;
 using Cairn.Client;
 using Cairn.Common;
@@ -79,6 +81,55 @@ public sealed class S3Admin
         await SaveSettingsAsync(store, dataContext.PoolId, isNewClient: !wasSetUpBefore, cancellationToken);
         IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
         return new S3Setup(BucketStore.Name, dataContext.PoolName, Client, issued.TlsDirectory);
+    }
+
+    /// <summary>
+    /// Replaces the lost shards of all bucket indexes with empty ones, so that their keys can be used again.
+    /// </summary>
+    /// <param name="confirm">Confirms that the objects with those keys will then appear never to have existed.</param>
+    /// <returns>The buckets that have been repaired, with the key ranges that are now empty.</returns>
+    /// <exception cref="AdminException">A shard is lost, and <paramref name="confirm"/> is false.</exception>
+    public Task<IReadOnlyList<S3BucketLoss>> RepairAsync(bool confirm, CancellationToken cancellationToken = default)
+    {
+        return RunAsync(RepairAllAsync, cancellationToken);
+
+        async Task<IReadOnlyList<S3BucketLoss>> RepairAllAsync(BucketStore store)
+        {
+            // This recreates the object with which the gateways coordinate their maintenance.
+            await store.Catalog.InitializeAsync(cancellationToken);
+
+            IndexRepairer repairer = new(store);
+            List<S3BucketLoss> repaired = [];
+            await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(cancellationToken))
+            {
+                if (!confirm)
+                {
+                    await ThrowIfAnyGapAsync(repairer, bucket, cancellationToken);
+                    continue;
+                }
+
+                List<KeyRange> ranges = await repairer.RepairAsync(bucket, cancellationToken);
+                if (ranges.Count > 0)
+                {
+                    repaired.Add(S3BucketLoss.From(new BucketLoss(bucket.Name, ranges, Objects: [])));
+                }
+            }
+
+            return repaired;
+        }
+    }
+
+    private static async Task ThrowIfAnyGapAsync(IndexRepairer repairer, BucketRecord bucket, CancellationToken token)
+    {
+        List<KeyRange> gaps = await repairer.FindGapsAsync(bucket, token);
+        if (gaps.Count > 0)
+        {
+            throw new AdminException(
+                ErrorCode.ConfirmationRequired,
+                $"bucket '{bucket.Name}' has lost {gaps.Count} range(s) of keys, which would then appear to be empty; "
+                    + "run 'cairn loss ls' to list them, and pass --yes-i-really-mean-it to proceed"
+            );
+        }
     }
 
     /// <summary>Records in the catalog which pool stores the data of new buckets.</summary>

@@ -45,7 +45,7 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
     /// <summary>Returns "ok", or what is unfinished, damaged or blocked, and the role of a mirrored volume.</summary>
     public string GetState(DateTimeOffset now)
     {
-        string?[] parts = [DescribeContent(), DescribeMirrorRole(now), DescribeBlockage()];
+        string?[] parts = [DescribeLoss(), DescribeContent(), DescribeMirrorRole(now), DescribeBlockage()];
         return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));
     }
 
@@ -55,6 +55,8 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
         bool isRunByWriter = Volume.Operation == VolumeOperation.Flatten && Volume.CloneDepth > 0;
         return user.RunsOperation || (isRunByWriter && user.OwnsLock);
     }
+
+    private string? DescribeLoss() => Volume.MayHaveLostData ? "data lost: see 'cairn loss ls'" : null;
 
     /// <returns>Null if the volume is intact and has no unfinished operation.</returns>
     private string? DescribeContent()

@@ -6,6 +6,8 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn loss`.</summary>
 internal static class LossCommands
 {
+    private const int MaxListedItems = 3;
+
     public static Command Create() =>
         Group(
             "loss",
@@ -15,8 +17,15 @@ internal static class LossCommands
             DefineAcknowledge()
         );
 
+    public static string Format(S3KeyRange range)
+    {
+        string from = range.From.Length == 0 ? "" : $" from '{range.From}' on";
+        string before = range.Before.Length == 0 ? "" : $" before '{range.Before}'";
+        return $"any key{from}{before}";
+    }
+
     private static Command DefineList() =>
-        Define("ls", "List the losses that have not been acknowledged, and what they affect.", static cli =>
+        Define("ls", "List the volumes, buckets and objects whose data is unavailable or was given up.", static cli =>
             cli.ShowAsync(cli.Admin.Losses.ListAsync(cli.Token), FormatReport)
         );
 
@@ -41,12 +50,111 @@ internal static class LossCommands
     {
         if (report.Pgs.Count == 0)
         {
-            return ["no data is known to be lost"];
+            return ["no data is unavailable, and no loss is waiting to be acknowledged"];
         }
 
-        IEnumerable<string> table = TextTable.Format("PG|POOL|LOST", report.Pgs, static pg =>
-            [pg.Pgid, pg.Pool, pg.Lost]
+        IEnumerable<string>[] sections =
+        [
+            FormatPgs(report.Pgs),
+            FormatVolumes(report.Volumes),
+            FormatBuckets(report.Buckets),
+            FormatObjects(report.Pgs),
+            FormatNotes(report),
+        ];
+        IEnumerable<string> separated = sections.Where(static s => s.Any()).SelectMany(static s => s.Prepend(""));
+        return separated.Skip(1);
+    }
+
+    private static IEnumerable<string> FormatPgs(IReadOnlyList<PgLoss> pgs) =>
+        TextTable.Format("PG|POOL|DATA|STATE", pgs, static pg => [pg.Pgid, pg.Pool, pg.Data, FormatState(pg)]);
+
+    private static string FormatState(PgLoss pg)
+    {
+        if (pg.AcceptedAt is null)
+        {
+            return "unavailable";
+        }
+
+        return $"given up at {FormatTimestamp(pg.AcceptedAt.Value.ToUnixTimeMilliseconds())}";
+    }
+
+    private static IEnumerable<string> FormatVolumes(IReadOnlyList<VolumeLoss> volumes)
+    {
+        if (volumes.Count == 0)
+        {
+            return [];
+        }
+
+        return TextTable.Format("VOLUME|>UP TO|SNAPSHOTS|RANGES (OFFSET+LENGTH)", volumes, static volume =>
+            [
+                volume.IsInTrash ? $"{volume.Volume} (in the trash)" : volume.Volume,
+                FormatBytes(volume.Ranges.Sum(static range => range.Length)),
+                Abbreviate(volume.Snapshots),
+                Abbreviate([.. volume.Ranges.Select(static range => $"{range.Offset}+{range.Length}")]),
+            ]
         );
-        return [.. table, $"run 'cairn loss ack {report.Epoch}' once you have restored what you need"];
+    }
+
+    private static IEnumerable<string> FormatBuckets(IReadOnlyList<S3BucketLoss> buckets)
+    {
+        List<object?[]> rows = [];
+        foreach (S3BucketLoss bucket in buckets)
+        {
+            foreach (S3KeyRange range in bucket.KeyRanges)
+            {
+                rows.Add([bucket.Bucket, $"({Format(range)})", ""]);
+            }
+
+            foreach (S3Version version in bucket.Objects)
+            {
+                rows.Add([bucket.Bucket, version.Key, version.VersionId]);
+            }
+        }
+
+        return rows.Count == 0 ? [] : TextTable.Format("BUCKET|KEY|VERSION", rows, static cells => cells);
+    }
+
+    private static IEnumerable<string> FormatObjects(IReadOnlyList<PgLoss> pgs)
+    {
+        List<object?[]> rows = [];
+        foreach (PgLoss pg in pgs)
+        {
+            foreach (LostObjectInfo lost in pg.Objects)
+            {
+                rows.Add([pg.Pool, lost.Namespace, lost.Name]);
+            }
+        }
+
+        return rows.Count == 0 ? [] : TextTable.Format("POOL|NAMESPACE|OBJECT", rows, static cells => cells);
+    }
+
+    private static IEnumerable<string> FormatNotes(LossReport report)
+    {
+        if (report.S3Catalog != LossReport.Intact)
+        {
+            yield return $"the S3 catalog is {report.S3Catalog}, which affects all S3 users and buckets";
+        }
+
+        string[] pools =
+        [
+            .. report.Pgs.Where(static pg => pg.HasUnnamedObjects).Select(static pg => pg.Pool).Distinct(),
+        ];
+        if (pools.Length > 0)
+        {
+            yield return $"the names of other objects in {string.Join(", ", pools)} are unknown; "
+                + "'cairn osd map POOL NAME' shows the PG of a name";
+        }
+
+        if (report.Pgs.Any(static pg => pg.AcceptedAt is not null))
+        {
+            yield return $"run 'cairn loss ack {report.Epoch}' once you have restored what you need";
+        }
+    }
+
+    /// <summary>Lists the first few items. The JSON output has all of them.</summary>
+    private static string Abbreviate(IReadOnlyList<string> items)
+    {
+        string listed = string.Join(", ", items.Take(MaxListedItems));
+        return items.Count > MaxListedItems ? $"{listed} and {items.Count - MaxListedItems} more" : listed;
     }
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Cairn.Admin.Losses;
 using Cairn.Admin.S3;
 using Cairn.Cli.Shell;
 
@@ -59,7 +60,8 @@ internal static class S3Commands
             DefineQuotaGroup(),
             DefineBuckets(),
             DefineUsage(),
-            DefineUploads()
+            DefineUploads(),
+            DefineRepair()
         );
 
     /// <summary>Formats credentials so that a shell can evaluate them.</summary>
@@ -212,6 +214,30 @@ internal static class S3Commands
             Text("bucket", "Name of the bucket."),
             (cli, bucket) => cli.ShowAsync(cli.Admin.S3.ListUploadsAsync(bucket, cli.Token), FormatUploads)
         );
+
+    private static Command DefineRepair() =>
+        Define(
+            "repair",
+            "Replace the lost parts of bucket indexes with empty ones, so that their keys can be used again.",
+            Confirm("Confirm that the objects with those keys will appear never to have existed."),
+            (cli, confirm) => cli.ShowAsync(cli.Admin.S3.RepairAsync(confirm, cli.Token), FormatRepairs)
+        );
+
+    private static IEnumerable<string> FormatRepairs(IReadOnlyList<S3BucketLoss> repaired)
+    {
+        if (repaired.Count == 0)
+        {
+            yield return "no bucket index has a missing shard";
+        }
+
+        foreach (S3BucketLoss bucket in repaired)
+        {
+            foreach (S3KeyRange range in bucket.KeyRanges)
+            {
+                yield return $"repaired bucket {bucket.Bucket}: a range is now empty ({LossCommands.Format(range)})";
+            }
+        }
+    }
 
     private static IEnumerable<string> FormatSetup(S3Setup setup) =>
         [

@@ -34,6 +34,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(BalanceResult))]
 [JsonSerializable(typeof(BalancerStatus))]
 [JsonSerializable(typeof(BenchReport))]
+[JsonSerializable(typeof(IReadOnlyList<S3BucketLoss>))]
 [JsonSerializable(typeof(CertificateFiles))]
 [JsonSerializable(typeof(ClusterHealth))]
 [JsonSerializable(typeof(ClusterLoad))]

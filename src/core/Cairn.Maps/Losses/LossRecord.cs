@@ -25,6 +25,12 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
     /// <summary>Whether the loss concerns the whole PG. Peering then depends on the record.</summary>
     public bool IsOfWholePg => Kind is LossKind.AllObjects or LossKind.RecentWrites;
 
+    /// <summary>
+    /// Describes data that is unavailable, and would be lost if that were accepted now. Such a record is never stored.
+    /// </summary>
+    public static LossRecord CreatePending(OsdMap map, PgId pg, LossKind kind) =>
+        new(pg, map.Pools[pg.Pool].PgNum, kind) { UnixMs = long.MaxValue };
+
     /// <summary>Whether a PG is the one of this record, or has been split from it.</summary>
     public bool Covers(PgId pg) => pg.Pool == Pg.Pool && IsInPg(pg.Seed);
 

@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Cairn.Maps.Namespaces;
 
 /// <summary>
@@ -11,6 +13,16 @@ public static class VolumeNamespace
     public static string GetName(string volumeId) => Prefix + volumeId;
 
     public static bool IsVolume(string ns) => ns.StartsWith(Prefix, StringComparison.Ordinal);
+
+    /// <summary>Returns the name of a volume's object. They are numbered in the order of their offsets.</summary>
+    public static string GetObjectName(long number) => number.ToString("x16", CultureInfo.InvariantCulture);
+
+    /// <summary>Accepts only the names that <see cref="GetObjectName"/> returns.</summary>
+    public static bool TryParseObjectName(string name, out long number)
+    {
+        bool isNumber = long.TryParse(name, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out number);
+        return isNumber && number >= 0 && name == GetObjectName(number);
+    }
 
     internal static string FormatNotLockedError(string ns) =>
         $"namespace '{ns}' belongs to a volume and is not locked for writing";

@@ -37,6 +37,10 @@ internal sealed class HealthCheckCollector
         }
     }
 
+    /// <summary>Appends lines to the details of a check that has been added. They are never truncated.</summary>
+    public void AddNotes(string code, IEnumerable<string> notes) =>
+        _all.Single(check => check.Code == code).Detail.AddRange(notes);
+
     /// <summary>Adds a check, and truncates its detail lines if there are too many.</summary>
     /// <param name="sinceUnixMs">
     /// When the problem began, if the check can determine that. If 0, the time at which it was first seen is used.

@@ -1,5 +1,6 @@
 using Cairn.Maps.Losses;
 using Cairn.Maps.Stats;
+using Cairn.Monitor.State.Volumes;
 using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Monitor.State.Health;
@@ -7,6 +8,9 @@ namespace Cairn.Monitor.State.Health;
 /// <summary>Reports the losses that have been accepted, until they are acknowledged.</summary>
 internal static class LossHealth
 {
+    private const int MaxNamedVolumes = 20;
+    private const int MaxNamedObjects = 3;
+
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         LossRecord[] losses = [.. input.Map.Losses.Unacknowledged];
@@ -26,6 +30,28 @@ internal static class LossHealth
             sinceUnixMs: losses[0].UnixMs,
             findings
         );
+        checks.AddNotes("DATA_LOST", DescribeAffected(input, new LossScope(losses)));
+    }
+
+    /// <summary>Names the first volumes that losses affect, and the command that lists everything.</summary>
+    /// <remarks>
+    /// The search for a volume ends at its first affected object, so the cost follows the pool's number of PGs, and not
+    /// the size of the volumes. Buckets are not named, because only their indexes know their objects.
+    /// </remarks>
+    public static IEnumerable<string> DescribeAffected(HealthInput input, LossScope losses)
+    {
+        CatalogView view = new(input.Map, input.State.Volumes);
+        IEnumerable<CatalogVolume> affected = view
+            .Catalog.Pools.Values.SelectMany(static pool => pool.Volumes.Values)
+            .Where(volume => volume.Record.Trash is null && view.IsAffected(volume, losses));
+        string[] paths = [.. affected.Take(MaxNamedVolumes + 1).Select(volume => view.GetPath(volume))];
+        if (paths.Length > 0)
+        {
+            string names = string.Join(", ", paths.Take(MaxNamedVolumes).Order(StringComparer.Ordinal));
+            yield return $"affected volumes: {names}{(paths.Length > MaxNamedVolumes ? " and more" : "")}";
+        }
+
+        yield return "'cairn loss ls' lists the affected volumes, snapshots, buckets and objects";
     }
 
     private static Finding Describe(HealthInput input, LossRecord loss)
@@ -46,6 +72,7 @@ internal static class LossHealth
     private static string DescribeObjects(LossRecord loss)
     {
         string count = loss.HasUnlistedObjects ? $"more than {loss.Objects.Length}" : $"{loss.Objects.Length}";
-        return $"{count} object(s)";
+        string examples = string.Join(", ", loss.Objects.Take(MaxNamedObjects).Select(static lost => $"'{lost}'"));
+        return examples.Length == 0 ? $"{count} object(s)" : $"{count} object(s), including {examples}";
     }
 }

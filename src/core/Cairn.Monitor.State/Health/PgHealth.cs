@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Maps;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Stats;
 using LossKind = Cairn.Maps.Wire.LossKind;
@@ -53,6 +54,21 @@ internal static class PgHealth
             (ulong)unavailable.Length,
             new LazyDetailList<PgView>(unavailable, FormatPgDetail)
         );
+        DescribeStuckPgs(input, unavailable, checks);
+    }
+
+    /// <summary>Names what is stored in the PGs that wait for data. Other inactive PGs have all of theirs.</summary>
+    private static void DescribeStuckPgs(HealthInput input, PgView[] unavailable, HealthCheckCollector checks)
+    {
+        const PgStates Stuck = PgStates.Down | PgStates.Incomplete | PgStates.Stale;
+        IEnumerable<LossRecord> pending = unavailable
+            .Where(static view => (view.States & Stuck) != PgStates.None)
+            .Select(view => LossRecord.CreatePending(input.Map, view.Pg, LossKind.AllObjects));
+        LossScope scope = new(pending);
+        if (!scope.IsEmpty)
+        {
+            checks.AddNotes("PG_AVAILABILITY", LossHealth.DescribeAffected(input, scope));
+        }
     }
 
     /// <summary>Raises PG_DEGRADED if any PG or object has fewer replicas than it should.</summary>

@@ -1,3 +1,6 @@
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Losses;
@@ -33,12 +36,17 @@ internal static class LossRemedies
     /// <summary>The command names an epoch, so that it cannot acknowledge a loss that nobody has seen.</summary>
     public static IEnumerable<Remedy> ForRecordedLosses(HealthInput input)
     {
-        uint newest = input.Map.Losses.Unacknowledged.Max(static loss => loss.Epoch.Value);
-        yield return Safe(
-            "Restore what was lost, and acknowledge the loss",
-            ListAffected(),
-            Perform(HostAction.RestoreData, "Restore them from backups, or remove them"),
-            Run("loss ack", $"{newest}")
-        );
+        LossRecord[] losses = [.. input.Map.Losses.Unacknowledged];
+        List<RemedyStep> steps = [ListAffected()];
+
+        Pool? indexPool = input.Map.FindPool(ServiceKeyOwner.S3.Pool);
+        if (losses.Any(loss => loss.Pg.Pool == indexPool?.Id))
+        {
+            steps.Add(Run("s3 repair", Confirmation).Noting("Make the lost key ranges of buckets usable again"));
+        }
+
+        steps.Add(Perform(HostAction.RestoreData, "Restore what is affected from backups, or remove it"));
+        steps.Add(Run("loss ack", $"{losses[^1].Epoch.Value}"));
+        yield return Safe("Restore what was lost, and acknowledge the loss", [.. steps]);
     }
 }

@@ -27,6 +27,7 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, DaemonR
     public IEnumerable<Remedy> For(Command command, ErrorCode code) =>
         code switch
         {
+            ErrorCode.PgUnavailable when command.LossAccept is not null => RestoreOsds(),
             ErrorCode.UnsafeToStop or ErrorCode.UnsafeToDestroy or ErrorCode.PgUnavailable =>
             [
                 .. RestoreRedundancy(),

@@ -2,6 +2,7 @@ using System.Globalization;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
@@ -19,6 +20,8 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
     private readonly MonCaps _caps = MonCaps.Parse(IsClient(entity) ? ClientCaps.Get(map, entity).Mon : "allow *");
 
+    private LossScope? _recordedLosses;
+
     public OsdMap Map { get; protected set; } = map;
 
     public VolumeCatalog Catalog { get; protected set; } = catalog;
@@ -28,6 +31,9 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     public MonCaps Caps => _caps;
 
     public bool IsVolumeHost => _caps.Has(Role.VolumeHost);
+
+    /// <summary>The losses that have not been acknowledged. No volume command changes them.</summary>
+    public LossScope RecordedLosses => _recordedLosses ??= new LossScope(Map.Losses.Unacknowledged);
 
     /// <summary>Lists the first few of <paramref name="count"/> items, and says how many are left out.</summary>
     public static string FormatList(IEnumerable<string> items, int count)
@@ -418,6 +424,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             Ancestors = { ancestry.All.Select(ancestor => Redact(ancestor).Record) },
             Origin = DescribeOrigin(volume, ancestry),
             Damage = ancestry.Damage,
+            MayHaveLostData = IsAffected(volume, RecordedLosses),
             Attachments = { GetUsers(volume) },
             Publications = { GetPublications(volume) },
         };
@@ -427,6 +434,18 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         }
 
         return description;
+    }
+
+    /// <summary>Whether some losses can have affected the current content of a volume.</summary>
+    public bool IsAffected(CatalogVolume volume, LossScope losses)
+    {
+        if (losses.IsEmpty)
+        {
+            return false;
+        }
+
+        VolumeRecord[] ancestors = [.. ListUsableAncestors(volume).Select(static ancestor => ancestor.Record)];
+        return new VolumeLossMapper(losses, volume.Pool, volume.Record, ancestors).IsAffected(snapshot: 0);
     }
 
     /// <summary>Requires that the volumes of all pools are known, apart from those of the given pool.</summary>

@@ -5,6 +5,7 @@ using Cairn.Pg.Leases;
 using Cairn.Pg.Peering;
 using Cairn.Pg.RecoveryControl;
 using Cairn.Pg.Scrub;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Stats;
 
@@ -29,9 +30,10 @@ internal static class PgStateFormatter
     {
         bool isActive = pg.State is Active;
         bool wasEverActivated = pg.History.LastEpochStarted != Epoch.None;
+        bool hasLostData = pg.State is Incomplete incomplete && incomplete.Loss != LossKind.None;
         var text = new StringBuilder();
 
-        AppendIf(text, !isActive && !wasEverActivated, "creating");
+        AppendIf(text, !isActive && !wasEverActivated && !hasLostData, "creating");
         AppendIf(text, isActive && pg.HasMinSize, "active");
         AppendIf(text, pg.State is Activating, "activating");
         AppendIf(text, isActive && pg.IsClean, "clean");

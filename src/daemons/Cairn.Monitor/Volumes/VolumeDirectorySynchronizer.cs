@@ -39,8 +39,15 @@ internal sealed class VolumeDirectorySynchronizer(
     /// <summary>The catalog that the directory is known to contain, or null.</summary>
     private volatile PoolCatalog? _savedCatalog;
 
+    /// <summary>The epoch of the state with which the last successful save began.</summary>
+    private volatile uint _savedEpoch;
+
     /// <summary>The version that the directory has, or null if that is unknown.</summary>
     public ulong? SavedVersion => _savedCatalog?.Version;
+
+    /// <summary>Whether the pool has lost data since the last save, which may have included the directory.</summary>
+    public bool MayHaveBeenLost(OsdMap map) =>
+        map.Losses.Records.Any(loss => loss.Pg.Pool == pool && loss.Epoch.Value > _savedEpoch);
 
     /// <summary>
     /// Takes one step to synchronize the monitors' catalog of a pool's volumes with its copy in the pool, the volume
@@ -61,7 +68,13 @@ internal sealed class VolumeDirectorySynchronizer(
             PoolCatalog? catalog = state.Volumes.Pools.GetValueOrDefault(pool);
             if (catalog is { IsLoaded: true })
             {
+                if (MayHaveBeenLost(state.Map!))
+                {
+                    _savedCatalog = null;
+                }
+
                 await SaveAsync(context, stop);
+                _savedEpoch = state.Epoch.Value;
             }
             else
             {

@@ -224,7 +224,8 @@ internal sealed class VolumeDirectoryTask(
 
         // A claimed directory is one that only the monitors may write. It is saved unless it is known to match the
         // catalog, so also if it has no synchronizer yet.
-        return IsClaimed(state, pool) && directory?.SavedVersion != catalog.Version;
+        bool isSaved = directory?.SavedVersion == catalog.Version && !directory.MayHaveBeenLost(state.Map!);
+        return IsClaimed(state, pool) && !isSaved;
     }
 
     /// <summary>

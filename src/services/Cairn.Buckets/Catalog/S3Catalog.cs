@@ -19,7 +19,7 @@ public sealed class S3Catalog
     internal const string Owned = "owned/";
     internal const string Orphans = "orphan/";
 
-    private const string ObjectName = "catalog";
+    internal const string ObjectName = "catalog";
 
     /// <summary>Makes an await ignore the outcome of its task, and yield even if that task has already ended.</summary>
     private const ConfigureAwaitOptions IgnoreFailureAndYield =

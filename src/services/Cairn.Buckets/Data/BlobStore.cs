@@ -159,16 +159,33 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// <summary>Removes the pieces of a blob that exist, from the first to the last.</summary>
     public async Task RemoveAsync(Blob blob, CancellationToken token)
     {
-        if (blob.HasInline)
+        foreach (string[] batch in ListPieces(blob).Select(static piece => piece.Name).Chunk(Window))
         {
-            return;
+            await Task.WhenAll(batch.Select(name => RemovePieceAsync(name, token)));
         }
+    }
 
-        long storedSize = SegmentCipher.GetStoredSize(blob);
-        int pieces = (int)((storedSize + bucket.PieceBytes - 1) / bucket.PieceBytes);
-        foreach (int[] batch in Enumerable.Range(0, pieces).Chunk(Window))
+    /// <summary>Lists the names and the sizes of a blob's pieces. A blob that is stored in the index has none.</summary>
+    public IEnumerable<(string Name, long Bytes)> ListPieces(Blob blob)
+    {
+        long storedSize = blob.HasInline ? 0 : SegmentCipher.GetStoredSize(blob);
+        for (long offset = 0; offset < storedSize; offset += bucket.PieceBytes)
         {
-            await Task.WhenAll(batch.Select(piece => RemovePieceAsync(blob, piece, token)));
+            yield return (GetName(blob, offset), Math.Min(bucket.PieceBytes, storedSize - offset));
+        }
+    }
+
+    /// <summary>Returns whether a piece exists, and has its full size.</summary>
+    public async Task<bool> HasPieceAsync(string name, long bytes, CancellationToken token)
+    {
+        try
+        {
+            ObjectInfo piece = await pool.Value.StatAsync(name, token);
+            return piece.Size == bytes;
+        }
+        catch (ObjectNotFoundException)
+        {
+            return false;
         }
     }
 
@@ -431,12 +448,11 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         return data;
     }
 
-    private async Task RemovePieceAsync(Blob blob, int piece, CancellationToken token)
+    private async Task RemovePieceAsync(string name, CancellationToken token)
     {
-        long offset = (long)piece * bucket.PieceBytes;
         try
         {
-            await pool.Value.RemoveAsync(GetName(blob, offset), token);
+            await pool.Value.RemoveAsync(name, token);
         }
         catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
         {

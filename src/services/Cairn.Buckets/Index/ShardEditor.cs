@@ -38,11 +38,14 @@ internal readonly struct ShardEditor(ShardMap map)
 
     private static readonly byte[] Zero = new byte[sizeof(long)];
 
-    public Task CreateRootAsync(CancellationToken token)
+    public Task CreateRootAsync(CancellationToken token) => CreateEmptyAsync(ShardMap.RootId, new ShardHeader(), token);
+
+    /// <summary>Creates an active shard with the range and the link of a header, unless the shard exists.</summary>
+    public Task CreateEmptyAsync(string id, ShardHeader header, CancellationToken token)
     {
         ObjectOperation create = new ObjectOperation().Create(exclusive: true);
-        AddActivation(create, new ShardHeader(), usage: default);
-        return map.TryAsync(ShardMap.RootId, create, token);
+        AddActivation(create, header, usage: default);
+        return map.TryAsync(id, create, token);
     }
 
     /// <summary>Removes the index if only an empty root remains of it.</summary>

@@ -188,6 +188,40 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
         return [.. root.Steps[0].Entries.Select(static hint => ParseHint(hint.Value).Id)];
     }
 
+    /// <summary>Returns the name of a shard's object.</summary>
+    public string GetName(string id) => id == RootId ? $"index.{bucketId}" : $"index.{bucketId}.{id}";
+
+    /// <summary>Lists all hints, each with the first key and the ID of its shard.</summary>
+    public async Task<List<(string Low, string Id)>> ListHintsAsync(CancellationToken token)
+    {
+        var hints = await ListEntriesAsync(RootId, HintSpace, token);
+        return [.. hints.Select(static hint => (hint.Key[HintSpace.Length..], ParseHint(hint.Value).Id))];
+    }
+
+    /// <summary>Reads the entries of one shard whose names have a prefix. A shard that does not exist has none.</summary>
+    public async Task<List<KeyValuePair<string, ReadOnlyMemory<byte>>>> ListEntriesAsync(
+        string id,
+        string prefix,
+        CancellationToken token
+    )
+    {
+        List<KeyValuePair<string, ReadOnlyMemory<byte>>> entries = [];
+        try
+        {
+            OmapQuery query = new() { Prefix = prefix };
+            await foreach ((string name, byte[] value) in pool.EnumerateOmapAsync(GetName(id), query, token))
+            {
+                entries.Add(new(name, value));
+            }
+        }
+        catch (ObjectNotFoundException)
+        {
+            return [];
+        }
+
+        return entries;
+    }
+
     /// <summary>Returns the sum of the usage that the shards have published.</summary>
     public async Task<BucketUsage> GetTotalAsync(CancellationToken token)
     {
@@ -279,8 +313,6 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
 
         return update.SetOmap([new(name, next.ToByteArray())]);
     }
-
-    private string GetName(string id) => id == RootId ? $"index.{bucketId}" : $"index.{bucketId}.{id}";
 
     /// <exception cref="S3Exception">The index has been removed.</exception>
     private Task<IndexShard> ReadRootAsync(Action<ObjectOperation> addSteps, CancellationToken token) =>

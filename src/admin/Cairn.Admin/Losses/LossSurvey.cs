@@ -1,0 +1,199 @@
+using Cairn.Admin.Pgs;
+using Cairn.Admin.Volumes;
+using Cairn.Buckets;
+using Cairn.Buckets.Losses;
+using Cairn.Client;
+using Cairn.Hosting.Wire;
+using Cairn.Maps;
+using Cairn.Maps.Losses;
+using Cairn.Maps.Namespaces;
+using Cairn.Maps.Stats;
+using Cairn.Maps.Volumes;
+using Cairn.Volumes;
+using LossKind = Cairn.Maps.Wire.LossKind;
+
+namespace Cairn.Admin.Losses;
+
+/// <summary>Finds what is stored in the PGs and objects that are unavailable or have been given up.</summary>
+internal sealed class LossSurvey
+{
+    private readonly MonitorConnection _monitors;
+    private readonly OsdMap _map;
+    private readonly LossRecord[] _losses;
+    private readonly LossScope _unavailable;
+    private readonly LossScope _all;
+
+    private LossSurvey(MonitorConnection monitors, OsdMap map, List<LossRecord> pending)
+    {
+        _monitors = monitors;
+        _map = map;
+        _losses = [.. map.Losses.Unacknowledged, .. pending];
+        _unavailable = new LossScope(pending);
+        _all = new LossScope(_losses);
+    }
+
+    public static async Task<LossReport> RunAsync(MonitorConnection monitors, CancellationToken token)
+    {
+        // PGs only ever split, so a map that is fetched after the reports has all of their PGs, or lacks their pool.
+        List<PgStat> reports = await monitors.GetPgStatsAsync(new(), token);
+        OsdMap map = await monitors.GetMapAsync(token);
+
+        List<LossRecord> pending = [];
+        foreach (PgStat report in reports.Where(report => map.Pools.ContainsKey(report.Pool)))
+        {
+            LossRecord? loss = await FindPendingLossAsync(monitors, map, report, token);
+            if (loss is not null)
+            {
+                pending.Add(loss);
+            }
+        }
+
+        return await new LossSurvey(monitors, map, pending).CreateReportAsync(token);
+    }
+
+    private static async Task<LossRecord?> FindPendingLossAsync(
+        MonitorConnection monitors,
+        OsdMap map,
+        PgStat report,
+        CancellationToken token
+    )
+    {
+        PgId pg = new(report.Pool, report.Seed);
+        PgStates states = PgStateNames.Parse(report.State);
+        if (!states.HasFlag(PgStates.Active) || states.HasFlag(PgStates.Stale))
+        {
+            bool hasOutdatedCopy = report.PendingLoss == LossKind.RecentWrites;
+            return LossRecord.CreatePending(map, pg, hasOutdatedCopy ? LossKind.RecentWrites : LossKind.AllObjects);
+        }
+
+        if (report.ObjectsUnfound == 0)
+        {
+            return null;
+        }
+
+        ListUnfoundReply unfound = await new PgAdmin(monitors).ListUnfoundAsync($"{pg}", token);
+        if (unfound.Count == 0)
+        {
+            return null;
+        }
+
+        return LossRecord.CreatePending(map, pg, LossKind.DeletedObjects) with
+        {
+            Objects = [.. unfound.Objects.Select(static lost => new LostObject(lost.Namespace, lost.Name))],
+            HasUnlistedObjects = unfound.Count > unfound.Objects.Count,
+        };
+    }
+
+    private async Task<LossReport> CreateReportAsync(CancellationToken token)
+    {
+        LossReport report = new(_map.Epoch.Value, [.. _losses.Select(Describe)], [], LossReport.Intact, []);
+        if (_all.IsEmpty)
+        {
+            return report;
+        }
+
+        report = report with { Volumes = await FindVolumesAsync(token) };
+        Pool? indexPool = _map.FindPool(BucketStore.Name);
+        return indexPool is null ? report : await AddBucketsAsync(report, indexPool, token);
+    }
+
+    private PgLoss Describe(LossRecord loss)
+    {
+        string data = loss.Kind switch
+        {
+            LossKind.AllObjects => "all objects",
+            LossKind.RecentWrites => "latest writes",
+            LossKind.DeletedObjects => "objects",
+            _ => "latest writes to objects",
+        };
+        string pool = _map.Pools.GetValueOrDefault(loss.Pg.Pool)?.Name ?? $"{loss.Pg.Pool}";
+        DateTimeOffset? accepted =
+            loss.Epoch == Epoch.None ? null : DateTimeOffset.FromUnixTimeMilliseconds(loss.UnixMs);
+        return new PgLoss(
+            $"{loss.Pg}",
+            pool,
+            data,
+            accepted,
+            [.. loss.Objects.Select(static lost => new LostObjectInfo(lost.Namespace, lost.Name))],
+            loss.IsOfWholePg || loss.HasUnlistedObjects
+        );
+    }
+
+    /// <summary>Examines the volumes of all pools, because a clone can be in another pool than its parent.</summary>
+    private async Task<List<VolumeLoss>> FindVolumesAsync(CancellationToken token)
+    {
+        List<VolumeLoss> affected = [];
+        foreach (Pool pool in _map.Pools.Values.Where(static pool => pool.Flags.HasFlag(PoolFlags.VolumeCatalog)))
+        {
+            VolumePool volumes = await new VolumeAdmin(_monitors).OpenPoolAsync(pool.Name, token);
+            IAsyncEnumerable<VolumeDescription> live = volumes.ListAsync(new VolumeList(), token);
+            IAsyncEnumerable<VolumeDescription> trashed = volumes.ListAsync(new VolumeList { Trash = true }, token);
+            await foreach (VolumeDescription volume in live.Concat(trashed).Where(static volume => !volume.Purging))
+            {
+                VolumeLoss? loss = await ExamineAsync(volumes, volume, token);
+                if (loss is not null)
+                {
+                    affected.Add(loss);
+                }
+            }
+        }
+
+        return [.. affected.OrderBy(static loss => loss.Volume, StringComparer.Ordinal)];
+    }
+
+    private async Task<VolumeLoss?> ExamineAsync(VolumePool pool, VolumeDescription volume, CancellationToken token)
+    {
+        VolumeLossMapper mapper = new(_all, volume.Pool, volume.Record, volume.Ancestors);
+        List<LostRange> lost = mapper.ListRanges(snapshot: 0);
+        List<ByteRangeInfo> ranges = lost.ConvertAll(static range => new ByteRangeInfo(range.Offset, range.Length));
+
+        // A snapshot can be affected although the volume is not, if the volume has been shrunk or flattened since.
+        string nspace = VolumeNamespace.GetName(volume.Record.Id);
+        IEnumerable<ulong> snapshots = _map.GetSnapshots(volume.Pool, nspace)
+            .All.Select(static snapshot => snapshot.Id);
+        HashSet<ulong> affectedSnapshots = [.. snapshots.Where(mapper.IsAffected)];
+        if (ranges.Count == 0 && affectedSnapshots.Count == 0)
+        {
+            return null;
+        }
+
+        // The snapshots of a volume in the trash cannot be listed by name.
+        bool isInTrash = volume.Record.Trash is not null;
+        List<string> labels = [];
+        if (!isInTrash && affectedSnapshots.Count > 0)
+        {
+            IReadOnlyList<VolumeSnapshot> all = await pool.Snapshots.ListAsync(volume.Record.Name, token);
+            labels.AddRange(all.Where(s => affectedSnapshots.Contains((ulong)s.Id)).Select(static s => s.Label));
+        }
+
+        return new VolumeLoss($"{_map.Pools[volume.Pool].Name}/{volume.Record.Name}", isInTrash, ranges, labels);
+    }
+
+    private async Task<LossReport> AddBucketsAsync(LossReport report, Pool indexPool, CancellationToken token)
+    {
+        CairnClient client = await _monitors.GetClientAsync(token);
+        BucketStore store = new(client, await client.OpenPoolAsync(indexPool.Name, token), new BucketOptions());
+        BucketLossScanner scanner = new(store, new LossOracle(GetFate, _all.HasLossIn, IsAvailable));
+
+        string catalog = scanner.CatalogFate switch
+        {
+            ObjectFate.Unavailable => "unavailable",
+            ObjectFate.GivenUp => "given up",
+            _ => LossReport.Intact,
+        };
+        List<BucketLoss> buckets = await scanner.ScanAsync(token);
+        return report with { S3Catalog = catalog, Buckets = [.. buckets.Select(S3BucketLoss.From)] };
+    }
+
+    private bool IsAvailable(long pool) => !_unavailable.HasLossIn(pool);
+
+    private ObjectFate GetFate(long pool, string nspace, string name, long createdMs)
+    {
+        if (!_all.Includes(pool, nspace, name, createdMs))
+        {
+            return ObjectFate.Unaffected;
+        }
+
+        return _unavailable.Includes(pool, nspace, name, createdMs) ? ObjectFate.Unavailable : ObjectFate.GivenUp;
+    }
+}

@@ -1,0 +1,162 @@
+using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Index;
+
+namespace Cairn.Buckets.Losses;
+
+/// <summary>
+/// Finds the buckets and objects that losses have affected. It changes nothing, and never reads an unavailable object.
+/// </summary>
+/// <remarks>It reads the whole index of each bucket that has its index or its data in an affected pool.</remarks>
+public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
+{
+    private static readonly Space[] VersionSpaces = [Space.Current, Space.Noncurrent];
+
+    private readonly IndexDirectory _directory = new(store.Pool);
+
+    /// <summary>The fate of the catalog, without which no bucket can be found.</summary>
+    public ObjectFate CatalogFate => GetIndexFate(S3Catalog.ObjectName, createdMs: 0);
+
+    /// <summary>Lists the affected buckets by name. There are none if the catalog is unavailable or missing.</summary>
+    public async Task<List<BucketLoss>> ScanAsync(CancellationToken token)
+    {
+        List<BucketLoss> affected = [];
+        foreach (BucketRecord record in await ListBucketsAsync(token))
+        {
+            if (!losses.HasLossIn(store.Pool.PoolId) && !losses.HasLossIn(record.DataPool))
+            {
+                continue;
+            }
+
+            BucketLoss loss = await ScanBucketAsync(store.Open(record), token);
+            if (loss.KeyRanges.Count > 0 || loss.Objects.Count > 0)
+            {
+                affected.Add(loss);
+            }
+        }
+
+        return affected;
+    }
+
+    private async Task<List<BucketRecord>> ListBucketsAsync(CancellationToken token)
+    {
+        if (CatalogFate == ObjectFate.Unavailable)
+        {
+            return [];
+        }
+
+        try
+        {
+            return await store.Catalog.ListBucketsAsync(token).ToListAsync(token);
+        }
+        catch (ObjectNotFoundException)
+        {
+            // Either S3 has not been set up, or CatalogFate reports the loss.
+            return [];
+        }
+    }
+
+    private async Task<BucketLoss> ScanBucketAsync(Bucket bucket, CancellationToken token)
+    {
+        ShardMap map = bucket.Index.Map;
+        List<KeyRange> ranges = [];
+        List<DamagedVersion> objects = [];
+
+        IndexSurvey survey = new(map, IsReadable, token => ListShardIdsAsync(map, token));
+        await foreach (IndexSegment segment in survey.WalkAsync(token))
+        {
+            // A shard that was given up but exists is an older version, or an empty replacement.
+            bool isGivenUp = GetIndexFate(map.GetName(segment.Id), bucket.Record.CreatedMs) == ObjectFate.GivenUp;
+            if (segment.IsGap || isGivenUp)
+            {
+                ranges.Add(segment.Range);
+            }
+
+            if (!segment.IsGap && losses.HasLossIn(bucket.Record.DataPool))
+            {
+                objects.AddRange(await ScanShardAsync(bucket, segment.Id, token));
+            }
+        }
+
+        return new BucketLoss(bucket.Record.Name, [.. ranges.Distinct()], [.. objects.Distinct()]);
+    }
+
+    /// <summary>While the pool cannot be listed, only the hints in the root lead to the shards after a gap.</summary>
+    private async Task<IEnumerable<string>> ListShardIdsAsync(ShardMap map, CancellationToken token)
+    {
+        if (losses.IsAvailable(store.Pool.PoolId))
+        {
+            return await _directory.ListIdsAsync(map, token);
+        }
+
+        if (!IsReadable(map.GetName(ShardMap.RootId)))
+        {
+            return [];
+        }
+
+        List<(string Low, string Id)> hints = await map.ListHintsAsync(token);
+        return hints.Select(static hint => hint.Id);
+    }
+
+    private async Task<List<DamagedVersion>> ScanShardAsync(Bucket bucket, string shardId, CancellationToken token)
+    {
+        List<DamagedVersion> damaged = [];
+        foreach (Space space in VersionSpaces)
+        {
+            foreach (var stored in await bucket.Index.Map.ListEntriesAsync(shardId, $"{(char)space}", token))
+            {
+                IndexItem item = new(stored);
+                ObjectRecord version = item.Entry.Object;
+                if (version.Content is not null && await IsDamagedAsync(bucket, version.Content, token))
+                {
+                    damaged.Add(new DamagedVersion(item.Key, version.IsNull ? "null" : version.Id));
+                }
+            }
+        }
+
+        return damaged;
+    }
+
+    private async Task<bool> IsDamagedAsync(Bucket bucket, Content content, CancellationToken token)
+    {
+        if (content.Manifest is not null && await IsDamagedAsync(bucket, content.Manifest, token))
+        {
+            return true;
+        }
+
+        foreach (Blob blob in await bucket.GetBlobsAsync(content, token))
+        {
+            if (await IsDamagedAsync(bucket, blob, token))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private async Task<bool> IsDamagedAsync(Bucket bucket, Blob blob, CancellationToken token)
+    {
+        BucketRecord record = bucket.Record;
+        foreach ((string name, long bytes) in bucket.Blobs.ListPieces(blob))
+        {
+            ObjectFate fate = losses.GetFate(record.DataPool, BucketStore.Name, name, record.CreatedMs);
+            if (fate == ObjectFate.Unavailable)
+            {
+                return true;
+            }
+
+            // A piece is only ever appended to, so one that has its full size is intact, or was written after the loss.
+            if (fate == ObjectFate.GivenUp && !await bucket.Blobs.HasPieceAsync(name, bytes, token))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private bool IsReadable(string name) => GetIndexFate(name, createdMs: 0) != ObjectFate.Unavailable;
+
+    private ObjectFate GetIndexFate(string name, long createdMs) =>
+        losses.GetFate(store.Pool.PoolId, "", name, createdMs);
+}

@@ -1,0 +1,109 @@
+using System.Runtime.CompilerServices;
+using Cairn.Buckets.Index;
+
+namespace Cairn.Buckets.Losses;
+
+/// <summary>A shard of an index, or the gap that one or more consecutive missing shards have left.</summary>
+/// <param name="Id">The ID of the shard, or of the first missing one.</param>
+/// <param name="Next">The ID of the following shard, or an empty string if there is none.</param>
+internal sealed record IndexSegment(string Id, KeyRange Range, string Next, bool IsGap);
+
+/// <summary>Walks an index in key order without changing it, and continues after any shards that are missing.</summary>
+/// <param name="isReadable">Whether a read of an index object would be answered. If not, it counts as missing.</param>
+/// <param name="listIds">Lists shards that may exist. It is called only to find the end of a gap.</param>
+internal sealed class IndexSurvey(
+    ShardMap map,
+    Func<string, bool> isReadable,
+    Func<CancellationToken, Task<IEnumerable<string>>> listIds
+)
+{
+    private List<IndexShard>? _survivors;
+
+    /// <summary>Yields every segment. A concurrent merge makes the walk start again, and so repeat segments.</summary>
+    public async IAsyncEnumerable<IndexSegment> WalkAsync([EnumeratorCancellation] CancellationToken token)
+    {
+        IndexSegment? previous = null;
+        while (previous is not { Next: "" })
+        {
+            string id = previous?.Next ?? ShardMap.RootId;
+            IndexShard? shard = await TryReadAsync(id, token);
+            if (shard is not null)
+            {
+                yield return ToSegment(shard);
+
+                // A split may have moved entries to a new shard while the caller was reading them.
+                previous = ToSegment(await TryReadAsync(id, token) ?? shard);
+                continue;
+            }
+
+            if (await HasLinkChangedAsync(previous, token))
+            {
+                previous = null;
+                _survivors = null;
+                continue;
+            }
+
+            previous = await MeasureGapAsync(id, previous?.Range.Before ?? "", token);
+            yield return previous;
+        }
+    }
+
+    private static IndexSegment ToSegment(IndexShard shard) =>
+        new(shard.Id, new KeyRange(shard.Header.Low, shard.Header.High), shard.Header.Next, IsGap: false);
+
+    /// <summary>A merge removes a shard only after the link to it has changed. Otherwise it was lost.</summary>
+    private async Task<bool> HasLinkChangedAsync(IndexSegment? previous, CancellationToken token)
+    {
+        if (previous is null)
+        {
+            return false;
+        }
+
+        // The link of a gap is the survivor that was found for it, which has been merged since.
+        IndexShard? current = previous.IsGap ? null : await TryReadAsync(previous.Id, token);
+        return current?.Header.Next != previous.Next;
+    }
+
+    /// <summary>Returns the gap that begins at a key, and ends at the next shard that still exists.</summary>
+    private async Task<IndexSegment> MeasureGapAsync(string id, string from, CancellationToken token)
+    {
+        _survivors ??= await ReadSurvivorsAsync(token);
+        IndexShard? next = _survivors.Find(shard => IndexNames.Compare(shard.Header.Low, from) > 0);
+        return new IndexSegment(id, new KeyRange(from, next?.Header.Low ?? ""), next?.Id ?? "", IsGap: true);
+    }
+
+    /// <summary>Reads the headers of the shards that own keys, and sorts them by their first keys.</summary>
+    private async Task<List<IndexShard>> ReadSurvivorsAsync(CancellationToken token)
+    {
+        List<IndexShard> survivors = [];
+        foreach (string id in await listIds(token))
+        {
+            IndexShard? shard = await TryReadAsync(id, token);
+            if (shard is not null && shard.Header.State != ShardState.Filling)
+            {
+                survivors.Add(shard);
+            }
+        }
+
+        survivors.Sort(static (a, b) => IndexNames.Compare(a.Header.Low, b.Header.Low));
+        return survivors;
+    }
+
+    private async Task<IndexShard?> TryReadAsync(string id, CancellationToken token)
+    {
+        if (!isReadable(map.GetName(id)))
+        {
+            return null;
+        }
+
+        try
+        {
+            return await map.TryReadAsync(id, addSteps: null, token);
+        }
+        catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
+        {
+            // The root is missing.
+            return null;
+        }
+    }
+}

@@ -1,0 +1,99 @@
+using Cairn.Buckets;
+using Cairn.Buckets.Index;
+using Cairn.Buckets.Losses;
+using Cairn.Buckets.Records;
+using Cairn.Client;
+
+namespace Cairn.S3.Tests.Gateway;
+
+/// <summary>Removes objects of the pools behind the gateway's back, which is what an accepted loss does.</summary>
+public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
+{
+    private static readonly string[] Keys = [.. Enumerable.Range(100, 60).Select(static i => $"k{i}")];
+
+    [Fact]
+    public async Task An_object_with_a_lost_piece_is_named_fails_to_read_and_can_be_written_again()
+    {
+        string body = new('x', 5000);
+        await PutAsync("lost", body);
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (BucketStore store, Bucket bucket) = await OpenAsync(cluster);
+        ObjectRecord? version = await bucket.FindAsync("lost", versionId: null, default);
+        string piece = bucket.Blobs.ListPieces(version!.Content.Blobs[0]).Single().Name;
+        await PutAsync("kept", body);
+        Assert.Equal("lost", Assert.Single((await ScanAsync(store, piece, ObjectFate.Unavailable))!.Objects).Key);
+        Assert.Null(await ScanAsync(store, piece, ObjectFate.GivenUp));
+
+        await cluster.OpenPool(bucket.Record.DataPool).WithNamespace(BucketStore.Name).RemoveAsync(piece);
+
+        Assert.Equal("lost", Assert.Single((await ScanAsync(store, piece, ObjectFate.GivenUp))!.Objects).Key);
+        await AllowAnyoneAsync();
+        Assert.Equal("InternalError", await SendAsync("GET", "lost", body: null));
+        await PutAsync("lost", body);
+        Assert.Null(await ScanAsync(store, piece, ObjectFate.GivenUp));
+    }
+
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(1, 2)]
+    public async Task Lost_index_shards_are_named_by_their_keys_and_the_repair_keeps_all_others(int first, int count)
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (BucketStore store, Bucket bucket) = await OpenAsync(cluster);
+        List<IndexShard> shards = await FillAsync(bucket);
+        foreach (IndexShard shard in shards.GetRange(first, count))
+        {
+            await store.Pool.RemoveAsync(bucket.Index.Map.GetName(shard.Id));
+        }
+
+        KeyRange lost = new(shards[first].Header.Low, shards[first + count].Header.Low);
+        Assert.Equal([lost], (await ScanAsync(store, "", ObjectFate.GivenUp))!.KeyRanges);
+        Assert.Contains(
+            "has lost 1 range",
+            (await S3.Cluster.TryCairnAsync("s3", "repair")).Error,
+            StringComparison.Ordinal
+        );
+
+        await S3.Cluster.CairnAsync("s3", "repair", "--yes-i-really-mean-it");
+
+        string[] kept = Array.FindAll(Keys, key =>
+            IndexNames.Compare(key, lost.From) < 0 || IndexNames.Compare(key, lost.Before) >= 0
+        );
+        Assert.Equal(kept, await ListKeysAsync());
+        Assert.Equal(kept.Length, (await bucket.Index.Map.GetTotalAsync(default)).Objects);
+        await PutAsync(Keys.Except(kept).First(), "again");
+        Assert.Equal(kept.Length + 1, (await ListKeysAsync()).Length);
+    }
+
+    /// <summary>Writes the keys, and splits the index into at least four shards.</summary>
+    private async Task<List<IndexShard>> FillAsync(Bucket bucket)
+    {
+        await Task.WhenAll(Keys.Select(key => PutAsync(key, "x")));
+        foreach (string key in Keys)
+        {
+            await bucket.Index.Map.Editor.SplitAsync(key, default);
+        }
+
+        await bucket.GetUsageAsync(publish: true, default);
+        List<IndexShard> shards = await bucket.Index.Map.WalkAsync(default).ToListAsync();
+        Assert.True(shards.Count >= 4, $"the index has only {shards.Count} shard(s)");
+        return shards;
+    }
+
+    private async Task<(BucketStore, Bucket)> OpenAsync(CairnClient cluster)
+    {
+        Bucket bucket = await OpenBucketAsync(cluster, new BucketOptions { ShardWeight = 4096 });
+        return (bucket.Store, bucket);
+    }
+
+    /// <summary>Returns what the scanner reports for the test's bucket if only one object is affected.</summary>
+    private async Task<BucketLoss?> ScanAsync(BucketStore store, string affected, ObjectFate fate)
+    {
+        LossOracle losses = new(GetFate, HasLossIn: static _ => true, IsAvailable: static _ => true);
+        List<BucketLoss> buckets = await new BucketLossScanner(store, losses).ScanAsync(default);
+        return buckets.Find(bucket => bucket.Bucket == Name);
+
+        ObjectFate GetFate(long pool, string nspace, string name, long createdMs) =>
+            name == affected ? fate : ObjectFate.Unaffected;
+    }
+}
