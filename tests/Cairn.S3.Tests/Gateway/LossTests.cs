@@ -1,4 +1,6 @@
+using System.IO.Pipelines;
 using Cairn.Buckets;
+using Cairn.Buckets.Data;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Losses;
 using Cairn.Buckets.Records;
@@ -31,6 +33,27 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal("InternalError", await SendAsync("GET", "lost", body: null));
         await PutAsync("lost", body);
         Assert.Null(await ScanAsync(store, piece, ObjectFate.GivenUp));
+    }
+
+    [Fact]
+    public async Task An_upload_fails_instead_of_storing_zeros_if_its_first_chunk_is_lost()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (_, Bucket bucket) = await OpenAsync(cluster);
+        PoolContext data = cluster.OpenPool(bucket.Record.DataPool).WithNamespace(BucketStore.Name);
+        Blob blob = new() { Id = "interrupted", Size = 2 * BufferBudget.LargeBytes };
+        string piece = bucket.Blobs.ListPieces(blob).First().Name;
+
+        Pipe body = new(new PipeOptions(pauseWriterThreshold: 1, resumeWriterThreshold: 1));
+        Task upload = bucket.Blobs.WriteAsync(blob, body.Reader.AsStream(), key: null, default);
+
+        // The upload reads the extra byte only after it has sent its first chunk, so the removal follows that write.
+        await body.Writer.WriteAsync(new byte[BufferBudget.LargeBytes + 1]);
+        await data.RemoveAsync(piece);
+        await body.Writer.CompleteAsync();
+
+        CairnException error = await Assert.ThrowsAsync<CairnException>(() => upload);
+        Assert.Equal(CairnStatus.IoError, error.Status);
     }
 
     [Theory]

@@ -123,7 +123,15 @@ internal sealed class SpaceRemedies(HealthInput input)
         string title = names.Length == 1 ? $"Widen {names[0]}" : $"Widen {names.Length} pools";
         if (dropsReplicas)
         {
-            return [AddHost(), Risky(RemedyRisk.ReducesRedundancy, $"{title}, with one replica on each host and a lower min_size", widen)];
+            return
+            [
+                AddHost(),
+                Risky(
+                    RemedyRisk.ReducesRedundancy,
+                    $"{title}, with one replica on each host and a lower min_size",
+                    widen
+                ),
+            ];
         }
 
         return [Safe(title, widen)];

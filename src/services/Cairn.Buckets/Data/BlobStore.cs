@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using Cairn.Common;
 
@@ -19,6 +20,9 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
 {
     /// <summary>The number of reads or writes that one transfer has in flight.</summary>
     private const int Window = 8;
+
+    /// <summary>The xattr in which a piece that is still being written has the offset of its next chunk.</summary>
+    private const string NextOffsetXattr = "next";
 
     /// <summary>Reads a stream to its end, and stores it one chunk at a time.</summary>
     /// <remarks>
@@ -71,7 +75,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
                     hasMore = storedBytes == chunk.Length;
                     if (storedBytes > 0)
                     {
-                        write = StoreAsync(blob, storedOffset, chunk[..storedBytes]);
+                        write = StoreAsync(blob, storedOffset, chunk[..storedBytes], hasMore);
                     }
                 }
                 finally
@@ -405,7 +409,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
     /// Stores part of a blob. It cannot be canceled, because the write could then arrive after the caller has removed
     /// the pieces.
     /// </summary>
-    private async Task StoreAsync(Blob blob, long offset, ReadOnlyMemory<byte> data)
+    /// <param name="hasMore">Whether another chunk of the blob may follow.</param>
+    private async Task StoreAsync(Blob blob, long offset, ReadOnlyMemory<byte> data, bool hasMore)
     {
         if (blob.HasInline)
         {
@@ -419,7 +424,38 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
             $"a write at offset {offset} of blob {blob.Id} crosses the end of its piece"
         );
 
-        await pool.Value.WriteAsync(GetName(blob, offset), offsetInPiece, data, CancellationToken.None);
+        // If the loss of a PG is accepted during an upload, the earlier chunks of a piece may no longer exist. A plain
+        // write would leave zeros in their place, so each chunk checks that it follows the previous one.
+        ObjectOperation append = new();
+        if (offsetInPiece > 0)
+        {
+            append.CompareXattr(NextOffsetXattr, ValueComparison.Equal, EncodeOffset(offsetInPiece));
+        }
+
+        append.Write(offsetInPiece, data);
+        long end = offsetInPiece + data.Length;
+        if (hasMore && end < bucket.PieceBytes)
+        {
+            append.SetXattr(NextOffsetXattr, EncodeOffset(end));
+        }
+
+        string name = GetName(blob, offset);
+        try
+        {
+            await pool.Value.ExecuteAsync(name, append, CancellationToken.None);
+        }
+        catch (CairnException e) when (e is ConditionFailedException or ObjectNotFoundException)
+        {
+            string message = $"the object {name} in pool {pool.Value.PoolName} lacks an earlier part of its upload";
+            throw new CairnException(CairnStatus.IoError, message, e);
+        }
+    }
+
+    private static byte[] EncodeOffset(long offset)
+    {
+        byte[] encoded = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64LittleEndian(encoded, offset);
+        return encoded;
     }
 
     /// <summary>
