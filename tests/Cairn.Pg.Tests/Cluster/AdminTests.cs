@@ -1,4 +1,5 @@
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Pg.Inputs;
 using Cairn.Pg.Messages;
 
@@ -12,7 +13,7 @@ public sealed class AdminTests
     public void Unfound_objects_block_until_they_are_marked_lost(bool delete, string expected)
     {
         TestCluster cluster = MissingLocatorTests.CreateClusterWithUnfound(new PgOptions());
-        ulong read = cluster.Submit("a", new Objects.Operations.ReadOp(0, 0));
+        ulong read = cluster.Submit("a", new ReadOp(0, 0));
         cluster.RunFor(3000);
         Assert.Null(cluster.FindReply(read));
         Assert.Contains("recovery_unfound", cluster.Primary.LastStats!.State);
@@ -20,6 +21,25 @@ public sealed class AdminTests
         cluster.RunFor(3000);
         Assert.Equal(expected, cluster.FindReply(read)!.Status.ToString());
         Assert.DoesNotContain("unfound", cluster.Primary.LastStats!.State);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_resent_write_is_not_acknowledged_after_its_data_was_marked_lost(bool delete)
+    {
+        TestCluster cluster = MissingLocatorTests.CreateClusterWithUnfound(new PgOptions(), existed: true);
+        cluster.Up(2, 2, 1);
+        ulong lostWrite = (ulong)cluster.Replies[^1].ConnectionToken;
+        cluster.Replies.Clear();
+        cluster.RunFor(3000);
+        cluster.Resend(lostWrite, "a", new WriteFullOp("only on 0"u8.ToArray()));
+        cluster.RunFor(3000);
+
+        cluster.Primary.Handle(cluster.Pg, new MarkUnfoundLost(delete));
+        cluster.RunFor(3000);
+
+        Assert.Equal(OpStatus.OutcomeUnknown, cluster.FindReply(lostWrite)!.Status);
     }
 
     [Theory]

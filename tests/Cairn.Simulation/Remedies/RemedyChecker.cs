@@ -218,13 +218,6 @@ public sealed class RemedyChecker : IChecker
     private void CheckLossIsReal(LossRecord loss)
     {
         TrackedObject[] affected = ListAffected(loss);
-
-        // A write that is given up before its reply was sent is still acknowledged.
-        foreach (TrackedObject target in affected.Where(static target => target.IsBeingWritten))
-        {
-            target.IsGivenUp = true;
-        }
-
         if (loss.Kind != LossKind.AllObjects || affected.Length == 0)
         {
             return;

@@ -57,7 +57,7 @@ internal sealed class ClientWriteHandler(
         // A resent write that is already in the log gets its original result.
         if (TryFindOriginal(op, out DupEntry original))
         {
-            replies.ReplyToDuplicate(op, original);
+            replies.ReplyToDuplicate(op, id.HeadId, original);
             return true;
         }
 

@@ -68,8 +68,15 @@ internal sealed class OpReplySender(PgContext pg, WriteReplicator writeReplicato
     /// Replies to a resend of a request that is already in the log. The reply has the result of the original write,
     /// which is never applied twice. If that write is still in flight, the reply waits until it is committed.
     /// </summary>
-    public void ReplyToDuplicate(WaitingOp op, DupEntry original)
+    public void ReplyToDuplicate(WaitingOp op, ObjectId head, DupEntry original)
     {
+        // The write is in the log, but its data may have been given up while its client was waiting for the reply.
+        if (original.Status == OpStatus.Ok && pg.Log.WasMarkedLostAfter(head, original.Version))
+        {
+            SendError(op, OpStatus.OutcomeUnknown, "outcome unknown: the object was marked lost after this write");
+            return;
+        }
+
         InFlightWrite? write = writeReplicator.Find(original.Version);
         OsdOpReply reply = CreateDuplicateReply(op, original);
         if (write is null)

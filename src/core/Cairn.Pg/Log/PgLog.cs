@@ -119,6 +119,21 @@ internal sealed class PgLog
         return index >= 0 && GetVersionAt(index) == version;
     }
 
+    /// <summary>Whether an administrator has marked an object lost after a version, as far as the log shows.</summary>
+    public bool WasMarkedLostAfter(ObjectId id, Eversion version)
+    {
+        for (int index = IndexAtOrBefore(version) + 1; index < Count; index++)
+        {
+            bool isLoss = _slots[DupCount + index].Kind is LogEntryKind.LostDelete or LogEntryKind.LostRevert;
+            if (isLoss && this[index].Object == id)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
     /// <summary>Finds the newest entry that changed an object, by scanning the log backward.</summary>
     public bool TryFindLatestChange(ObjectId id, [NotNullWhen(true)] out LogEntry? entry)
     {
