@@ -146,7 +146,7 @@ internal sealed class EffectRunner(
         services.Store.Submit(pg, persist.Transaction, sink, persist.Token, shouldCache: isPrimary, more: true);
         if (isPrimary)
         {
-            space.CountTowardCheck(persist.Transaction.DataBytes);
+            space.AccountForTransaction(persist.Transaction);
         }
     }
 

@@ -10,13 +10,10 @@ namespace Cairn.Osd.Shards;
 /// <summary>Notifies a shard's PGs of the store's fullness, and drops messages whose data does not fit.</summary>
 internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHost> pgs)
 {
-    // In the second between two checks, other OSDs may send more than the store's headroom, so the fullness is also
-    // checked after this many bytes.
-    private const long CheckBytes = 8 << 20;
     private const int PerWriteOverheadBytes = 4096;
 
+    private readonly FullnessCheckTrigger _trigger = new();
     private StoreFullness _fullness;
-    private long _bytesSinceCheck;
 
     public bool IsLowOnSpace => _fullness != StoreFullness.Normal;
 
@@ -26,7 +23,7 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     /// <returns>Whether the fullness has changed.</returns>
     public bool RefreshFullness()
     {
-        _bytesSinceCheck = 0;
+        _trigger.OnChecked();
         StoreFullness fullness = services.Space.Fullness;
         bool hasChanged = fullness != _fullness;
         _fullness = fullness;
@@ -54,17 +51,20 @@ internal sealed class ShardSpaceTracker(ShardServices services, PgRegistry<PgHos
     public void AccountForWrite(long bytes)
     {
         services.Space.AddPendingBytes(bytes);
-        CountTowardCheck(bytes + PerWriteOverheadBytes);
+        _trigger.OnReceived(bytes + PerWriteOverheadBytes);
+        CheckIfNeeded();
     }
 
-    /// <summary>
-    /// Checks the fullness once enough bytes have been counted. A primary also counts the data that it submits, because
-    /// the request for a restore from a snapshot is small, however much it writes.
-    /// </summary>
-    public void CountTowardCheck(long bytes)
+    /// <summary>Accounts for a primary's transaction, which may have far more data than the request for it.</summary>
+    public void AccountForTransaction(StoreTransaction transaction)
     {
-        _bytesSinceCheck += bytes;
-        if (_bytesSinceCheck >= CheckBytes)
+        _trigger.OnSubmitted(transaction.DataBytes);
+        CheckIfNeeded();
+    }
+
+    private void CheckIfNeeded()
+    {
+        if (_trigger.NeedsCheck)
         {
             RefreshAndAnnounceFullness();
         }
