@@ -202,6 +202,11 @@ internal sealed class DiskScheduler(
         {
             buffer = await ReadFromStoreAsync(pg, read, isForSend);
         }
+        catch (StoreFailedException) when (services.Store.Failed.IsCompleted)
+        {
+            // The OSD is stopping. The read gets no answer, because the PG would take an error for damaged data.
+            return;
+        }
         catch (Exception e) when (e is ObjectCorruptException or StoreFailedException)
         {
             error = e.Message;
