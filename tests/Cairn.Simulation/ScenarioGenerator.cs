@@ -161,6 +161,10 @@ internal static class ScenarioGenerator
     /// <summary>Adds bad blocks to some erasure-coded scenarios, unless bit rot already corrupts entire shards.</summary>
     private static Scenario WithBadBlocks(Scenario scenario, ulong seed, ScenarioOverrides limits)
     {
+        // The default grace period is longer than a scenario, and other faults can make a block undecodable too.
+        PgOptions pg = scenario.Cluster.Pg with { ReadErrorGraceMs = BadBlocksFault.ReadErrorGraceMs };
+        scenario = scenario with { Cluster = scenario.Cluster with { Pg = pg } };
+
         var random = new SeededRandom(seed ^ BadBlocksSalt);
         bool isDrawn = random.NextBool(BadBlocksShare);
         bool isWanted = limits.Faults.Count > 0 ? limits.Faults.Contains(nameof(BadBlocksFault)) : isDrawn;
@@ -170,7 +174,7 @@ internal static class ScenarioGenerator
         }
 
         var fault = new BadBlocksFault(meanGapUs: random.NextInRange(500_000, 3_000_000), random.NextBool(0.4));
-        PgOptions pg = scenario.Cluster.Pg with { DamageBlockBytes = StripeChecker.BlockBytes };
+        pg = pg with { DamageBlockBytes = StripeChecker.BlockBytes };
         return scenario with { Cluster = scenario.Cluster with { Pg = pg }, Faults = [.. scenario.Faults, fault] };
     }
 

@@ -11,7 +11,6 @@ using Cairn.Pg.Log;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
-using Cairn.Pg.Recovery;
 using Cairn.Pg.Storage;
 
 namespace Cairn.Pg;
@@ -157,8 +156,8 @@ internal abstract class PgContext
     /// <summary>Whether the PG has been clean in this interval, so that only its members have any of its data.</summary>
     public bool HasBeenClean => History.LastIntervalClean == Interval.Since;
 
-    /// <summary>The shards that the primary has yet to repair. It is always empty in a replicated pool.</summary>
-    public DamagedShards Damage { get; } = new();
+    /// <summary>The bad blocks that the primary knows about. It is always empty in a replicated pool.</summary>
+    public DamageTable Damage { get; } = new();
 
     /// <summary>Whether the map records that this OSD was alive in the current interval.</summary>
     public bool HasUpThru

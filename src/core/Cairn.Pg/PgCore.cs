@@ -50,7 +50,7 @@ internal sealed class PgCore : PgContext, IWriteObserver
         BackfillReceiver = new BackfillReceiver(this);
         RemoteReservation = new ReplicaReservation(this);
         MissingLocator = new MissingLocator(this, ObjectLocks);
-        Recovery = new RecoveryManager(this, ObjectLocks, PushReceiver);
+        Recovery = new RecoveryManager(this, ObjectLocks, WriteReplicator, PushReceiver);
         Scrub = new Scrubber(this, ObjectLocks, WriteReplicator, MissingLocator, stored.Findings);
         RecoveryScheduler = new RecoveryScheduler(
             this,

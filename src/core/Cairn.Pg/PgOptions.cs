@@ -113,6 +113,12 @@ public sealed record PgOptions
     /// </summary>
     public int DamageBlockBytes { get; init; } = 4096;
 
+    /// <summary>
+    /// How long the rebuild of a shard is retried before a block that cannot be decoded is given up. Reads can fail for
+    /// minutes while a controller is reset or a path fails over. Only tests change it.
+    /// </summary>
+    public long ReadErrorGraceMs { get; init; } = 300_000;
+
     /// <summary>The newest protocol version that this OSD supports. Only tests change it.</summary>
     public uint ProtocolVersion { get; init; } = Messages.PgProtocol.Newest;
 }

@@ -49,6 +49,9 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     /// <summary>An offset at which no object can be read until recovery writes to this OSD.</summary>
     public ulong? BadOffset { get; set; }
 
+    /// <summary>While true, all reads of data fail, although nothing is damaged.</summary>
+    public bool FailsReads { get; set; }
+
     /// <summary>Whether a read for a reply notices <see cref="BadOffset"/> only when its bytes are touched.</summary>
     public bool DefersReads { get; set; }
 
@@ -333,6 +336,11 @@ internal sealed class TestOsd(TestCluster cluster, OsdId id)
     {
         OnRead?.Invoke(read.Object);
         LastReadPurpose = read.Purpose;
+        if (FailsReads && read.Length > 0)
+        {
+            return new DataRead(read.Token, null, "input/output error");
+        }
+
         bool isBad = BadOffset >= read.Offset && BadOffset < read.Offset + (ulong)read.Length;
         if (isBad && DefersReads && read.Purpose == ReadPurpose.ClientReply)
         {

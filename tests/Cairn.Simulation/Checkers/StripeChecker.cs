@@ -9,8 +9,8 @@ namespace Cairn.Simulation.Checkers;
 
 /// <summary>
 /// Knows what each shard of the damaged objects held, and which of their stripes have ever had too few good blocks.
-/// After the final repair, every other stripe must be readable on all shards, no readable byte may have changed, and a
-/// PG with a lost stripe must report that it cannot be repaired.
+/// After the final repair, every other stripe must be decodable, and only a shard with a bad block in a lost stripe may
+/// still be damaged. No readable byte may have changed, and a PG with a lost stripe must report that.
 /// </summary>
 /// <remarks>Nobody writes to these objects, so only bad blocks and lost disks reduce their redundancy.</remarks>
 public sealed class StripeChecker : IChecker
@@ -82,11 +82,16 @@ public sealed class StripeChecker : IChecker
                 yield return new Violation("no data is invented", $"shard {shard} of {state} has changed");
             }
 
-            foreach (int block in ListBadBlocks(shards[shard]).Where(block => !MayBeLost(simCluster, state, block)))
+            if (shards[shard].BadRanges.Count > 0 && !HasBlockOfLostStripe(simCluster, state.HeadId, shard))
             {
-                string detail = $"block {block} of shard {shard} of {state} is unreadable";
-                yield return new Violation("a stripe with k good blocks is repaired", detail);
+                string detail = $"shard {shard} of {state} is still damaged";
+                yield return new Violation("a shard whose stripes have k good blocks is repaired", detail);
             }
+        }
+
+        foreach (int block in ListLostStripes(simCluster, shards).Where(block => !MayBeLost(simCluster, state, block)))
+        {
+            yield return new Violation("a stripe with k good blocks is kept", $"stripe {block} of {state} is lost");
         }
 
         bool hasLostStripe = shards.Any(static shard => shard.BadRanges.Count > 0);
@@ -96,6 +101,28 @@ public sealed class StripeChecker : IChecker
         {
             yield return new Violation("a lost stripe is reported", $"{state} is damaged, and its PG is {stats.State}");
         }
+    }
+
+    /// <summary>Whether a shard cannot be repaired, because a block of its head or of a clone is lost.</summary>
+    private bool HasBlockOfLostStripe(SimCluster simCluster, ObjectId head, int shard)
+    {
+        foreach (ObjectId state in _originals.Keys.Where(id => id.HeadId.Equals(head)))
+        {
+            ModelObject[]? shards = ReadShards(simCluster, state);
+            if (shards is not null && ListLostStripes(simCluster, shards).Intersect(ListBadBlocks(shards[shard])).Any())
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private static IEnumerable<int> ListLostStripes(SimCluster simCluster, ModelObject[] shards)
+    {
+        int parityShards = simCluster.Options.PoolSize - simCluster.Options.DataShards;
+        var badBlocksByStripe = shards.SelectMany(ListBadBlocks).CountBy(static block => block);
+        return badBlocksByStripe.Where(stripe => stripe.Value > parityShards).Select(static stripe => stripe.Key);
     }
 
     private bool MayBeLost(SimCluster simCluster, ObjectId state, int block)

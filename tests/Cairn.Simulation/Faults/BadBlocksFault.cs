@@ -15,12 +15,17 @@ namespace Cairn.Simulation.Faults;
 /// <summary>
 /// Makes blocks of any number of shards unreadable, in a head, in its clone or in both, and has the objects read and
 /// scrubbed. It writes its own objects once, so it can be combined with all faults that make OSDs fail or move.
+/// Some disks also fail all reads of an object for a while, which must never cause a loss.
 /// </summary>
 /// <param name="mayLoseStripes">Whether a stripe can get more bad blocks than the pool has parity shards.</param>
 public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : RepeatedFault(meanGapUs), IFault, IChecker
 {
     public const string Namespace = "damaged";
 
+    /// <summary>Temporary read errors always end within this grace period.</summary>
+    public const long ReadErrorGraceMs = 6000;
+
+    private const long MaxReadErrorsUs = 2_000_000;
     private const int ObjectCount = 3;
     private const int MaxBlocksPerShard = 6;
 
@@ -32,7 +37,10 @@ public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : Repeat
 
     private ClientProcess? _client;
 
-    public override void Heal(SimCluster simCluster) { }
+    /// <summary>Temporary read errors pause for a grace period, so that they do not appear permanent.</summary>
+    private bool _areReadErrorsPaused;
+
+    public override void Heal(SimCluster simCluster) => EndReadErrors(simCluster);
 
     public void Repair(SimCluster simCluster) => BitRotFault.RepairAllPgs(simCluster);
 
@@ -54,6 +62,11 @@ public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : Repeat
 
         ObjectId state = random.Pick([.. _contents.Keys]);
         Damage(simCluster, random, state);
+        if (!_areReadErrorsPaused && random.NextBool(0.5))
+        {
+            StartReadErrors(simCluster, random, state.HeadId);
+        }
+
         if (random.NextBool(0.3))
         {
             SimOsd osd = random.Pick(simCluster.Osds);
@@ -63,6 +76,34 @@ public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : Repeat
         if (random.NextBool(0.3))
         {
             _client.Start(() => ReadAsync(_client, state));
+        }
+    }
+
+    private void StartReadErrors(SimCluster simCluster, SeededRandom random, ObjectId id)
+    {
+        foreach (SimOsd osd in random.PickSome(simCluster.Osds, 0.7))
+        {
+            osd.Disk.UnreadableObject = id;
+        }
+
+        simCluster.Coverage.Count("fault", "temporary read errors");
+        simCluster.Trace($"some disks temporarily cannot read {id}");
+        if (random.NextBool(0.5))
+        {
+            BitRotFault.RepairAllPgs(simCluster);
+        }
+
+        _areReadErrorsPaused = true;
+        long durationUs = random.NextInRange(0, MaxReadErrorsUs);
+        simCluster.Events.Schedule(durationUs, () => EndReadErrors(simCluster));
+        simCluster.Events.Schedule(durationUs + (ReadErrorGraceMs * 1000), () => _areReadErrorsPaused = false);
+    }
+
+    private static void EndReadErrors(SimCluster simCluster)
+    {
+        foreach (SimOsd osd in simCluster.Osds)
+        {
+            osd.Disk.UnreadableObject = null;
         }
     }
 

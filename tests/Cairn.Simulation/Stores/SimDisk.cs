@@ -25,6 +25,9 @@ public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions 
     /// <summary>The factor by which a fault slows down the disk.</summary>
     public int SlowdownFactor { get; set; } = 1;
 
+    /// <summary>The object whose head and clones fail to read, although nothing is damaged.</summary>
+    public ObjectId? UnreadableObject { get; set; }
+
     public int WaitingCount => _waiting.Count;
 
     public void Submit(PgId pg, StoreTransaction transaction, Action durable)
@@ -68,6 +71,11 @@ public sealed class SimDisk(EventQueue events, SeededRandom random, DiskOptions 
 
     private ReadResult TryRead(PgId pg, ObjectId id, ulong offset, ulong length)
     {
+        if (length > 0 && id.HeadId.Equals(UnreadableObject))
+        {
+            return new ReadResult(Data: null, $"object {id} of pg {pg}: input/output error");
+        }
+
         try
         {
             return new ReadResult(Store.Read(pg, id, offset, length), Error: null);

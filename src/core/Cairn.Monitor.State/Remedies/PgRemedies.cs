@@ -221,7 +221,9 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         bool canRevert = PgId.TryParse(pg, out PgId id) && input.Map.Pools[id.Pool].Type == PoolType.Replicated;
         if (!canRevert)
         {
-            return [delete.If(ConditionKind.DownOsdsLost, LossRemedies.AllDownOsdsLost)];
+            // An object that lacks only some blocks is recovered once their OSDs and their read errors are given up.
+            const string StillUnfound = "they are still unfound ten minutes after all down OSDs have been given up";
+            return [delete.If(ConditionKind.DownOsdsLost, StillUnfound)];
         }
 
         string title = $"Revert the unfound objects of PG {pg}, and delete those without an older version";

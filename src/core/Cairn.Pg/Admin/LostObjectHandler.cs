@@ -45,7 +45,16 @@ internal sealed class LostObjectHandler(
 
     public void DeleteUnfound()
     {
-        MissingItem[] unfound = [.. missingLocator.Unfound];
+        foreach (MissingItem kept in missingLocator.Unfound.Where(pg.Backend.LacksOnlyBlocks))
+        {
+            pg.LogEvent(
+                PgEventLevel.Warning,
+                $"keeps {kept.Object}, which lacks only some blocks; the rest of it is recovered "
+                    + "once the OSDs that are down have been started or marked lost"
+            );
+        }
+
+        MissingItem[] unfound = [.. missingLocator.Unfound.Where(item => !pg.Backend.LacksOnlyBlocks(item))];
         RecordLoss(unfound.Length, "delete");
         ClearRevertState();
         foreach (MissingItem item in unfound)

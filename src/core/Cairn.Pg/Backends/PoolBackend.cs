@@ -81,6 +81,9 @@ internal abstract class PoolBackend
     /// </summary>
     public virtual bool IsRecoverable(ObjectId id) => true;
 
+    /// <summary>Whether an unfound object is on enough copies, and lacks only blocks that they cannot read.</summary>
+    public virtual bool LacksOnlyBlocks(MissingItem unfound) => false;
+
     /// <summary>Whether the object may be written although some copies may be missing it.</summary>
     public abstract bool CanWriteDegraded(ObjectId id);
 
@@ -148,7 +151,8 @@ internal abstract class PoolBackend
 
     /// <summary>Turns a chunk that any copy has built into one for this target.</summary>
     /// <inheritdoc cref="BuildPush"/>
-    public virtual void CompletePush(Push push, PeerId target, Action<Push?, string> callback) => callback(push, "");
+    public virtual void CompletePush(RecoveryOp transfer, Push push, PeerId target, Action<Push?, string> callback) =>
+        callback(push, "");
 
     /// <summary>Called when recovery is about to overwrite the local copy of an object.</summary>
     public virtual void OnPushReceived(ObjectId id) { }

@@ -145,6 +145,9 @@ internal sealed class MessageRouter(PgCore pg)
             case Push push:
                 pg.PushReceiver.OnPush(from, push);
                 break;
+            case PushCancel cancel:
+                pg.PushReceiver.OnPushCancel(from, cancel);
+                break;
             case PushReply reply:
                 pg.Recovery.OnPushReply(from, reply);
                 break;

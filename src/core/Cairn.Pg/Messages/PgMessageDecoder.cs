@@ -65,6 +65,7 @@ internal static class PgMessageDecoder
             PgMessageTag.Push => ReadPlainPush(pg, epoch, ref reader, payload),
             PgMessageTag.PushChanges or PgMessageTag.PushState => ReadDeltaPush(tag, pg, epoch, ref reader, payload),
             PgMessageTag.PushReply => ReadPushReply(pg, epoch, ref reader),
+            PgMessageTag.PushCancel => new PushCancel(PgCodec.ReadObjectId(ref reader)) { Pg = pg, Epoch = epoch },
             PgMessageTag.ScrubRequest => ReadScrubRequest(pg, epoch, ref reader),
             PgMessageTag.ScrubMap => ReadScrubMap(pg, epoch, ref reader),
             PgMessageTag.ScrubReport => ReadScrubReport(pg, epoch, ref reader),

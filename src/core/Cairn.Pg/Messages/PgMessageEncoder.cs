@@ -34,6 +34,7 @@ internal static class PgMessageEncoder
             PullRefused => PgMessageTag.PullRefused,
             Push push => GetPushTag(push),
             PushReply => PgMessageTag.PushReply,
+            PushCancel => PgMessageTag.PushCancel,
             BackfillScan => PgMessageTag.BackfillScan,
             BackfillDigest => PgMessageTag.BackfillDigest,
             BackfillRemove => PgMessageTag.BackfillRemove,
@@ -122,6 +123,9 @@ internal static class PgMessageEncoder
                 break;
             case Push push:
                 WritePush(writer, push, payload);
+                break;
+            case PushCancel cancel:
+                PgCodec.Write(writer, cancel.Object);
                 break;
             case PushReply reply:
                 WriteObjectIdAndVersion(writer, reply.Object, reply.Version);

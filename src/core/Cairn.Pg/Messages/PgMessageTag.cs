@@ -36,4 +36,5 @@ internal enum PgMessageTag : byte
     ShardRead = 31,
     ShardReadReply = 32,
     CommitPoll = 33,
+    PushCancel = 34,
 }

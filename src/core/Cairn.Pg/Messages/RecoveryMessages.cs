@@ -115,6 +115,9 @@ public readonly record struct DataPart(ulong Offset, ReadOnlyMemory<byte> Bytes)
 /// <summary>Acknowledges that the chunk that started at <paramref name="From"/> is durable.</summary>
 public sealed record PushReply(ObjectId Object, Eversion Version, TransferCursor From) : PgMessage;
 
+/// <summary>The primary has abandoned the repair of a shard, so the chunks that it has sent are not needed.</summary>
+public sealed record PushCancel(ObjectId Object) : PgMessage;
+
 /// <summary>Requests that a backfill target list its objects after a given one.</summary>
 public sealed record BackfillScan(ObjectId? After, int Max) : PgMessage;
 

@@ -16,7 +16,7 @@ namespace Cairn.Pg.Recovery;
 /// <remarks>
 /// Most transfers are applied in place. If they have several chunks, the first one invalidates the local copy: it is in
 /// the missing set or beyond last_backfill, and has no version. If the primary asks for the local copy to be kept (see
-/// <see cref="SoleCopyRisk"/> and <see cref="DamagedShards"/>), the chunks go to a temporary object instead, which
+/// <see cref="SoleCopyRisk"/> and <see cref="DamageRecord"/>), the chunks go to a temporary object instead, which
 /// replaces it after the last one. The missing set does not change before then, so a scrub repair that a crash
 /// interrupts must be requested again.
 /// </remarks>
@@ -59,6 +59,30 @@ internal sealed class PushReceiver(PgContext pg, TempCopies tempCopies)
         }
 
         Receive(push, reply => pg.Send(from, reply));
+    }
+
+    public void OnPushCancel(PeerId from, PushCancel cancel)
+    {
+        if (pg.State is ReplicaActive && from == pg.Interval.Primary)
+        {
+            DiscardTempCopy(cancel.Object);
+        }
+    }
+
+    /// <summary>Frees the space of an abandoned transfer, if that has a temporary copy.</summary>
+    public void DiscardTempCopy(ObjectId id)
+    {
+        if (!tempCopies.Contains(id))
+        {
+            return;
+        }
+
+        _expectedChunks.Remove(id);
+        _discarded.Add(id);
+
+        var transaction = new StoreTransaction();
+        tempCopies.Discard(id, transaction);
+        pg.Durability.Persist(transaction, callback: null);
     }
 
     /// <summary>Applies a pushed chunk, and acknowledges it once it is durable. An unexpected one gets no reply.</summary>

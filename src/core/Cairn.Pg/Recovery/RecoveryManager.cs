@@ -1,10 +1,12 @@
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Pg.Effects;
+using Cairn.Pg.Inputs;
 using Cairn.Pg.Locking;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
+using Cairn.Pg.Writes;
 
 namespace Cairn.Pg.Recovery;
 
@@ -18,7 +20,12 @@ namespace Cairn.Pg.Recovery;
 /// that gets no answer. This class keeps no durable state. <see cref="PushReceiver"/> applies the chunks so that an
 /// interrupted transfer can be repeated in the next interval.
 /// </remarks>
-internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushReceiver receiver)
+internal sealed class RecoveryManager(
+    PgContext pg,
+    ObjectLockTable locks,
+    WriteReplicator writeReplicator,
+    PushReceiver receiver
+)
 {
     /// <summary>
     /// How many times a chunk is resent before the transfer restarts. The reply may only be late, and the object may be
@@ -182,7 +189,8 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
     /// <summary>
     /// Starts replacing a shard that has bad blocks. The shard stays readable until its replacement is complete, so an
-    /// interrupted repair loses none of its good blocks. Writes are blocked for the entire transfer.
+    /// interrupted repair loses none of its good blocks. Writes are blocked for the entire transfer, so it is abandoned
+    /// if its target is full or does not answer.
     /// </summary>
     /// <param name="holder">This OSD or a replica.</param>
     /// <param name="onComplete">Called with true when the shard has been replaced.</param>
@@ -190,6 +198,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     {
         var repair = new RecoveryOp(id, Eversion.Zero)
         {
+            IsRepair = true,
             KeepsOlderCopy = true,
             Targets = [holder],
             OnComplete = onComplete,
@@ -335,7 +344,9 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     private void CompleteAndApplyChunk(RecoveryOp pull, Push received)
     {
         pull.IsCompleting = true;
-        pg.Backend.CompletePush(received, pg.Whoami, (chunk, error) => OnPulledChunkCompleted(pull, chunk, error));
+        pg.Backend.CompletePush(pull, received, pg.Whoami, (chunk, error) =>
+            OnPulledChunkCompleted(pull, chunk, error)
+        );
     }
 
     public void OnPullRefused(PeerId from, PullRefused message)
@@ -547,6 +558,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         {
             RecoveredObjects++;
             _active.Remove(pull.Object);
+            pg.Damage.EndDelay(pull.Object);
             pull.OnComplete(true);
         }
     }
@@ -674,7 +686,7 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             }
 
             // All targets hold the same shard, so any of them can stand for the others.
-            pg.Backend.CompletePush(localChunk, target: push.Targets.Min, onBuilt);
+            pg.Backend.CompletePush(push, localChunk, target: push.Targets.Min, onBuilt);
         });
     }
 
@@ -690,9 +702,21 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
             return;
         }
 
+        if (chunk is null && transfer.IsRepair)
+        {
+            AbandonRepair(transfer, error);
+            return;
+        }
+
         if (chunk is null)
         {
             FailUnreadable(transfer, error);
+            return;
+        }
+
+        if (transfer.IsRepair && IsFull(transfer.Targets.Min))
+        {
+            AbandonRepair(transfer, "its OSD is full");
             return;
         }
 
@@ -707,6 +731,27 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
 
         RecordChunkAsSent(transfer, chunk);
         SendToUnfinishedTargets(transfer, chunk);
+    }
+
+    private bool IsFull(PeerId target) =>
+        target == pg.Whoami ? pg.Fullness == StoreFullness.Full : writeReplicator.IsFull(target);
+
+    /// <summary>Ends a repair. The target keeps its shard, and discards the chunks that it has received.</summary>
+    private void AbandonRepair(RecoveryOp repair, string reason)
+    {
+        PeerId target = repair.Targets.Min;
+        if (target == pg.Whoami)
+        {
+            receiver.DiscardTempCopy(repair.Object);
+        }
+        else
+        {
+            pg.Send(target, new PushCancel(repair.Object) { Pg = pg.Id, Epoch = pg.Map.Epoch });
+        }
+
+        _active.Remove(repair.Object);
+        pg.LogEvent(PgEventLevel.Warning, $"cannot repair {repair.Object} on {target}: {reason}");
+        repair.OnComplete(false);
     }
 
     private void RecordChunkAsSent(RecoveryOp push, Push chunk)
@@ -747,6 +792,12 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
     private void ResendChunk(RecoveryOp push)
     {
         push.Resends++;
+        if (push.Resends > MaxResends && push.IsRepair)
+        {
+            AbandonRepair(push, "its OSD does not accept the data");
+            return;
+        }
+
         if (push.Resends > MaxResends)
         {
             // The targets may have discarded the earlier chunks, or may not have the older version.
@@ -773,6 +824,11 @@ internal sealed class RecoveryManager(PgContext pg, ObjectLockTable locks, PushR
         }
 
         _active.Remove(push.Object);
+        if (!push.IsRepair)
+        {
+            pg.Damage.EndDelay(push.Object);
+        }
+
         push.OnComplete(true);
     }
 }

@@ -1,3 +1,4 @@
+using Cairn.Erasure;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Pg.Buffers;
@@ -28,6 +29,12 @@ internal sealed class RecoveryOp(ObjectId id, Eversion version)
     /// them in place, so the entire object is transferred instead. See <see cref="SoleCopyRisk"/>.
     /// </summary>
     public bool KeepsOlderCopy { get; init; }
+
+    /// <summary>Whether the target has a usable but damaged shard, so that the transfer may be abandoned.</summary>
+    public bool IsRepair { get; init; }
+
+    /// <summary>The offsets within the shard that could not be decoded in any of the chunks so far.</summary>
+    public IReadOnlyList<ByteRange> LostRanges { get; set; } = [];
 
     /// <summary>If set, only the clones up to this one are sent. If null, the head is sent.</summary>
     public ulong? NewestClone { get; init; }

@@ -28,7 +28,7 @@ internal sealed class RecoveryScheduler(
     private readonly SortedSet<ObjectId> _urgent = [];
 
     /// <summary>Whether any object's recovery could be started now.</summary>
-    public bool HasCandidates => GetCandidates().Any() || pg.Damage.Items.Any(CanRepair);
+    public bool HasCandidates => GetCandidates().Any() || pg.Damage.Repairs.Any(CanRepair);
 
     public void EndInterval() => _urgent.Clear();
 
@@ -123,9 +123,9 @@ internal sealed class RecoveryScheduler(
 
     private void StartRepairs()
     {
-        while (recoveryManager.Count < pg.Options.RecoveryMaxActive && pg.Damage.Items.Any(CanRepair))
+        while (recoveryManager.Count < pg.Options.RecoveryMaxActive && pg.Damage.Repairs.Any(CanRepair))
         {
-            (ObjectId id, PeerId copy) = pg.Damage.Items.First(CanRepair);
+            (ObjectId id, PeerId copy) = pg.Damage.Repairs.First(CanRepair);
             if (pg.Catalog.TryStat(pg.Id, id, out _))
             {
                 recoveryManager.StartRepair(id, copy, succeeded => OnRepaired(id, copy, succeeded));
@@ -133,7 +133,7 @@ internal sealed class RecoveryScheduler(
             else
             {
                 // The object has been removed. If it was the last one, the next tick ends the recovery.
-                pg.Damage.Remove(id, copy);
+                pg.Damage.EndRepair(id, copy);
                 pg.WakeAt(pg.NowMs);
             }
         }
@@ -146,18 +146,13 @@ internal sealed class RecoveryScheduler(
             return false;
         }
 
-        if (shard.Copy == pg.Whoami)
-        {
-            return pg.Fullness != StoreFullness.Full;
-        }
-
-        return !writeReplicator.IsFull(shard.Copy) && !pg.Peers[shard.Copy].Missing!.Contains(shard.Object);
+        return shard.Copy == pg.Whoami || !pg.Peers[shard.Copy].Missing!.Contains(shard.Object);
     }
 
-    /// <summary>Ends the repair of a shard. One that has failed is not repeated until the damage is found again.</summary>
+    /// <summary>Ends the repair of a shard. One that has failed is reported, and left to a scrub.</summary>
     private void OnRepaired(ObjectId id, PeerId copy, bool succeeded)
     {
-        pg.Damage.Remove(id, copy);
+        pg.Damage.EndRepair(id, copy);
         if (!succeeded)
         {
             onRepairFailed(id);

@@ -152,7 +152,7 @@ internal sealed class CleanStateTracker(
             return false;
         }
 
-        if (pg.Damage.Count > 0)
+        if (pg.Damage.RepairCount > 0)
         {
             return false;
         }

@@ -88,7 +88,7 @@ internal sealed class RecoveryCoordinator
         _reservations.EndInterval();
         _scheduler.EndInterval();
         _backfills.EndInterval();
-        _pg.Damage.Clear();
+        _pg.Damage.EndInterval();
         _pg.IsClean = false;
         _pg.Recount = null;
         Work = RecoveryPhase.None;
@@ -188,7 +188,8 @@ internal sealed class RecoveryCoordinator
             return;
         }
 
-        bool needsRecovery = !_pg.Missing.IsEmpty || _pg.Replicas.Any(HasMissingObjects) || _pg.Damage.Count > 0;
+        bool hasMissingObjects = !_pg.Missing.IsEmpty || _pg.Replicas.Any(HasMissingObjects);
+        bool needsRecovery = hasMissingObjects || _pg.Damage.RepairCount > 0;
         if (needsRecovery)
         {
             _pg.IsClean = false;
@@ -348,7 +349,7 @@ internal sealed class RecoveryCoordinator
     private IEnumerable<PeerId> GetRecoveryTargets() =>
         _pg.Replicas.Where(osd => NeedsPushes(osd) && !_writeReplicator.IsFull(osd));
 
-    private bool NeedsPushes(PeerId osd) => HasMissingObjects(osd) || _pg.Damage.Affects(osd);
+    private bool NeedsPushes(PeerId osd) => HasMissingObjects(osd) || _pg.Damage.NeedsRepair(osd);
 
     private int GetReservationPriority()
     {

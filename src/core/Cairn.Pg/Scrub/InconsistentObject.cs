@@ -22,8 +22,10 @@ public sealed record InconsistentObject(
     /// <summary>Whether the replicas differ only in their data, which only a deep scrub reads.</summary>
     public bool IsDeepOnly => ErrorsByOsd.Values.All(static errors => (errors & ~DeepOnlyErrors) == ScrubErrors.None);
 
-    /// <summary>Whether nothing is wrong with the bad copies except that parts of their data cannot be read.</summary>
-    public bool HasOnlyReadErrors => ErrorsByOsd.Values.All(static errors => errors == ScrubErrors.ReadError);
+    /// <summary>
+    /// The bad shards whose readable blocks are right. A repair keeps them in use instead of marking them missing.
+    /// </summary>
+    public ImmutableSortedSet<PeerId> UsableShards { get; init; } = [];
 
     /// <summary>Whether the copies are those of a removed object, which a repair removes.</summary>
     public bool ShouldNotExist => ErrorsByOsd.Values.All(static errors => errors == ScrubErrors.Unexpected);

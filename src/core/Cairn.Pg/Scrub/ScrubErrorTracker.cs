@@ -41,11 +41,8 @@ internal sealed class ScrubErrorTracker(
     /// </summary>
     private readonly HashSet<ObjectId> _unwritten = [];
 
-    /// <summary>
-    /// The erasure-coded objects with a stripe that has failed to decode. A scrub cannot distinguish that from bad
-    /// blocks in different stripes.
-    /// </summary>
-    private readonly HashSet<ObjectId> _withLostBlocks = [];
+    /// <summary>The serial number of the input in which the latest scrub began.</summary>
+    private ulong _scrubBeganAtInput;
 
     /// <summary>
     /// The objects being repaired. They count as errors until the repair completes, because a new interval cancels it.
@@ -81,20 +78,52 @@ internal sealed class ScrubErrorTracker(
     /// <summary>Called when the object is written, which makes the findings about it out of date.</summary>
     public void OnWrite(ObjectId id) => _unwritten.Remove(id);
 
-    /// <summary>Called when a bad copy could not be replaced, so that the object remains inconsistent.</summary>
-    public void OnRepairFailed(ObjectId id) => _repairing.RemoveAll(item => item.Object.Equals(id));
-
-    /// <summary>
-    /// Called when a stripe of an object has proved to be lost. Unless the findings already cover it, an error is
-    /// stored, so that the PG is reported as inconsistent even under another primary, and is deep scrubbed.
-    /// </summary>
-    public void OnBlocksLost(ObjectId id)
+    /// <summary>Called when a damaged shard could not be replaced, so that the object remains inconsistent.</summary>
+    public void OnRepairFailed(ObjectId id)
     {
-        _withLostBlocks.Add(id);
-        OnRepairFailed(id);
+        if (pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat))
+        {
+            RecordFailure(id, stat.Version, HasLostStripe(id, stat.Version));
+        }
+    }
+
+    /// <summary>Called when too few shards can read a stripe of an object.</summary>
+    public void OnStripeLost(ObjectId id, Eversion version) => RecordFailure(id, version, hasLostStripe: true);
+
+    private bool HasLostStripe(ObjectId id, Eversion version) =>
+        pg.Damage.Find(id, version)?.Failure?.HasLostStripe == true;
+
+    private void RecordFailure(ObjectId id, Eversion version, bool hasLostStripe)
+    {
+        pg.Damage.GetOrAdd(id, version).Failure = new DamageFailure(pg.InputSerial, hasLostStripe);
+        _repairing.RemoveAll(item => item.Object.Equals(id));
         Inconsistencies = [.. Inconsistencies.Select(MarkIfUnrepairable)];
         pg.MarkStatsDirty();
+        EnsureReported(id);
+    }
 
+    /// <summary>
+    /// Compares the failures with new findings. A failure that the scrub has not confirmed is resolved, unless it
+    /// happened after the scrub began, which may have passed the object by then.
+    /// </summary>
+    private void ReconcileFailures()
+    {
+        HashSet<ObjectId> listed = [.. Inconsistencies.Select(static item => item.Object)];
+        pg.Damage.ClearFailures(record =>
+            record.Failure?.Input < _scrubBeganAtInput && !listed.Contains(record.Object)
+        );
+        foreach (DamageRecord record in pg.Damage.Records.Where(static record => record.Failure is not null))
+        {
+            EnsureReported(record.Object);
+        }
+    }
+
+    /// <summary>
+    /// Stores an error unless the findings already cover the object, so that the PG is reported as inconsistent even
+    /// under another primary, and is deep scrubbed.
+    /// </summary>
+    private void EnsureReported(ObjectId id)
+    {
         // Errors are discarded when their shards move, so the findings cover the object only while none is moving.
         bool isListed = Inconsistencies.Any(item => item.Object.Equals(id));
         bool isCovered = isListed && pg.HasBeenClean;
@@ -114,7 +143,7 @@ internal sealed class ScrubErrorTracker(
     {
         // If k shards are readable, the lost stripe has been overwritten or trimmed since.
         bool hasTooFewGoodShards = pg.Pool.Size - item.ErrorsByOsd.Count < pg.Backend.DataShards;
-        bool isUnrepairable = hasTooFewGoodShards && _withLostBlocks.Contains(item.Object);
+        bool isUnrepairable = hasTooFewGoodShards && HasLostStripe(item.Object, item.Version);
         return isUnrepairable ? item with { AuthoritativeOsd = null } : item;
     }
 
@@ -128,12 +157,13 @@ internal sealed class ScrubErrorTracker(
         if (!pg.IsPrimary)
         {
             Inconsistencies = [];
-            _withLostBlocks.Clear();
+            pg.Damage.ClearFailures(static _ => true);
         }
     }
 
     public void BeginScrub()
     {
+        _scrubBeganAtInput = pg.InputSerial;
         _countsByOsd.Clear();
         _found.Clear();
         _unwritten.Clear();
@@ -184,10 +214,10 @@ internal sealed class ScrubErrorTracker(
     /// <summary>Replaces all earlier results, because a deep scrub checks everything.</summary>
     private void StoreDeepResult(long now)
     {
-        _withLostBlocks.IntersectWith(_found.Select(static item => item.Object));
         Inconsistencies = [.. _found.Select(MarkIfUnrepairable)];
         pg.History = pg.History with { LastScrubUnixMs = now, LastDeepScrubUnixMs = now };
         SaveFindings(BuildDeepFindings(now));
+        ReconcileFailures();
     }
 
     /// <summary>Replaces the earlier results, except for errors that only a deep scrub can find.</summary>
@@ -214,10 +244,10 @@ internal sealed class ScrubErrorTracker(
 
         HashSet<ObjectId> repaired = [.. _repairing.Select(static item => item.Object)];
         Inconsistencies = [.. Inconsistencies.Where(item => !repaired.Contains(item.Object))];
-        _withLostBlocks.ExceptWith(repaired);
         _repairing = [];
 
         SaveFindings(BuildDeepFindings(findings.ScrubUnixMs));
+        ReconcileFailures();
         SendToReplicas(findings);
         pg.MarkStatsDirty();
     }

@@ -9,7 +9,7 @@ namespace Cairn.Pg.Scrub;
 
 /// <summary>
 /// Repairs inconsistent replicas by marking them missing, so that recovery replaces them with the authoritative copy.
-/// Shards that only have bad blocks are marked as damaged instead, because their good blocks may be needed.
+/// Shards whose readable blocks are right are marked as damaged instead, because those blocks may be needed.
 /// </summary>
 internal static class ScrubRepairer
 {
@@ -31,13 +31,9 @@ internal static class ScrubRepairer
     )
     {
         // The repair of bad blocks keeps whatever a shard can read, so it is safe regardless of later writes.
-        if (!pg.Backend.HasWholeCopies && found.HasOnlyReadErrors)
+        if (found.UsableShards.Count == found.ErrorsByOsd.Count)
         {
-            foreach (PeerId osd in found.ErrorsByOsd.Keys)
-            {
-                pg.Damage.Add(found.Object, osd);
-            }
-
+            MarkUsableShardsDamaged(pg, found);
             return true;
         }
 
@@ -67,6 +63,7 @@ internal static class ScrubRepairer
         }
 
         MarkBadCopiesMissing(pg, missingLocator, found);
+        MarkUsableShardsDamaged(pg, found);
         return true;
     }
 
@@ -88,9 +85,20 @@ internal static class ScrubRepairer
         return true;
     }
 
+    private static void MarkUsableShardsDamaged(PgContext pg, InconsistentObject found)
+    {
+        // The object may have been written since the scrub, or be missing from the primary.
+        bool isStored = pg.Catalog.TryStat(pg.Id, found.Object, out ObjectStat stat);
+        Eversion version = isStored ? stat.Version : found.Version;
+        foreach (PeerId shard in found.UsableShards)
+        {
+            pg.Damage.GetOrAdd(found.Object, version).ShardsToRepair.Add(shard);
+        }
+    }
+
     private static void MarkBadCopiesMissing(PgContext pg, MissingLocator missingLocator, InconsistentObject found)
     {
-        foreach (PeerId osd in found.ErrorsByOsd.Keys)
+        foreach (PeerId osd in found.ErrorsByOsd.Keys.Except(found.UsableShards))
         {
             if (osd == pg.Whoami)
             {

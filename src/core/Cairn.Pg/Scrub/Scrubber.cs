@@ -95,8 +95,8 @@ internal sealed class Scrubber(
     /// <inheritdoc cref="ScrubErrorTracker.UnrepairableCount"/>
     public int UnrepairableCount => _errors.UnrepairableCount;
 
-    /// <inheritdoc cref="ScrubErrorTracker.OnBlocksLost"/>
-    public void OnBlocksLost(ObjectId id) => _errors.OnBlocksLost(id);
+    /// <inheritdoc cref="ScrubErrorTracker.OnStripeLost"/>
+    public void OnStripeLost(ObjectId id, Eversion version) => _errors.OnStripeLost(id, version);
 
     /// <inheritdoc cref="ScrubErrorTracker.OnRepairFailed"/>
     public void OnRepairFailed(ObjectId id) => _errors.OnRepairFailed(id);
@@ -527,8 +527,9 @@ internal sealed class Scrubber(
         foreach (ScrubEntry entry in entries)
         {
             ScrubErrors errors = _badClones.GetValueOrDefault((osd, entry.Object));
-            bool isUnreadable = entry.ReadFailed || errors == ScrubErrors.ReadError;
-            marked.Add(entry with { ReadFailed = isUnreadable, HasWrongClone = errors == ScrubErrors.DataMismatch });
+            bool isUnreadable = entry.ReadFailed || errors.HasFlag(ScrubErrors.ReadError);
+            bool hasWrongClone = errors.HasFlag(ScrubErrors.DataMismatch);
+            marked.Add(entry with { ReadFailed = isUnreadable, HasWrongClone = hasWrongClone });
         }
 
         return marked;
@@ -543,7 +544,7 @@ internal sealed class Scrubber(
         {
             foreach (ScrubEntry unreadable in entries.Where(static entry => entry.ReadFailed))
             {
-                _badClones[(osd, unreadable.Object)] = ScrubErrors.ReadError;
+                AddCloneError(osd, unreadable.Object, ScrubErrors.ReadError);
             }
         }
 
@@ -556,6 +557,10 @@ internal sealed class Scrubber(
         StartChunk(chunk.After);
     }
 
+    /// <summary>An object can be in several clone passes, and a later one may fail to compare its shards.</summary>
+    private void AddCloneError(PeerId osd, ObjectId id, ScrubErrors error) =>
+        _badClones[(osd, id)] = _badClones.GetValueOrDefault((osd, id)) | error;
+
     /// <summary>Remembers the shards whose clones do not fit those of the other shards.</summary>
     private void RecordMismatchedShards(ScrubChunk chunk)
     {
@@ -567,7 +572,7 @@ internal sealed class Scrubber(
             {
                 if (errors == ScrubErrors.DataMismatch)
                 {
-                    _badClones[(osd, item.Object)] = ScrubErrors.DataMismatch;
+                    AddCloneError(osd, item.Object, ScrubErrors.DataMismatch);
                 }
             }
         }

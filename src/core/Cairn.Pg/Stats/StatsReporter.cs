@@ -158,7 +158,7 @@ internal sealed class StatsReporter(
 
     private CopyCounts CountCopies(long objects)
     {
-        long missing = pg.Missing.Count + CountMissingOnReplicas() + pg.Damage.Count;
+        long missing = pg.Missing.Count + CountMissingOnReplicas() + pg.Damage.RepairCount;
         long backfilled = backfills.BackfilledCount;
         int incompleteTargets = pg.IsActive ? pg.BackfillTargets.Count(o => pg.Peers[o].Info.IsIncomplete) : 0;
 
@@ -214,7 +214,7 @@ internal sealed class StatsReporter(
 
     private bool HasAllObjects(PeerId osd)
     {
-        if (pg.Damage.Affects(osd))
+        if (pg.Damage.NeedsRepair(osd))
         {
             return false;
         }

@@ -15,12 +15,18 @@ namespace Cairn.Pg.Backends.Erasure;
 /// that the new shard's clones share their data too.
 /// </summary>
 /// <param name="backend">The PG's backend.</param>
+/// <param name="transfer">The transfer that the chunk belongs to.</param>
 /// <param name="outline">The chunk. It has no data, so it can be kept while the shards are read.</param>
 /// <param name="shard">The shard to rebuild.</param>
 /// <param name="onRebuilt">Receives the chunk, or null and the reason why it cannot be rebuilt.</param>
 [Borrows(Until.InputEnds)]
-internal sealed class ChunkRebuild(ErasureBackend backend, Push outline, int shard, Action<Push?, string> onRebuilt)
-    : IGatherObserver
+internal sealed class ChunkRebuild(
+    ErasureBackend backend,
+    RecoveryOp transfer,
+    Push outline,
+    int shard,
+    Action<Push?, string> onRebuilt
+) : IGatherObserver
 {
     private readonly ObjectId _state = outline.Object.AtSnapshot(outline.CloneInfo?.Snapshot ?? ObjectId.Head);
 
@@ -92,7 +98,7 @@ internal sealed class ChunkRebuild(ErasureBackend backend, Push outline, int sha
         IEnumerable<ByteRange> changes = isParity ? changesByShard.SelectMany(static r => r) : changesByShard[shard];
 
         // A block that is lost in the previous clone may be decodable here, because other shards were overwritten.
-        changes = changes.Concat(backend.Locator.GetLostRanges(outline.Object));
+        changes = changes.Concat(transfer.LostRanges);
 
         ByteRange chunk = _ranges[0];
         List<ByteRange> changesInChunk = ByteRange.Merge(changes.Select(chunk.Intersect));
@@ -141,6 +147,7 @@ internal sealed class ChunkRebuild(ErasureBackend backend, Push outline, int sha
             AddDataExtents(extents, new RangeWrite(_ranges[i], decoded[i]));
         }
 
+        transfer.LostRanges = ByteRange.Merge(transfer.LostRanges.Concat(lost));
         Finish(outline with { Data = data, Extents = extents.ToArray(), Lost = ClipToShard(lost) });
     }
 
@@ -166,7 +173,11 @@ internal sealed class ChunkRebuild(ErasureBackend backend, Push outline, int sha
 
     private void Gather(IReadOnlyList<ShardRange> ranges, IReadOnlyList<ExtentQuery> queries)
     {
-        GatherRequest request = new(_state, outline.Version, ranges, queries, IsRecovery: true);
+        // A repair discards the old shard, whose unreadable block may become readable again, so it must omit nothing.
+        GatherRequest request = new(_state, outline.Version, ranges, queries, IsRecovery: true)
+        {
+            MayOmitLostBlocks = !transfer.IsRepair,
+        };
         backend.Reader.Gather(request, this);
     }
 

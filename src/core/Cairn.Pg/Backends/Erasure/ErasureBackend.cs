@@ -112,7 +112,6 @@ internal sealed class ErasureBackend : PoolBackend
         _deferred.Clear();
         _waitingForMemory.Clear();
         _server.EndInterval();
-        Locator.EndInterval();
     }
 
     /// <summary>
@@ -249,6 +248,9 @@ internal sealed class ErasureBackend : PoolBackend
         return Locator.FindRecoverySources(id, stat.Version).Count > 0;
     }
 
+    public override bool LacksOnlyBlocks(MissingItem unfound) =>
+        Locator.HasEnoughShards(Locator.FindCopies(unfound.Object, unfound.Need));
+
     public override bool CanWriteDegraded(ObjectId id) => !Locator.IsMissingAnywhere(id);
 
     public override IObjectCatalog BeginExecution(WaitingOp op, ObjectId id)
@@ -340,9 +342,9 @@ internal sealed class ErasureBackend : PoolBackend
         callback(outline, $"version {version} of {id} is not on {_pg.Whoami}");
     }
 
-    public override void CompletePush(Push push, PeerId target, Action<Push?, string> callback)
+    public override void CompletePush(RecoveryOp transfer, Push push, PeerId target, Action<Push?, string> callback)
     {
-        ChunkRebuild rebuild = new(this, push, target.Shard.Value, callback);
+        ChunkRebuild rebuild = new(this, transfer, push, target.Shard.Value, callback);
         rebuild.Start();
     }
 

@@ -13,8 +13,8 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <remarks>
 /// It first tries to read everything with one <see cref="ShardGather"/>. If too many shards fail, they may do so in
 /// different stripes, so it reads each half by itself, and halves those again if necessary. A single block that still
-/// fails is lost, unless an OSD that has not been heard from may have another shard. Once it has all of the data, it
-/// has the damaged shards repaired.
+/// fails ends the request. Only the rebuild of a missing shard continues without it, once waiting has proved useless.
+/// If it gets all of the data, it has the damaged shards repaired.
 /// </remarks>
 [Borrows(Until.RequestEnds)]
 internal sealed class GatherOp(ErasureBackend backend, PgContext pg, GatherRequest request, IGatherObserver observer)
@@ -25,6 +25,7 @@ internal sealed class GatherOp(ErasureBackend backend, PgContext pg, GatherReque
     /// <summary>The halved requests that <see cref="_part"/> belongs to, with the smallest on top.</summary>
     private readonly Stack<HalvedGather> _halved = [];
 
+    /// <summary>The blocks that the result omits.</summary>
     private readonly List<ByteRange> _lost = [];
 
     /// <summary>The part of the request that the current attempt reads, or null if it reads all of it.</summary>
@@ -70,12 +71,7 @@ internal sealed class GatherOp(ErasureBackend backend, PgContext pg, GatherReque
 
     private void StartAttempt()
     {
-        // A client's read decides nothing that lasts, so it need not pay for this list.
-        if (request.IsRecovery)
-        {
-            _awaitedAtStart = backend.Locator.ListAwaitedCopies();
-        }
-
+        _awaitedAtStart = backend.Locator.ListAwaitedCopies();
         List<PeerId> candidates = backend.Locator.FindCopies(Head, request.Version);
         backend.Reader.Start(new ShardGather(backend, pg, Part, candidates, _failures, this));
     }
@@ -137,24 +133,24 @@ internal sealed class GatherOp(ErasureBackend backend, PgContext pg, GatherReque
     private void OnBlockFailed(GatherResult result)
     {
         List<PeerId> awaited = [.. _awaitedAtStart.Union(backend.Locator.ListAwaitedCopies())];
-        bool isLost = awaited.Count == 0;
-        if (isLost)
+        if (!request.MayOmitLostBlocks)
         {
-            backend.Locator.RecordLost(Head, Part.Ranges.Select(static r => r.Range));
+            if (awaited.Count == 0)
+            {
+                backend.Locator.RecordLostStripe(Head, request.Version);
+            }
+
+            Finish(result);
+            return;
         }
 
-        if (!request.IsRecovery)
+        if (backend.Locator.TryDelayRebuild(Head, request.Version, awaited))
         {
             Finish(result);
             return;
         }
 
-        if (!isLost)
-        {
-            backend.Locator.RecordUndecodable(Head, awaited);
-            Finish(result);
-            return;
-        }
+        backend.Locator.RecordLostStripe(Head, request.Version);
 
         // The shard is rebuilt without this block, which is then marked as lost in it.
         Invariant.Require(request.Sink is null, $"a lost block of {request.State} must never be sent to a client");
@@ -165,8 +161,6 @@ internal sealed class GatherOp(ErasureBackend backend, PgContext pg, GatherReque
 
     private void Finish(GatherResult result)
     {
-        // A repair reads the other shards too. If a lost block counted as damage to repair, the repairs of its shards
-        // would start each other forever.
         bool isComplete = result.Error is null && _lost.Count == 0;
         foreach ((PeerId copy, string error) in _failures)
         {

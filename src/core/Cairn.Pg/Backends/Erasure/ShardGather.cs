@@ -12,8 +12,7 @@ namespace Cairn.Pg.Backends.Erasure;
 /// <param name="Ranges">The ranges to read. Those of one shard are in order, and do not overlap.</param>
 /// <param name="Queries">The extents to list on every data shard.</param>
 /// <param name="IsRecovery">
-/// Whether the data is needed to rebuild a shard. The reads are then charged to recovery instead of to a client, and
-/// lost blocks are listed in the result instead of failing the request.
+/// Whether the data is needed to rebuild a shard. The reads are then charged to recovery instead of to a client.
 /// </param>
 internal sealed record GatherRequest(
     ObjectId State,
@@ -23,6 +22,9 @@ internal sealed record GatherRequest(
     bool IsRecovery = false
 )
 {
+    /// <summary>Whether lost blocks are listed in the result instead of failing the request.</summary>
+    public bool MayOmitLostBlocks { get; init; }
+
     /// <summary>Provides the buffers for the result.</summary>
     public Func<int, Memory<byte>> Allocate { get; init; } =
         static length => GC.AllocateUninitializedArray<byte>(length);

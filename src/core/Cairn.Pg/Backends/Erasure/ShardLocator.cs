@@ -1,4 +1,3 @@
-using Cairn.Erasure;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Pg.Intervals;
@@ -15,16 +14,8 @@ namespace Cairn.Pg.Backends.Erasure;
 /// </summary>
 internal sealed class ShardLocator(PgCore pg)
 {
-    /// <summary>
-    /// The objects with a block that the known shards cannot decode. They are not rebuilt until one of
-    /// <see cref="_awaited"/> has answered or has been given up.
-    /// </summary>
-    private readonly HashSet<ObjectId> _undecodable = [];
-
-    private readonly SortedSet<PeerId> _awaited = [];
-
-    /// <summary>The offsets within the shards at which a head or clone of an object was found to be lost.</summary>
-    private readonly Dictionary<ObjectId, List<ByteRange>> _lost = [];
+    /// <summary>How many times a rebuild is retried within <see cref="PgOptions.ReadErrorGraceMs"/>.</summary>
+    private const int RetriesInGracePeriod = 10;
 
     private long _queryAtMs;
 
@@ -32,34 +23,40 @@ internal sealed class ShardLocator(PgCore pg)
     public IEnumerable<MissingItem> Missing =>
         pg.Missing.Items.Concat(pg.Replicas.SelectMany(ListMissingOnPeer)).DistinctBy(static item => item.Object);
 
-    public void EndInterval()
-    {
-        _undecodable.Clear();
-        _awaited.Clear();
-        _lost.Clear();
-    }
-
-    /// <summary>Asks the awaited copies for their state, and has the undecodable objects retried if it changes.</summary>
+    /// <summary>Asks the awaited copies for their state, and resumes the rebuilds for which it has changed.</summary>
     public void OnTick()
     {
-        if (_awaited.Count == 0)
+        if (pg.Damage.Records.Count == 0)
         {
             return;
         }
 
-        if (!_awaited.IsSubsetOf(ListAwaitedCopies()))
+        List<PeerId> stillAwaited = ListAwaitedCopies();
+        SortedSet<PeerId> toQuery = [];
+        foreach (DamageRecord record in pg.Damage.Records)
         {
-            _undecodable.Clear();
-            _awaited.Clear();
-            pg.MarkStatsDirty();
-            pg.WakeAt(pg.NowMs);
-            return;
+            if (record.Delay is not RebuildDelay delay)
+            {
+                continue;
+            }
+
+            if (delay.Awaited.All(stillAwaited.Contains))
+            {
+                toQuery.UnionWith(delay.Awaited);
+            }
+            else
+            {
+                // A stray is awaited briefly after each of its notifies, so the attempts so far must still count.
+                record.Delay = delay with { Awaited = [] };
+                pg.MarkStatsDirty();
+                pg.WakeAt(pg.NowMs);
+            }
         }
 
         if (pg.NowMs >= _queryAtMs)
         {
             _queryAtMs = pg.NowMs + pg.Options.ResendMs;
-            QueryAwaitedCopies();
+            QueryCopies(toQuery);
         }
     }
 
@@ -116,7 +113,13 @@ internal sealed class ShardLocator(PgCore pg)
     public List<PeerId> FindRecoverySources(ObjectId id, Eversion version)
     {
         List<PeerId> copies = FindCopies(id, version);
-        return HasEnoughShards(copies) && !_undecodable.Contains(id) ? copies : [];
+        return HasEnoughShards(copies) && !IsRebuildDelayed(id, version) ? copies : [];
+    }
+
+    private bool IsRebuildDelayed(ObjectId id, Eversion version)
+    {
+        RebuildDelay? delay = pg.Damage.Find(id, version)?.Delay;
+        return delay is not null && (delay.Awaited.Count > 0 || pg.NowMs < delay.RetryAtMs);
     }
 
     /// <summary>Whether the copies hold at least k different shards.</summary>
@@ -155,22 +158,35 @@ internal sealed class ShardLocator(PgCore pg)
         return !hasNewerWrite && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == version;
     }
 
-    /// <summary>Records that a block of an object cannot be decoded without one of the awaited copies.</summary>
-    public void RecordUndecodable(ObjectId id, List<PeerId> awaited)
+    /// <summary>
+    /// Postpones a rebuild that cannot decode a block, as long as that block may still become readable. A shard that
+    /// was rebuilt without it would count as complete, so the copies that it replaces would be deleted.
+    /// </summary>
+    /// <param name="awaited">The copies that may have the block, but could not be asked.</param>
+    /// <returns>False if the block is to be given up.</returns>
+    public bool TryDelayRebuild(ObjectId id, Eversion version, List<PeerId> awaited)
     {
-        _undecodable.Add(id);
-        _awaited.UnionWith(awaited);
+        DamageRecord record = pg.Damage.GetOrAdd(id, version);
+        int failedAttempts = record.Delay?.FailedAttempts ?? 0;
         pg.MarkStatsDirty();
+        if (awaited.Count > 0)
+        {
+            record.Delay = new RebuildDelay(awaited, failedAttempts, RetryAtMs: pg.NowMs);
+            return true;
+        }
+
+        if (failedAttempts >= RetriesInGracePeriod)
+        {
+            return false;
+        }
+
+        long retryAtMs = pg.NowMs + (pg.Options.ReadErrorGraceMs / RetriesInGracePeriod);
+        record.Delay = new RebuildDelay(Awaited: [], failedAttempts + 1, retryAtMs);
+        return true;
     }
 
-    /// <summary>Records that no OSD can provide these ranges of an object's shards any more.</summary>
-    public void RecordLost(ObjectId id, IEnumerable<ByteRange> ranges)
-    {
-        _lost[id] = ByteRange.Merge(GetLostRanges(id).Concat(ranges));
-        pg.Scrub.OnBlocksLost(id);
-    }
-
-    public IReadOnlyList<ByteRange> GetLostRanges(ObjectId id) => _lost.GetValueOrDefault(id) ?? [];
+    /// <summary>Reports that too few shards can read a stripe of an object.</summary>
+    public void RecordLostStripe(ObjectId id, Eversion version) => pg.Scrub.OnStripeLost(id, version);
 
     /// <summary>Marks a shard that lacks the object as missing, so that recovery rebuilds it.</summary>
     public void RecordAbsent(PeerId copy, ObjectId id, Eversion version)
@@ -191,11 +207,20 @@ internal sealed class ShardLocator(PgCore pg)
     /// <summary>Has a shard with bad blocks replaced, if it takes part in writes. Until then it is still read.</summary>
     public void RequestRepair(PeerId copy, ObjectId id, Eversion version)
     {
-        if (HoldsObjectAsMember(copy, id, version) && !_undecodable.Contains(id))
+        if (!IsCurrent(id, version) || !HoldsObjectAsMember(copy, id, version))
         {
-            pg.Damage.Add(id, copy);
-            ScheduleRecovery();
+            return;
         }
+
+        // A repair reads the other shards too, so repairs that fail would otherwise start each other forever.
+        bool isLeftToScrub = pg.Damage.Find(id, version)?.Failure is not null;
+        if (isLeftToScrub)
+        {
+            return;
+        }
+
+        pg.Damage.GetOrAdd(id, version).ShardsToRepair.Add(copy);
+        ScheduleRecovery();
     }
 
     private bool HoldsObjectAsMember(PeerId copy, ObjectId id, Eversion version)
@@ -215,9 +240,9 @@ internal sealed class ShardLocator(PgCore pg)
         pg.WakeAt(pg.NowMs);
     }
 
-    private void QueryAwaitedCopies()
+    private void QueryCopies(SortedSet<PeerId> copies)
     {
-        foreach (PeerId copy in _awaited)
+        foreach (PeerId copy in copies)
         {
             if (pg.Peers.TryGet(copy, out Peer? peer))
             {

@@ -50,12 +50,12 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
             return null;
         }
 
-        PeerId? authority = ChooseRepairAuthority(goodShards, metadata);
         Eversion version = metadataMismatch?.Version ?? copies.First().Value.Version;
-        InconsistentObject found = new(id, authority, version, errors);
+        InconsistentObject found = new(id, AuthoritativeOsd: null, version, errors);
 
-        // Bad blocks are decoded stripe by stripe, which does not need any shard to be readable as a whole.
-        return found.HasOnlyReadErrors ? found with { AuthoritativeOsd = authority ?? pg.Whoami } : found;
+        // A repair needs a clear majority for the metadata. The primary must not break a tie: rebuilt shards get their
+        // attributes from it, so its damage is the most likely to spread.
+        return ScrubMapComparer.IsTied(metadata.Values) ? found : PlanRepair(found, goodShards);
     }
 
     private static ScrubErrors GetReadErrors(ScrubEntry entry)
@@ -64,14 +64,49 @@ internal sealed class ShardScrubComparer(ErasureBackend backend, PgContext pg)
         return entry.HasWrongClone ? errors | ScrubErrors.DataMismatch : errors;
     }
 
-    /// <summary>Returns the good shard on which a repair is based, or null if the object cannot be repaired.</summary>
-    private PeerId? ChooseRepairAuthority(List<PeerId> goodShards, SortedDictionary<PeerId, ScrubEntry> metadata)
+    /// <summary>Decides which bad shards stay in use, and names an authority if a repair can succeed.</summary>
+    private InconsistentObject PlanRepair(InconsistentObject found, List<PeerId> goodShards)
     {
-        // A repair needs k good shards and a clear majority for the metadata. The primary must not break a tie: rebuilt
-        // shards get their attributes from it, so its damage is the most likely to spread.
-        bool canRepair = backend.Locator.HasEnoughShards(goodShards) && !ScrubMapComparer.IsTied(metadata.Values);
-        return canRepair ? goodShards[0] : (PeerId?)null;
+        List<PeerId> usable = ListShardsWithOnly(found, ScrubErrors.ReadError);
+        if (backend.Locator.HasEnoughShards(goodShards))
+        {
+            return found with { AuthoritativeOsd = goodShards[0], UsableShards = [.. usable] };
+        }
+
+        // Without k good shards, the scrub cannot have determined which of the suspects has the wrong data.
+        if (found.ErrorsByOsd.Values.Any(static errors => errors.HasFlag(ScrubErrors.DataMismatch)))
+        {
+            return found;
+        }
+
+        // Each stripe is decoded by itself, and may need any shard. One with wrong xattrs can stay in use only if the
+        // primary's are right, because a repair copies those.
+        List<PeerId> withRightMetadata = [.. goodShards, .. usable];
+        if (withRightMetadata.Contains(pg.Whoami))
+        {
+            usable = ListShardsWithOnly(found, ScrubErrors.ReadError | ScrubErrors.XattrMismatch);
+        }
+
+        // The repair would overwrite any other shard of this version, although a stripe may depend on its blocks.
+        IEnumerable<PeerId> discarded = found.ErrorsByOsd.Keys.Except(usable);
+        bool discardsData = discarded.Any(shard => MayHaveRightData(found.ErrorsByOsd[shard]));
+        if (discardsData || !backend.Locator.HasEnoughShards([.. goodShards, .. usable]))
+        {
+            return found;
+        }
+
+        return found with
+        {
+            AuthoritativeOsd = withRightMetadata[0],
+            UsableShards = [.. usable],
+        };
     }
+
+    private static bool MayHaveRightData(ScrubErrors errors) =>
+        !errors.HasFlag(ScrubErrors.Missing) && !errors.HasFlag(ScrubErrors.VersionMismatch);
+
+    private static List<PeerId> ListShardsWithOnly(InconsistentObject found, ScrubErrors tolerated) =>
+        [.. found.ErrorsByOsd.Keys.Where(shard => (found.ErrorsByOsd[shard] & ~tolerated) == ScrubErrors.None)];
 
     private static SortedDictionary<PeerId, ScrubEntry> RemoveDataResults(SortedDictionary<PeerId, ScrubEntry> copies)
     {
