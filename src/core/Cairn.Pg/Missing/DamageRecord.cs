@@ -15,6 +15,9 @@ internal sealed class DamageRecord(ObjectId id, Eversion version)
     /// </summary>
     public SortedSet<PeerId> ShardsToRepair { get; init; } = [];
 
+    /// <summary>The shards whose repair has failed since the last one that succeeded.</summary>
+    public SortedSet<PeerId> FailedShards { get; init; } = [];
+
     /// <summary>Why the rebuild of a missing shard has stopped at a block, or null if none has.</summary>
     public RebuildDelay? Delay { get; set; }
 

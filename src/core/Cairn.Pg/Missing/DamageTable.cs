@@ -17,6 +17,8 @@ internal sealed class DamageTable
 
     public bool NeedsRepair(PeerId copy) => Records.Any(record => record.ShardsToRepair.Contains(copy));
 
+    public bool HasFailedRepair(ObjectId id) => _records.GetValueOrDefault(id)?.FailedShards.Count > 0;
+
     /// <summary>Returns the record of this version of an object, or null if it has none.</summary>
     public DamageRecord? Find(ObjectId id, Eversion version)
     {
@@ -26,7 +28,7 @@ internal sealed class DamageTable
 
     /// <summary>
     /// Returns the record of an object's current version. It replaces that of an earlier version, and takes over only
-    /// its pending repairs, because a write may have missed the bad blocks.
+    /// its unfinished repairs, because a write may have missed the bad blocks.
     /// </summary>
     public DamageRecord GetOrAdd(ObjectId id, Eversion version)
     {
@@ -36,9 +38,34 @@ internal sealed class DamageTable
             return existing;
         }
 
-        DamageRecord record = new(id, version) { ShardsToRepair = existing?.ShardsToRepair ?? [] };
+        DamageRecord record = new(id, version)
+        {
+            ShardsToRepair = existing?.ShardsToRepair ?? [],
+            FailedShards = existing?.FailedShards ?? [],
+        };
         _records[id] = record;
         return record;
+    }
+
+    /// <summary>
+    /// Ends a repair, and queues those of the object again that have failed. A repaired shard can make a lost stripe
+    /// decodable, if it shares that block with a clone in which the stripe is intact.
+    /// </summary>
+    public void OnRepaired(ObjectId id, PeerId copy)
+    {
+        if (_records.TryGetValue(id, out DamageRecord? record))
+        {
+            record.ShardsToRepair.UnionWith(record.FailedShards);
+            record.FailedShards.Clear();
+        }
+
+        EndRepair(id, copy);
+    }
+
+    public void OnRepairFailed(ObjectId id, PeerId copy)
+    {
+        _records.GetValueOrDefault(id)?.FailedShards.Add(copy);
+        EndRepair(id, copy);
     }
 
     public void EndRepair(ObjectId id, PeerId copy)
@@ -74,6 +101,7 @@ internal sealed class DamageTable
         foreach (DamageRecord record in Records.ToArray())
         {
             record.ShardsToRepair.Clear();
+            record.FailedShards.Clear();
             record.Delay = null;
             RemoveIfEmpty(record);
         }

@@ -152,10 +152,14 @@ internal sealed class RecoveryScheduler(
     /// <summary>Ends the repair of a shard. One that has failed is reported, and left to a scrub.</summary>
     private void OnRepaired(ObjectId id, PeerId copy, bool succeeded)
     {
-        pg.Damage.EndRepair(id, copy);
-        if (!succeeded)
+        if (succeeded)
+        {
+            pg.Damage.OnRepaired(id, copy);
+        }
+        else
         {
             onRepairFailed(id);
+            pg.Damage.OnRepairFailed(id, copy);
         }
 
         if (!TryContinueUrgent(id))

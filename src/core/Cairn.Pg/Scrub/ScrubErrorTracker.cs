@@ -96,7 +96,6 @@ internal sealed class ScrubErrorTracker(
     private void RecordFailure(ObjectId id, Eversion version, bool hasLostStripe)
     {
         pg.Damage.GetOrAdd(id, version).Failure = new DamageFailure(pg.InputSerial, hasLostStripe);
-        _repairing.RemoveAll(item => item.Object.Equals(id));
         Inconsistencies = [.. Inconsistencies.Select(MarkIfUnrepairable)];
         pg.MarkStatsDirty();
         EnsureReported(id);
@@ -237,6 +236,7 @@ internal sealed class ScrubErrorTracker(
             return;
         }
 
+        _repairing.RemoveAll(item => pg.Damage.HasFailedRepair(item.Object));
         foreach (InconsistentObject item in _repairing)
         {
             AdjustErrorCounts(item, delta: -1);
