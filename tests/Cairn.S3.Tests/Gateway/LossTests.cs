@@ -52,8 +52,8 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         await data.RemoveAsync(piece);
         await body.Writer.CompleteAsync();
 
-        CairnException error = await Assert.ThrowsAsync<CairnException>(() => upload);
-        Assert.Equal(CairnStatus.IoError, error.Status);
+        S3Exception error = await Assert.ThrowsAsync<S3Exception>(() => upload);
+        Assert.Equal(S3Error.RequestTimeout, error.Error);
     }
 
     [Theory]

@@ -424,8 +424,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
             $"a write at offset {offset} of blob {blob.Id} crosses the end of its piece"
         );
 
-        // If the loss of a PG is accepted during an upload, the earlier chunks of a piece may no longer exist. A plain
-        // write would leave zeros in their place, so each chunk checks that it follows the previous one.
+        // The earlier chunks of a piece no longer exist if the upload has stalled until they were collected, or if they
+        // were lost with their PG. A plain write would leave zeros in their place, so each chunk checks its offset.
         ObjectOperation append = new();
         if (offsetInPiece > 0)
         {
@@ -439,15 +439,13 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
             append.SetXattr(NextOffsetXattr, EncodeOffset(end));
         }
 
-        string name = GetName(blob, offset);
         try
         {
-            await pool.Value.ExecuteAsync(name, append, CancellationToken.None);
+            await pool.Value.ExecuteAsync(GetName(blob, offset), append, CancellationToken.None);
         }
         catch (CairnException e) when (e is ConditionFailedException or ObjectNotFoundException)
         {
-            string message = $"the object {name} in pool {pool.Value.PoolName} lacks an earlier part of its upload";
-            throw new CairnException(CairnStatus.IoError, message, e);
+            throw new S3Exception(S3Error.RequestTimeout, "An earlier part of the upload is no longer stored.");
         }
     }
 
