@@ -57,7 +57,9 @@ public sealed class QuorumTests
         {
             ProcessResult failed = await cluster.TryCairnAsync("status", "-o", $"rados_mon_op_timeout={seconds}s");
             Assert.Equal(1, failed.ExitCode);
-            error = failed.Error.Split('\n')[^2];
+
+            // The error follows the notices, and its remedies follow the error.
+            error = failed.Error.Split('\n').Last(static line => line.StartsWith("cairn: ", StringComparison.Ordinal));
         }
 
         ErrorAssert.Printed(ErrorCode.MonitorUnreachable, error, "mon.a", "mon.b");
