@@ -125,7 +125,7 @@ internal sealed class PgLog
         for (int index = IndexAtOrBefore(version) + 1; index < Count; index++)
         {
             bool isLoss = _slots[DupCount + index].Kind is LogEntryKind.LostDelete or LogEntryKind.LostRevert;
-            if (isLoss && this[index].Object == id)
+            if (isLoss && this[index].Object.Equals(id))
             {
                 return true;
             }
