@@ -12,6 +12,7 @@ using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
 using Cairn.Pg.Peering;
 using Cairn.Pg.Storage;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg;
 
@@ -296,7 +297,8 @@ internal abstract class PgContext
     }
 
     /// <summary>
-    /// Chooses the authoritative log and the acting set. Returns null if no known replica is eligible.
+    /// Chooses the authoritative log and the acting set, from outdated copies if there are no others. Returns null if
+    /// there are too few complete copies.
     /// </summary>
     public ActingChoice? ChooseActing()
     {
@@ -306,7 +308,7 @@ internal abstract class PgContext
             copies.Add((osd, MarkIncompleteIfLost(osd, info)));
         }
 
-        return Backend.ChooseActing(copies);
+        return Backend.ChooseActing(copies) ?? RollbackChoice.Calculate(this);
     }
 
     /// <summary>Lists this copy of the PG, and those of the peers that have reported.</summary>
@@ -354,30 +356,51 @@ internal abstract class PgContext
     }
 
     /// <summary>Whether the peer can catch up from our log, without a backfill.</summary>
-    public bool CanRecoverFromLog(Peer peer)
-    {
-        bool logsOverlap = peer.Info.IsContiguousWith(Log.Tail) && peer.Info.LogTail <= Log.Head;
-        return logsOverlap && !MayHaveAbandonedWrites(peer.Id, peer.Info);
-    }
+    public bool CanRecoverFromLog(Peer peer) => HasOverlappingLog(peer) && !MayHaveAbandonedWrites(peer.Id, peer.Info);
+
+    public bool HasOverlappingLog(Peer peer) => peer.Info.IsContiguousWith(Log.Tail) && peer.Info.LogTail <= Log.Head;
 
     /// <summary>
-    /// Whether a copy may have writes that were given up when its OSD was marked lost. Its log may appear to match by
-    /// version numbers alone, so it must be backfilled from the start.
+    /// Whether a copy may have writes that the PG has given up. Its log may appear to match by version numbers
+    /// alone, so it must be backfilled from the start.
     /// </summary>
-    private bool MayHaveAbandonedWrites(PeerId osd, PgInfo info) =>
+    public bool MayHaveAbandonedWrites(PeerId osd, PgInfo info) =>
         HasContinuedWithoutLostCopy(osd, info) && !VerifiedLastUpdates.Contains(info.LastUpdate);
 
-    /// <summary>Whether a copy's OSD was marked lost, and the PG has since become active without that copy.</summary>
+    /// <summary>
+    /// Whether a copy's OSD was marked lost or the PG's latest writes were given up, and the PG has since become active
+    /// without that copy.
+    /// </summary>
     public bool HasContinuedWithoutLostCopy(PeerId osd, PgInfo info)
     {
-        bool missedLastActivation = info.LastEpochStarted < History.LastEpochStarted;
-        if (!missedLastActivation)
+        Epoch currentSince = GetOldestCurrentActivation();
+        if (info.LastEpochStarted >= currentSince)
         {
             return false;
         }
 
+        Epoch acceptedIn = Map.Losses.GetAcceptedIn(Id, LossKind.RecentWrites);
+        if (!info.IsEmpty && info.LastEpochStarted < acceptedIn && acceptedIn <= currentSince)
+        {
+            return true;
+        }
+
         OsdState? state = Map.GetOsd(osd.Osd);
         return state is not null && state.LostAt > info.LastEpochStarted;
+    }
+
+    /// <summary>Returns the epoch in or after which a copy must have been activated to have no abandoned writes.</summary>
+    public Epoch GetOldestCurrentActivation()
+    {
+        Epoch acceptedIn = Map.Losses.GetAcceptedIn(Id, LossKind.RecentWrites);
+        if (acceptedIn <= History.LastEpochStarted)
+        {
+            return History.LastEpochStarted;
+        }
+
+        // The first activation after the loss may have been interrupted before the history recorded it.
+        bool hasContinued = ActingChoice.GetMaxLastEpochStarted(ListCopies()).Epoch >= acceptedIn;
+        return hasContinued ? acceptedIn : History.LastEpochStarted;
     }
 
     /// <summary>

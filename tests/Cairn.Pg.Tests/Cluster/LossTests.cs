@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Messages;
 using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Tests.Cluster;
@@ -192,6 +193,80 @@ public sealed class LossTests
 
         Assert.Equal(LossKind.RecentWrites, cluster.Primary.LastStats!.PendingLoss);
         Assert.Equal([new OsdId(2)], cluster.Primary.LastStats.BlockedBy);
+    }
+
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(20, false)]
+    [InlineData(20, true)]
+    public void A_complete_outdated_replica_is_preferred_to_a_newer_one_that_was_being_backfilled(
+        int missedWrites,
+        bool wasMarkedLost
+    )
+    {
+        var cluster = new TestCluster(5, minSize: 2, ShortLogs, [0, 1, 2]) { OldestEpoch = new Epoch(1) };
+        cluster.Run();
+        WriteObjects(cluster, 20, "old");
+        cluster.MessageFilter = static (_, to, message) => to.Value != 3 || message is not BackfillScan;
+        cluster.Down(2, 0, 1, 3);
+        MarkLost(cluster, wasMarkedLost ? [2] : []);
+        WriteObjects(cluster, missedWrites, "new");
+        cluster.Down([0, 1], [3]);
+        MarkLost(cluster, 0, 1);
+        cluster.MessageFilter = static (_, _, _) => true;
+        cluster.Up(2, 3, 4, 2);
+        cluster.RunFor(SettleMs);
+
+        cluster.AcceptLoss(LossKind.RecentWrites);
+        cluster.RunFor(SettleMs);
+
+        Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
+        Assert.Equal("old", cluster.Read("o0"));
+        Assert.Equal(cluster.GetContent(2), cluster.GetContent(3));
+    }
+
+    [Fact]
+    public void Enough_outdated_shards_are_preferred_to_too_few_newer_ones()
+    {
+        var cluster = new TestCluster(4, minSize: 2, ShortLogs, [0, 1, 2, 3], dataShards: 2);
+        cluster.Run();
+        WriteObjects(cluster, 20, "some old text");
+        cluster.Down([2, 3], [0, 1, Vacant, Vacant]);
+        cluster.RunFor(SettleMs);
+        WriteObjects(cluster, 20, "some new text");
+        cluster.Down(1, 0, Vacant, Vacant, Vacant);
+        MarkLost(cluster, 1);
+        cluster.Up(2, 0, Vacant, 2, Vacant);
+        cluster.Up(3, 0, Vacant, 2, 3);
+        cluster.RunFor(SettleMs);
+
+        cluster.AcceptLoss(LossKind.RecentWrites);
+        cluster.RunFor(SettleMs);
+
+        // The newer shard has been backfilled with the older data.
+        cluster.Down(3, 0, Vacant, 2, Vacant);
+        cluster.RunFor(SettleMs);
+        Assert.Equal("some old text", cluster.Read("o0"));
+    }
+
+    [Fact]
+    public void Giving_up_the_latest_writes_does_not_give_up_the_outdated_replica_too()
+    {
+        TestCluster cluster = LoseAllReplicas();
+
+        // An outdated replica was known when this was accepted, but was lost before it could activate the others.
+        cluster.RecordLoss(cluster.Pg, LossKind.RecentWrites);
+        cluster.RunFor(SettleMs);
+
+        Assert.Equal(LossKind.AllObjects, cluster.Primary.LastStats!.PendingLoss);
+    }
+
+    private static void WriteObjects(TestCluster cluster, int count, string text)
+    {
+        for (int i = 0; i < count; i++)
+        {
+            cluster.Write($"o{i}", text);
+        }
     }
 
     private static TestCluster LoseAllReplicas()

@@ -112,6 +112,32 @@ public sealed class TrimmedMapsTests
     }
 
     [Fact]
+    public void A_replica_with_a_gap_in_its_history_does_not_silently_replace_newer_ones_that_were_lost()
+    {
+        var cluster = new TestCluster(3, 1, new PgOptions(), [0, 1, 2]);
+        cluster.Run();
+        cluster.Write("a", "one");
+        cluster.Down(0, 1, 2);
+        cluster.RunFor(5000);
+        cluster.Write("a", "two");
+        cluster.Down([1, 2], []);
+        TrimMaps(cluster);
+        cluster.Up(0, 0);
+        cluster.AdvanceMap(change: static m =>
+            m with
+            {
+                Osds = [.. m.Osds.Select(o => o!.Up ? o : o with { LostAt = m.Epoch })],
+            }
+        );
+        cluster.RunFor(5000);
+
+        cluster.AcceptLoss(LossKind.RecentWrites);
+        cluster.RunFor(5000);
+
+        Assert.Equal("one", cluster.Read("a"));
+    }
+
+    [Fact]
     public void A_replica_that_missed_a_split_in_trimmed_maps_still_splits_its_objects()
     {
         var cluster = new TestCluster(3, 0, 1, 2);

@@ -102,6 +102,29 @@ public sealed class ActingChoiceTests
         Assert.Equal([Osd(3)], choice.Backfill);
     }
 
+    [Fact]
+    public void A_slow_primary_is_replaced_by_a_replica_that_is_not_far_behind()
+    {
+        OsdState fast = new() { Uuid = Guid.Empty };
+        OsdMap map = new()
+        {
+            Fsid = Guid.Empty,
+            Crush = new Crush.CrushMap(),
+            Epoch = new Epoch(9),
+            Osds = [fast with { SlowDisk = SlowDiskState.Avoided }, fast, fast],
+        };
+        PgInfo current = CreateInfo(5, V(5, 90)) with { LastComplete = V(5, 90) };
+        ActingChoice choice = new(Osd(0), [Osd(0), Osd(1), Osd(2)], [], Started: default);
+
+        choice = choice.AvoidSlowPrimary(
+            map,
+            [(Osd(0), current), (Osd(1), CreateInfo(3, V(3, 1))), (Osd(2), current)],
+            maxBehind: 10
+        );
+
+        Assert.Equal([Osd(2), Osd(0), Osd(1)], choice.Acting);
+    }
+
     private static OsdId Osd(int id) => new(id);
 
     private static PgInfo CreateInfo(uint started, Eversion lastUpdate) =>

@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Losses;
 using Cairn.Maps.Stats;
 using Cairn.Objects.Operations;
+using Cairn.Pg.Info;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Cluster;
 using LossKind = Cairn.Maps.Wire.LossKind;
@@ -223,6 +224,11 @@ public sealed class RemedyChecker : IChecker
             return;
         }
 
+        if (HasCompleteCopy(loss))
+        {
+            Add(NeedsLoss, $"all objects of pg {loss.Pg} are given up, although an outdated copy of it is complete");
+        }
+
         if (affected.All(IsIntact))
         {
             Add(NeedsLoss, $"all objects of pg {loss.Pg} are given up, although each of them is on the disks");
@@ -233,6 +239,22 @@ public sealed class RemedyChecker : IChecker
             _simCluster.Coverage.Count("loss", "an intact object is given up with its PG");
             target.IsGivenUp = true;
         }
+    }
+
+    /// <summary>
+    /// Whether running OSDs have a complete replica of a PG, or k complete shards of one activation. The survey of the
+    /// disks cannot show that, because it counts an object as lost if only an older version is left.
+    /// </summary>
+    private bool HasCompleteCopy(LossRecord loss)
+    {
+        IEnumerable<PgInfo> complete = IntactOsds
+            .Where(static osd => osd.IsRunning)
+            .SelectMany(static osd => osd.Process!.Pgs)
+            .Select(static host => host.Group.Info)
+            .Where(info => info.Pg.WithoutShard == loss.Pg && !info.IsEmpty && !info.IsIncomplete);
+        return complete
+            .GroupBy(static info => info.LastEpochStarted)
+            .Any(copies => copies.DistinctBy(static info => info.Pg.Shard).Count() >= _simCluster.Options.DataShards);
     }
 
     private DiskSurvey Survey(IEnumerable<SimOsd> osds) => new(_simCluster, osds);

@@ -44,7 +44,7 @@ internal sealed class ReplicatedBackend(PgCore pg) : PoolBackend
 
         int maxBehind = pg.Options.MaxPrimaryBehind;
         ActingChoice choice = ActingChoice.Calculate(authority.Value, copies, pg.Interval, pg.Pool.Size, maxBehind);
-        return choice.AvoidSlowPrimary(pg.Map);
+        return choice.AvoidSlowPrimary(pg.Map, copies, maxBehind);
     }
 
     /// <summary>

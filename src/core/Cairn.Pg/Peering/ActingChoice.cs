@@ -21,6 +21,9 @@ internal sealed record ActingChoice(
     (Epoch Epoch, Epoch Interval) Started
 )
 {
+    /// <summary>Whether the choice gives up the activations after <see cref="Started"/>.</summary>
+    public bool IsRollback { get; init; }
+
     /// <summary>Finds the replica with the authoritative log, which all others will adopt.</summary>
     /// <remarks>Source: Ceph, <c>find_best_info</c>, which uses missing objects only to break ties.</remarks>
     /// <returns>Null if no replica is eligible.</returns>
@@ -119,12 +122,22 @@ internal sealed record ActingChoice(
         interval.Up.Where(o => o.IsValid && o != primary).OrderByDescending(known.HasData);
 
     /// <summary>
-    /// Moves the first replica that is not slow to the front. The map passes over a slow OSD in a <c>pg_temp</c> entry,
-    /// so a PG that asked for one as its primary would wait forever.
+    /// Replaces a slow primary with a replica that is not slow, and that is up to date if possible. The map passes over
+    /// a slow OSD in a <c>pg_temp</c> entry, so a PG that asked for one as its primary would wait forever.
     /// </summary>
-    public ActingChoice AvoidSlowPrimary(OsdMap map)
+    /// <remarks>Every member can catch up from the log, so one that is far behind only delays requests.</remarks>
+    public ActingChoice AvoidSlowPrimary(OsdMap map, IReadOnlyList<(PeerId Osd, PgInfo Info)> copies, int maxBehind)
     {
-        PeerId primary = Acting.FirstOrDefault(replica => !map.IsSlow(replica.Osd), Acting[0]);
+        if (!map.IsSlow(Acting[0].Osd))
+        {
+            return this;
+        }
+
+        var known = new KnownCopies(copies, Authority);
+        PeerId primary = Acting
+            .Where(replica => !map.IsSlow(replica.Osd))
+            .OrderByDescending(replica => known.CanBePrimary(replica, maxBehind))
+            .FirstOrDefault(Acting[0]);
         return this with { Acting = [primary, .. Acting.Remove(primary)] };
     }
 

@@ -80,7 +80,10 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
 
     private bool MustRestartBackfill(Peer peer)
     {
-        if (!Pg.CanRecoverFromLog(peer))
+        bool canRecoverFromLog = choice.IsRollback
+            ? RollbackChoice.CanRecoverFromLog(Pg, peer, choice.Started.Epoch)
+            : Pg.CanRecoverFromLog(peer);
+        if (!canRecoverFromLog)
         {
             return true;
         }

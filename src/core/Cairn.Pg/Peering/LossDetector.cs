@@ -20,9 +20,7 @@ internal static class LossDetector
         if (copies.TrueForAll(static copy => copy.Info.IsEmpty))
         {
             // A new PG has only empty copies too.
-            bool mayHaveHadData =
-                HasLostLastActivation(copies) || HasLostInterval(pg, copies) || MayHaveLostUnknownInterval(pg);
-            return mayHaveHadData ? LossKind.AllObjects : LossKind.None;
+            return MayHaveHadData(pg, copies) ? LossKind.AllObjects : LossKind.None;
         }
 
         if (choice is null)
@@ -30,7 +28,13 @@ internal static class LossDetector
             return LossKind.AllObjects;
         }
 
-        return HasLostInterval(pg, copies) ? LossKind.RecentWrites : LossKind.None;
+        if (choice.IsRollback && !MayRollBack(pg, copies))
+        {
+            return LossKind.RecentWrites;
+        }
+
+        bool mayLackWrites = HasLostInterval(pg, copies) || MayHaveLostUnknownWrites(pg, copies);
+        return mayLackWrites ? LossKind.RecentWrites : LossKind.None;
     }
 
     /// <summary>Lists the OSDs that may have a copy of the PG, and that are down but have not been marked lost.</summary>
@@ -49,6 +53,32 @@ internal static class LossDetector
         }
 
         return awaited.ToImmutable();
+    }
+
+    /// <summary>Whether a PG whose known copies are all empty may have had objects.</summary>
+    private static bool MayHaveHadData(PgContext pg, List<(PeerId Osd, PgInfo Info)> copies)
+    {
+        // The latest writes are given up only in favor of an outdated copy, whose own loss has not been accepted.
+        if (pg.Map.Losses.GetAcceptedIn(pg.Id, LossKind.RecentWrites) > pg.History.EpochCreated)
+        {
+            return true;
+        }
+
+        if (HasLostLastActivation(copies) || HasLostInterval(pg, copies))
+        {
+            return true;
+        }
+
+        PastInterval? unknown = pg.PastIntervals.Intervals.FirstOrDefault(static interval => interval.IsUnknown);
+        return unknown is not null && MayHaveLostOsd(pg.Map, since: unknown.First);
+    }
+
+    /// <summary>Whether the last activation has been given up, and no OSD that is down may have a better copy.</summary>
+    private static bool MayRollBack(PgContext pg, List<(PeerId Osd, PgInfo Info)> copies)
+    {
+        Epoch lastStarted = ActingChoice.GetMaxLastEpochStarted(copies).Epoch;
+        bool isGivenUp = lastStarted < pg.Map.Losses.GetAcceptedIn(pg.Id, LossKind.RecentWrites);
+        return isGivenUp && ListAwaitedHolders(pg).IsEmpty;
     }
 
     /// <summary>Whether the copies have heard of an activation in which none of them took part.</summary>
@@ -83,19 +113,27 @@ internal static class LossDetector
         return false;
     }
 
-    /// <summary>Whether the maps of some epochs have been trimmed, and an OSD of that time may have been lost.</summary>
-    private static bool MayHaveLostUnknownInterval(PgContext pg)
+    /// <summary>Whether the PG may have been active on OSDs that are lost, in epochs whose maps have been trimmed.</summary>
+    private static bool MayHaveLostUnknownWrites(PgContext pg, List<(PeerId Osd, PgInfo Info)> copies)
     {
-        PastInterval? unknown = pg.PastIntervals.Intervals.FirstOrDefault(static interval => interval.IsUnknown);
-        if (unknown is null)
+        Epoch lastStarted = ActingChoice.GetMaxLastEpochStarted(copies).Epoch;
+        Epoch acceptedIn = pg.Map.Losses.GetAcceptedIn(pg.Id, LossKind.RecentWrites);
+        bool hasGap = pg.PastIntervals.Intervals.Any(interval =>
+            interval.IsUnknown && interval.Last >= lastStarted && interval.Last >= acceptedIn
+        );
+        if (!hasGap)
         {
             return false;
         }
 
-        return pg.Map.Osds.Any(osd =>
-            osd is null || osd.Destroyed || osd.IsMarkedLost || osd.CreatedIn > unknown.First
-        );
+        // A later activation would have needed one of the members of the last known one.
+        int members = copies.Count(copy => !copy.Info.IsIncomplete && copy.Info.LastEpochStarted == lastStarted);
+        return members < pg.Pool.Size && MayHaveLostOsd(pg.Map, since: lastStarted);
     }
+
+    /// <summary>Whether an OSD may have been marked lost, removed or given a new disk since an epoch.</summary>
+    private static bool MayHaveLostOsd(OsdMap map, Epoch since) =>
+        map.Osds.Any(osd => osd is null || osd.Destroyed || osd.IsMarkedLost || osd.CreatedIn > since);
 
     /// <summary>Returns the state of an interval's member, or null if the OSD no longer has the disk of that time.</summary>
     private static OsdState? FindMember(OsdMap map, PastInterval interval, OsdId osd)

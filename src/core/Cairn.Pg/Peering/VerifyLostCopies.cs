@@ -65,8 +65,9 @@ internal sealed class VerifyLostCopies(PgCore pg, PriorSet prior) : PrimaryPeeri
     /// <summary>Returns the copy from the last activation whose log reaches back furthest, or null.</summary>
     private PeerId? ChooseWitness()
     {
+        Epoch currentSince = Pg.GetOldestCurrentActivation();
         return Pg.ListCopies()
-            .Where(c => c.Info.LastEpochStarted >= Pg.History.LastEpochStarted)
+            .Where(c => c.Info.LastEpochStarted >= currentSince)
             .OrderBy(static c => c.Info.LogTail)
             .ThenByDescending(c => c.Osd == Pg.Whoami)
             .Select(static c => (PeerId?)c.Osd)
