@@ -28,6 +28,9 @@ internal sealed class SlowDiskCluster(World world)
     /// <summary>The share of each disk that is in use, all of it by PGs.</summary>
     public double Utilization { get; set; } = 0.1;
 
+    /// <summary>Changes what is reported about each PG.</summary>
+    public Func<PgView, PgView> AdjustPg { get; set; } = static view => view;
+
     public HashSet<int> Stopped { get; } = [];
 
     /// <summary>The steps that the policy has proposed.</summary>
@@ -71,7 +74,13 @@ internal sealed class SlowDiskCluster(World world)
         _descriptions = plan.Descriptions;
         Actions.AddRange(plan.Changes.Select(static change => change.SlowDiskStep.Action));
 
-        IEnumerable<OsdMarkOut> markOuts = AutoOutPolicy.Evaluate(world.State, options, world.NowMs, long.MaxValue);
+        List<OsdMarkOut> markOuts = [.. AutoOutPolicy.Evaluate(world.State, options, world.NowMs, long.MaxValue)];
+        if (markOuts.Count > 0)
+        {
+            var blockers = MarkOutCapacityPolicy.FindBlockers(world.Map, markOuts, Observe());
+            markOuts.RemoveAll(markOut => blockers.ContainsKey(new OsdId(markOut.Osd)));
+        }
+
         Change[] changes = [.. plan.Changes, .. markOuts.Select(static m => new Change { OsdMarkOut = m })];
         if (changes.Length > 0)
         {
@@ -101,7 +110,8 @@ internal sealed class SlowDiskCluster(World world)
         };
     }
 
-    private ClusterObservation Observe() => new([.. world.Map.EnumeratePgs().Select(GetView)], Report(), Monitors: []);
+    private ClusterObservation Observe() =>
+        new([.. world.Map.EnumeratePgs().Select(GetView).Select(AdjustPg)], Report(), Monitors: []);
 
     private PgView GetView(PgId pg)
     {

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Wire;
 using static Cairn.Monitor.State.Wire.SlowDiskAction;
 
@@ -86,6 +87,52 @@ public sealed class SlowDiskTests
 
         cluster.Run(seconds: 200);
         Assert.Equal([Avoid, Hold, Release], cluster.Actions);
+    }
+
+    [Fact]
+    public void A_hold_ends_when_a_PG_becomes_inconsistent()
+    {
+        SlowDiskCluster cluster = Create();
+        cluster.Run(SecondsUntilHeld);
+
+        cluster.AdjustPg = static pg => pg with { States = pg.States | PgStates.Inconsistent };
+        cluster.Run(seconds: 100);
+
+        Assert.True(cluster.World.Osd(0).Up);
+        Assert.Single(cluster.Actions, Hold);
+    }
+
+    [Fact]
+    public void A_hold_ends_when_the_mark_out_is_refused_for_lack_of_space()
+    {
+        SlowDiskCluster cluster = Create(osds: 4);
+        cluster.Run(SecondsUntilHeld);
+
+        cluster.Utilization = 0.8;
+        cluster.Run(SecondsUntilOut);
+
+        Assert.True(cluster.World.Osd(0) is { Up: true, In: true });
+        Assert.Equal([Avoid, Hold, Release], cluster.Actions);
+    }
+
+    [Fact]
+    public void A_disk_is_taken_out_only_if_it_is_still_slow_well_after_its_backfill()
+    {
+        SlowDiskCluster cluster = Create();
+        cluster.AdjustPg = static pg =>
+            pg with
+            {
+                Mapping = pg.Mapping with { Acting = pg.Mapping.Acting.Remove(Slow) },
+            };
+        cluster.Run(seconds: 100);
+        Assert.Contains("while it is being backfilled", cluster.GetHealthDetail());
+
+        cluster.AdjustPg = static pg => pg;
+        cluster.Run(seconds: 30);
+        Assert.Equal([Avoid], cluster.Actions);
+
+        cluster.Run(seconds: 30);
+        Assert.Equal([Avoid, Hold], cluster.Actions);
     }
 
     [Fact]

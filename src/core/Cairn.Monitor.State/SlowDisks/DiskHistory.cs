@@ -27,6 +27,9 @@ internal sealed class DiskHistory(OsdState state)
 
     public void AddSilence(long elapsedMs) => SilentMs += elapsedMs;
 
+    /// <summary>Discards the time for which the disk has been very slow, because its load explains that.</summary>
+    public void ExcuseVerySlow() => VerySlowMs = 0;
+
     public void Add(DiskReading reading, long elapsedMs)
     {
         SilentMs = 0;

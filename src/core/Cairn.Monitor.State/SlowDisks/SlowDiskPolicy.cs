@@ -158,6 +158,12 @@ public sealed class SlowDiskPolicy
             return new Decision($"Reads avoid it. It will be taken out of service only if it stays above {limitMs} ms");
         }
 
+        if (safety.IsBackfillTarget(osd))
+        {
+            history.ExcuseVerySlow();
+            return new Decision("Reads avoid it. It stays in service while it is being backfilled");
+        }
+
         if (history.VerySlowMs < TakeOutAfterMs)
         {
             long seconds = RoundUp(TakeOutAfterMs - history.VerySlowMs, unitMs: 1000);

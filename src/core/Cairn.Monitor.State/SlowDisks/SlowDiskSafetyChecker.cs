@@ -23,6 +23,9 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
         && !GetPgs(osd).Any()
         && (_map.IsUp(osd) || Seen.Pgs.All(static pg => pg.States.HasFlag(PgStates.Clean)));
 
+    /// <summary>Whether an OSD is receiving a replica or a shard. That can make a healthy hard disk very slow.</summary>
+    public bool IsBackfillTarget(OsdId osd) => Seen.Pgs.Any(pg => IsBackfillTarget(pg, osd));
+
     /// <summary>Returns why a held OSD must come back although it is slow, or null.</summary>
     public string? FindReasonToRelease(OsdId osd)
     {
@@ -31,7 +34,15 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
             return "nodown is set";
         }
 
-        return FindEndangeredPg() ?? FindAutoOutBlocker(osd);
+        string? reason = FindEndangeredPg() ?? FindInconsistentPg();
+        if (reason is not null)
+        {
+            return reason;
+        }
+
+        // The check for space can take seconds, so it is made only when it decides about the mark-out.
+        MarkOutForecast? forecast = ForecastMarkOut(osd);
+        return forecast is { IsReady: true } ? FindLackOfSpace(osd) : forecast?.Blocker;
     }
 
     /// <summary>
@@ -53,7 +64,7 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
             }
         }
 
-        return FindEndangeredPg() ?? FindAutoOutBlocker(osd) ?? FindLackOfRoom(osd);
+        return FindEndangeredPg() ?? ForecastMarkOut(osd)?.Blocker ?? FindLackOfRoom(osd);
     }
 
     /// <summary>Returns why an OSD that can be drained must stay up in the meantime, or null.</summary>
@@ -76,12 +87,6 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
         HashSet<OsdId> stopping = [osd, .. input.State.InMaintenance, .. input.State.Operations.GetStopping(_map)];
         foreach (PgView pg in GetPgs(osd))
         {
-            // The slow OSD may have the only good replica of an inconsistent object.
-            if (pg.States.HasFlag(PgStates.Inconsistent))
-            {
-                return $"pg {pg.Pg} is inconsistent";
-            }
-
             int remaining = pg.CompleteReplicas.Count(replica => !stopping.Contains(replica));
             if (remaining < GetSafeReplicaCount(_map.Pools[pg.Pg.Pool]))
             {
@@ -89,7 +94,7 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
             }
         }
 
-        return null;
+        return FindInconsistentPg();
     }
 
     /// <summary>Returns the number of replicas with which a PG is active, and keeps its data if one more is lost.</summary>
@@ -100,6 +105,20 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
     }
 
     private static int CountOsds(IEnumerable<OsdId> set) => set.Count(static osd => osd.IsValid);
+
+    private bool IsBackfillTarget(PgView pg, OsdId osd)
+    {
+        int upPosition = pg.Mapping.Up.IndexOf(osd);
+        if (upPosition < 0)
+        {
+            return false;
+        }
+
+        // An OSD can serve one shard while it receives another.
+        int actingPosition = pg.Mapping.Acting.IndexOf(osd);
+        bool isSharded = _map.Pools[pg.Pg.Pool].Type == PoolType.Erasure;
+        return isSharded ? actingPosition != upPosition : actingPosition < 0;
+    }
 
     private IEnumerable<PgView> GetPgs(OsdId osd) =>
         Seen.Pgs.Where(pg => pg.Mapping.Acting.Contains(osd) || pg.Mapping.Up.Contains(osd));
@@ -121,8 +140,18 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
         return null;
     }
 
-    /// <summary>Returns what would keep the OSD from being marked out automatically if it were down, or null.</summary>
-    private string? FindAutoOutBlocker(OsdId osd)
+    /// <summary>
+    /// The slow OSD may have the only good replica of an inconsistent object. All PGs count, because the map does not
+    /// show which of them are on an OSD that is down.
+    /// </summary>
+    private string? FindInconsistentPg()
+    {
+        PgView? inconsistent = Seen.Pgs.FirstOrDefault(static pg => pg.States.HasFlag(PgStates.Inconsistent));
+        return inconsistent is null ? null : $"pg {inconsistent.Pg} is inconsistent";
+    }
+
+    /// <summary>Returns whether and when the OSD would be marked out automatically if it were down.</summary>
+    private MarkOutForecast? ForecastMarkOut(OsdId osd)
     {
         MonitorState state = input.State;
         OsdState current = _map.GetOsd(osd)!;
@@ -137,12 +166,12 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
         }
 
         var forecasts = AutoOutPolicy.Forecast(state, input.Options, input.NowMs, leaderForMs: long.MaxValue);
-        return forecasts.FirstOrDefault(forecast => forecast.Osd == osd)?.Blocker;
+        return forecasts.FirstOrDefault(forecast => forecast.Osd == osd);
     }
 
     private string? FindLackOfRoom(OsdId osd)
     {
-        OsdMap markedOut = WithOsd(osd, _map.GetOsd(osd)! with { Weight = 0 });
+        OsdMap markedOut = MarkOut(osd);
         foreach (PgView pg in GetPgs(osd))
         {
             int placed = CountOsds(markedOut.MapPg(pg.Pg).Up);
@@ -153,8 +182,12 @@ internal sealed class SlowDiskSafetyChecker(SlowDiskInput input)
             }
         }
 
-        return CapacityChecker.Check(markedOut, Seen, before: _map);
+        return FindLackOfSpace(osd);
     }
+
+    private string? FindLackOfSpace(OsdId osd) => CapacityChecker.Check(MarkOut(osd), Seen, before: _map);
+
+    private OsdMap MarkOut(OsdId osd) => WithOsd(osd, _map.GetOsd(osd)! with { Weight = 0 });
 
     private OsdMap WithOsd(OsdId osd, OsdState state) => _map with { Osds = _map.Osds.SetItem(osd.Value, state) };
 }
