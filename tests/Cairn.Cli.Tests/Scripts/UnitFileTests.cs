@@ -44,6 +44,10 @@ public sealed class UnitFileTests
         Assert.DoesNotContain("CAP_DAC_OVERRIDE", GetValues(unit, "CapabilityBoundingSet"));
     }
 
+    [Fact]
+    public void The_SMART_check_cannot_reach_the_sockets_of_systemd() =>
+        Assert.Equal(["none"], GetValues("cairn-smart", "RestrictAddressFamilies"));
+
     [Theory]
     [InlineData("vms/db", false)]
     [InlineData(".vms../db@..", false)]
