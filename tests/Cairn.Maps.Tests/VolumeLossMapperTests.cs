@@ -33,13 +33,30 @@ public sealed class VolumeLossMapperTests
     }
 
     [Fact]
-    public void A_volume_that_was_created_after_the_loss_is_not_affected()
+    public void A_wall_clock_that_was_set_back_does_not_hide_a_loss()
     {
         VolumeRecord volume = CreateVolume("a", size: 1000);
         volume.CreatedUnixMs = LostAtMs + 1;
         LossRecord loss = new(new PgId(Pool, 0), PgNum: 1, LossKind.AllObjects) { UnixMs = LostAtMs };
 
-        Assert.False(new VolumeLossMapper(new LossScope([loss]), Pool, volume, []).IsAffected(0));
+        Assert.True(new VolumeLossMapper(new LossScope([loss]), Pool, volume, []).IsAffected(0));
+    }
+
+    [Fact]
+    public void The_end_of_a_huge_volume_counts_as_affected_without_being_scanned()
+    {
+        const long Size = 1L << 50;
+        LossRecord loss = new(new PgId(Pool, 0), PgNum: 4096, LossKind.AllObjects);
+
+        List<LostRange> ranges = new VolumeLossMapper(
+            new LossScope([loss]),
+            Pool,
+            CreateVolume("a", Size),
+            []
+        ).ListRanges(0);
+
+        Assert.True(ranges[^1].Offset <= VolumeLossMapper.MaxScannedObjects * 10);
+        Assert.Equal(Size, ranges[^1].End);
     }
 
     [Fact]

@@ -116,7 +116,6 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         List<BucketLoss> buckets = await new BucketLossScanner(store, losses).ScanAsync(default);
         return buckets.Find(bucket => bucket.Bucket == Name);
 
-        ObjectFate GetFate(long pool, string nspace, string name, long createdMs) =>
-            name == affected ? fate : ObjectFate.Unaffected;
+        ObjectFate GetFate(long pool, string nspace, string name) => name == affected ? fate : ObjectFate.Unaffected;
     }
 }

@@ -187,13 +187,13 @@ internal sealed class LossSurvey
 
     private bool IsAvailable(long pool) => !_unavailable.HasLossIn(pool);
 
-    private ObjectFate GetFate(long pool, string nspace, string name, long createdMs)
+    private ObjectFate GetFate(long pool, string nspace, string name)
     {
-        if (!_all.Includes(pool, nspace, name, createdMs))
+        if (!_all.Includes(pool, nspace, name))
         {
             return ObjectFate.Unaffected;
         }
 
-        return _unavailable.Includes(pool, nspace, name, createdMs) ? ObjectFate.Unavailable : ObjectFate.GivenUp;
+        return _unavailable.Includes(pool, nspace, name) ? ObjectFate.Unavailable : ObjectFate.GivenUp;
     }
 }

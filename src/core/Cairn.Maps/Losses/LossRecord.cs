@@ -29,7 +29,7 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
     /// Describes data that is unavailable, and would be lost if that were accepted now. Such a record is never stored.
     /// </summary>
     public static LossRecord CreatePending(OsdMap map, PgId pg, LossKind kind) =>
-        new(pg, map.Pools[pg.Pool].PgNum, kind) { UnixMs = long.MaxValue };
+        new(pg, map.Pools[pg.Pool].PgNum, kind);
 
     /// <summary>Whether a PG is the one of this record, or has been split from it.</summary>
     public bool Covers(PgId pg) => pg.Pool == Pg.Pool && IsInPg(pg.Seed);

@@ -22,6 +22,12 @@ public sealed class VolumeLossMapper(
     IReadOnlyList<VolumeRecord> ancestors
 )
 {
+    /// <summary>
+    /// The number of objects of one volume whose PGs are computed, which takes a fraction of a second. A thin volume
+    /// can have billions, so the rest of it counts as affected. This covers 4 TiB with objects of 4 MiB.
+    /// </summary>
+    public const long MaxScannedObjects = 1 << 20;
+
     /// <summary>Whether any part is affected. The search ends at the first one.</summary>
     /// <param name="snapshot">A snapshot, or 0 for the current content.</param>
     public bool IsAffected(ulong snapshot) => EnumerateObjects(snapshot).Any();
@@ -46,7 +52,7 @@ public sealed class VolumeLossMapper(
         return merged;
     }
 
-    /// <summary>Yields the range of each affected object of the volume, and then of its ancestors.</summary>
+    /// <summary>Yields the affected ranges of the volume, and then of its ancestors.</summary>
     private IEnumerable<LostRange> EnumerateObjects(ulong snapshot)
     {
         long layerPool = pool;
@@ -54,7 +60,18 @@ public sealed class VolumeLossMapper(
         long visibleBytes = (long)SizeHistory.GetAtSnapshot(volume, snapshot).Size;
         foreach (VolumeRecord layer in ancestors.Prepend(volume))
         {
-            foreach (long number in EnumerateNumbers(layerPool, layer, visibleBytes))
+            long scannedBytes = visibleBytes;
+            if (scope.HasUnnamedObjects(layerPool))
+            {
+                scannedBytes = Math.Min(visibleBytes, MaxScannedObjects * layer.ObjectSize);
+            }
+
+            if (scannedBytes < visibleBytes)
+            {
+                yield return new LostRange(scannedBytes, visibleBytes - scannedBytes);
+            }
+
+            foreach (long number in EnumerateNumbers(layerPool, layer, scannedBytes))
             {
                 long offset = number * layer.ObjectSize;
                 yield return new LostRange(offset, Math.Min(layer.ObjectSize, visibleBytes - offset));
@@ -77,11 +94,11 @@ public sealed class VolumeLossMapper(
     {
         string nspace = VolumeNamespace.GetName(layer.Id);
         long count = (bytes + layer.ObjectSize - 1) / layer.ObjectSize;
-        if (scope.HasUnnamedObjects(layerPool, layer.CreatedUnixMs))
+        if (scope.HasUnnamedObjects(layerPool))
         {
             for (long number = 0; number < count; number++)
             {
-                if (scope.Includes(layerPool, nspace, VolumeNamespace.GetObjectName(number), layer.CreatedUnixMs))
+                if (scope.Includes(layerPool, nspace, VolumeNamespace.GetObjectName(number)))
                 {
                     yield return number;
                 }
@@ -90,7 +107,7 @@ public sealed class VolumeLossMapper(
             yield break;
         }
 
-        foreach (string name in scope.ListNames(layerPool, nspace, layer.CreatedUnixMs))
+        foreach (string name in scope.ListNames(layerPool, nspace))
         {
             if (VolumeNamespace.TryParseObjectName(name, out long number) && number < count)
             {

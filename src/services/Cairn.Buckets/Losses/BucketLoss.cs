@@ -13,11 +13,11 @@ public enum ObjectFate
 }
 
 /// <summary>What the cluster knows about its losses.</summary>
-/// <param name="GetFate">Takes the pool, the namespace, the name, and the earliest time of its creation.</param>
+/// <param name="GetFate">Takes the pool, the namespace and the name of an object.</param>
 /// <param name="HasLossIn">Whether any object of a pool can be affected.</param>
 /// <param name="IsAvailable">Whether no object of a pool is unavailable.</param>
 public sealed record LossOracle(
-    Func<long, string, string, long, ObjectFate> GetFate,
+    Func<long, string, string, ObjectFate> GetFate,
     Func<long, bool> HasLossIn,
     Func<long, bool> IsAvailable
 );

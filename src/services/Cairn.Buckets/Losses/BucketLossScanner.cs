@@ -14,7 +14,7 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
     private readonly IndexDirectory _directory = new(store.Pool);
 
     /// <summary>The fate of the catalog, without which no bucket can be found.</summary>
-    public ObjectFate CatalogFate => GetIndexFate(S3Catalog.ObjectName, createdMs: 0);
+    public ObjectFate CatalogFate => GetIndexFate(S3Catalog.ObjectName);
 
     /// <summary>Lists the affected buckets by name. There are none if the catalog is unavailable or missing.</summary>
     public async Task<List<BucketLoss>> ScanAsync(CancellationToken token)
@@ -65,7 +65,7 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         await foreach (IndexSegment segment in survey.WalkAsync(token))
         {
             // A shard that was given up but exists is an older version, or an empty replacement.
-            bool isGivenUp = GetIndexFate(map.GetName(segment.Id), bucket.Record.CreatedMs) == ObjectFate.GivenUp;
+            bool isGivenUp = GetIndexFate(map.GetName(segment.Id)) == ObjectFate.GivenUp;
             if (segment.IsGap || isGivenUp)
             {
                 ranges.Add(segment.Range);
@@ -139,7 +139,7 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         BucketRecord record = bucket.Record;
         foreach ((string name, long bytes) in bucket.Blobs.ListPieces(blob))
         {
-            ObjectFate fate = losses.GetFate(record.DataPool, BucketStore.Name, name, record.CreatedMs);
+            ObjectFate fate = losses.GetFate(record.DataPool, BucketStore.Name, name);
             if (fate == ObjectFate.Unavailable)
             {
                 return true;
@@ -155,8 +155,7 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         return false;
     }
 
-    private bool IsReadable(string name) => GetIndexFate(name, createdMs: 0) != ObjectFate.Unavailable;
+    private bool IsReadable(string name) => GetIndexFate(name) != ObjectFate.Unavailable;
 
-    private ObjectFate GetIndexFate(string name, long createdMs) =>
-        losses.GetFate(store.Pool.PoolId, "", name, createdMs);
+    private ObjectFate GetIndexFate(string name) => losses.GetFate(store.Pool.PoolId, "", name);
 }
