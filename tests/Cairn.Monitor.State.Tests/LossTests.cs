@@ -47,6 +47,33 @@ public sealed class LossTests
     public void Only_an_incomplete_PG_can_be_given_up(string state) =>
         ResultAssert.Is(ErrorCode.PgUnavailable, Accept(Observe(state)));
 
+    [Theory]
+    [InlineData(LossKind.AllObjects, false, false)]
+    [InlineData(LossKind.RecentWrites, true, false)]
+    [InlineData(LossKind.RecentWrites, false, true)]
+    public void The_command_must_name_the_loss_that_the_PG_reports(LossKind reported, bool allObjects, bool isAccepted)
+    {
+        ClusterObservation seen = Observe();
+        seen.Pgs[0].Stat!.PendingLoss = reported;
+
+        Accept(seen, allObjects: allObjects);
+
+        Assert.Equal(isAccepted ? [reported] : [], _world.Map.Losses.Records.Select(static record => record.Kind));
+    }
+
+    [Fact]
+    public void A_safe_remedy_for_a_loss_needs_no_confirmation()
+    {
+        IEnumerable<RemedyArgument> arguments = RemedyExamples
+            .For("DATA_LOST")
+            .SelectMany(static remedies => remedies)
+            .Where(static remedy => remedy.Risk == RemedyRisk.None)
+            .SelectMany(static remedy => remedy.Steps.Where(static step => step.Command is not null))
+            .SelectMany(static step => step.Command.Arguments);
+
+        Assert.DoesNotContain(arguments, static argument => argument.Option == "--yes-i-really-mean-it");
+    }
+
     [Fact]
     public void A_PG_that_waits_for_an_OSD_cannot_be_given_up()
     {
@@ -139,9 +166,14 @@ public sealed class LossTests
         return new ClusterObservation(input.Pgs, [], []);
     }
 
-    private ChangeResult Accept(ClusterObservation seen, bool confirm = true)
+    private ChangeResult Accept(ClusterObservation seen, bool confirm = true, bool allObjects = true)
     {
-        LossAccept accept = new() { Pgs = { $"{Pg}" }, Confirm = confirm };
+        LossAccept accept = new()
+        {
+            Pgs = { $"{Pg}" },
+            AllObjects = allObjects,
+            Confirm = confirm,
+        };
         Change change = _world.Change(new Command { LossAccept = accept });
         return SafetyPolicy.Check(_world.State, change, seen) ?? _world.Apply(change)[0];
     }

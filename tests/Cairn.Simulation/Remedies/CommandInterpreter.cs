@@ -99,7 +99,12 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
             "osd set-ratios" => new() { SetFullRatios = new() { Full = line.GetNumber("--full") } },
             "loss accept" => new()
             {
-                LossAccept = new() { Pgs = { line.Values }, Confirm = line.IsConfirmed },
+                LossAccept = new()
+                {
+                    Pgs = { line.Values },
+                    AllObjects = line.Has("--all-objects"),
+                    Confirm = line.IsConfirmed,
+                },
             },
             "loss ack" => new()
             {

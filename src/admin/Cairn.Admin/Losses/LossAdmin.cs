@@ -19,15 +19,22 @@ public sealed class LossAdmin
     /// <summary>
     /// Gives up the data that incomplete PGs are waiting for. Each continues from an outdated copy, or empty.
     /// </summary>
+    /// <param name="allObjects">Whether the PGs are expected to lose all objects, or only their latest writes.</param>
     /// <param name="confirm">Confirms that the data is permanently lost.</param>
-    /// <exception cref="AdminException">A PG reports no loss, or waits for an OSD that was not marked lost.</exception>
+    /// <exception cref="AdminException">A PG reports no loss or the other kind, or still waits for an OSD.</exception>
     public Task<CommandOutcome> AcceptAsync(
         IEnumerable<string> pgs,
+        bool allObjects,
         bool confirm,
         CancellationToken cancellationToken = default
     )
     {
-        LossAccept accept = new() { Pgs = { pgs }, Confirm = confirm };
+        LossAccept accept = new()
+        {
+            Pgs = { pgs },
+            AllObjects = allObjects,
+            Confirm = confirm,
+        };
         return _monitors.ApplyAsync(new() { LossAccept = accept }, cancellationToken);
     }
 

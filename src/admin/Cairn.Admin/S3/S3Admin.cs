@@ -95,19 +95,25 @@ public sealed class S3Admin
 
         async Task<IReadOnlyList<S3BucketLoss>> RepairAllAsync(BucketStore store)
         {
+            IndexRepairer repairer = new(store);
+            if (!confirm)
+            {
+                await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(cancellationToken))
+                {
+                    await ThrowIfAnyGapAsync(repairer, bucket, cancellationToken);
+                }
+            }
+
             // This recreates the object with which the gateways coordinate their maintenance.
             await store.Catalog.InitializeAsync(cancellationToken);
+            if (!confirm)
+            {
+                return [];
+            }
 
-            IndexRepairer repairer = new(store);
             List<S3BucketLoss> repaired = [];
             await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(cancellationToken))
             {
-                if (!confirm)
-                {
-                    await ThrowIfAnyGapAsync(repairer, bucket, cancellationToken);
-                    continue;
-                }
-
                 List<KeyRange> ranges = await repairer.RepairAsync(bucket, cancellationToken);
                 if (ranges.Count > 0)
                 {

@@ -34,8 +34,10 @@ internal static class LossCommands
             "accept",
             "Give up the data that incomplete PGs are waiting for, so that they can serve I/O again.",
             Texts("pg", "PG IDs from 'cairn health detail', for example 1.2f."),
+            Flag("--all-objects", "Give up all objects of the PGs. Without this, only the latest writes are given up."),
             Confirm("Confirm that the data is permanently lost, even if a lost OSD returns later."),
-            static (cli, pgs, confirm) => cli.ShowAsync(cli.Admin.Losses.AcceptAsync(pgs, confirm, cli.Token))
+            static (cli, pgs, allObjects, confirm) =>
+                cli.ShowAsync(cli.Admin.Losses.AcceptAsync(pgs, allObjects, confirm, cli.Token))
         );
 
     private static Command DefineAcknowledge() =>

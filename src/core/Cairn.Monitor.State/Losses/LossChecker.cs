@@ -26,6 +26,7 @@ internal static class LossChecker
         {
             ChangeResult? refusal = PgOverrideHandler.ParseExistingPg(map, name, out PgId pg);
             refusal ??= CheckPg(views[pg]);
+            refusal ??= CheckKind(views[pg], command);
             if (refusal is not null)
             {
                 return refusal;
@@ -40,6 +41,23 @@ internal static class LossChecker
     }
 
     public static bool CanAccept(PgView view) => view.PendingLoss != LossKind.None && view.Stat!.BlockedBy.Count == 0;
+
+    /// <summary>Refuses a loss other than the one that the sender has seen, because a report can change.</summary>
+    private static ChangeResult? CheckKind(PgView view, LossAccept command)
+    {
+        bool losesAllObjects = view.PendingLoss == LossKind.AllObjects;
+        if (losesAllObjects == command.AllObjects)
+        {
+            return null;
+        }
+
+        string message = losesAllObjects
+            ? $"pg {view.Pg} would lose all of its objects, and not only its latest writes. Nothing was changed; "
+                + "run 'cairn loss ls' to see what is affected, and pass --all-objects to give them up"
+            : $"pg {view.Pg} has an outdated copy, and would lose only its latest writes. Nothing was changed; "
+                + "omit --all-objects to continue from that copy";
+        return ChangeResult.Refused(ErrorCode.PgUnavailable, message);
+    }
 
     private static ChangeResult? CheckPg(PgView view)
     {

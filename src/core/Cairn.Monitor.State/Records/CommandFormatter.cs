@@ -112,8 +112,11 @@ public static partial class CommandFormatter
     private static string FormatPoolWiden(PoolWiden widen) =>
         $"pool widen {string.Join(' ', widen.Pools)}{FormatForceFlag(widen.Force)}";
 
-    private static string FormatLossAccept(LossAccept accept) =>
-        $"loss accept {FormatList(accept.Pgs)}{FormatConfirmFlag(accept.Confirm)}";
+    private static string FormatLossAccept(LossAccept accept)
+    {
+        string kind = accept.AllObjects ? " --all-objects" : "";
+        return $"loss accept {FormatList(accept.Pgs)}{kind}{FormatConfirmFlag(accept.Confirm)}";
+    }
 
     private static string FormatLossRecordUnfound(LossRecordUnfound record)
     {

@@ -27,7 +27,8 @@ internal static class LossRemedies
             string[] pgs = [.. group.Take(HealthCheckCollector.MaxDetailLines).Select(static view => $"{view.Pg}")];
             string lost = group.Key == LossKind.AllObjects ? "all objects" : "the latest writes";
             string subject = pgs.Length == 1 ? $"PG {pgs[0]}" : $"{pgs.Length} PGs";
-            RemedyStep accept = Run("loss accept", [.. pgs, Confirmation]);
+            RemedyArgument[] kind = group.Key == LossKind.AllObjects ? [Flag("--all-objects")] : [];
+            RemedyStep accept = Run("loss accept", [.. pgs, .. kind, Confirmation]);
             yield return Risky(RemedyRisk.LosesData, $"Give up {lost} of {subject}", ListAffected(), accept)
                 .If(ConditionKind.DownOsdsLost, AllDownOsdsLost);
         }
@@ -40,13 +41,26 @@ internal static class LossRemedies
         List<RemedyStep> steps = [ListAffected()];
 
         Pool? indexPool = input.Map.FindPool(ServiceKeyOwner.S3.Pool);
-        if (losses.Any(loss => loss.Pg.Pool == indexPool?.Id))
+        bool mayAffectIndexes = losses.Any(loss => loss.Pg.Pool == indexPool?.Id);
+        if (mayAffectIndexes)
         {
-            steps.Add(Run("s3 repair", Confirmation).Noting("Make the lost key ranges of buckets usable again"));
+            steps.Add(Run("s3 repair").Noting("Check that no bucket has lost a range of keys"));
         }
 
         steps.Add(Perform(HostAction.RestoreData, "Restore what is affected from backups, or remove it"));
         steps.Add(Run("loss ack", $"{losses[^1].Epoch.Value}"));
         yield return Safe("Restore what was lost, and acknowledge the loss", [.. steps]);
+
+        if (mayAffectIndexes)
+        {
+            RemedyStep repair = Run("s3 repair", Confirmation);
+            yield return Risky(
+                    RemedyRisk.LosesData,
+                    "Make lost ranges of keys empty and usable",
+                    ListAffected(),
+                    repair
+                )
+                .If("a bucket has lost a range of keys");
+        }
     }
 }
