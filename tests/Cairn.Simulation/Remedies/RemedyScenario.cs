@@ -78,7 +78,8 @@ public sealed record RemedyScenario
                 ReportLifetimeMs = 6_000,
                 ReportTimeoutMs = 6_000,
             },
-            Pg = ScenarioGenerator.CreatePgOptions(random),
+            // The administrator waits for seconds where a remedy asks for minutes, so the grace period is shorter too.
+            Pg = ScenarioGenerator.CreatePgOptions(random) with { ReadErrorGraceMs = 1000 },
         };
     }
 
