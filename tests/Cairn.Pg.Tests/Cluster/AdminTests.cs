@@ -35,6 +35,7 @@ public sealed class AdminTests
         cluster.RunFor(3000);
         cluster.Resend(lostWrite, "a", new WriteFullOp("only on 0"u8.ToArray()));
         cluster.RunFor(3000);
+        Assert.Null(cluster.FindReply(lostWrite));
 
         cluster.Primary.Handle(cluster.Pg, new MarkUnfoundLost(delete));
         cluster.RunFor(3000);
