@@ -26,13 +26,11 @@ public static class Tool
     public static async Task<string> RunIgnoringExitCodeAsync(string[] command, CancellationToken token)
     {
         using Process process = Start(command);
-        using CancellationTokenRegistration kill = token.Register(process.Kill);
-        (string output, _) = await CommunicateAsync(process, input: default, token).ConfigureAwait(false);
-        await process.WaitForExitAsync(token).ConfigureAwait(false);
+        (string output, _) = await FinishAsync(process, input: default, token).ConfigureAwait(false);
         return output;
     }
 
-    /// <summary>Runs a tool to completion. Cancellation kills it.</summary>
+    /// <summary>Runs a tool to completion. Cancellation kills it and its descendants.</summary>
     /// <param name="input">The standard input. Unlike arguments, it is hidden from other users.</param>
     /// <param name="isExpected">
     /// Whether a failure with this exit code and error output is a result instead of an error.
@@ -48,14 +46,7 @@ public static class Tool
     {
         token.ThrowIfCancellationRequested();
         using Process process = Start(command);
-
-        // A process that is blocked on a stalled device dies only when the device responds. The token therefore also
-        // cancels the waits below, so that this method does not wait for a killed process to exit.
-        using CancellationTokenRegistration kill = token.Register(process.Kill);
-
-        (string output, string errors) = await CommunicateAsync(process, input, token).ConfigureAwait(false);
-
-        await process.WaitForExitAsync(token).ConfigureAwait(false);
+        (string output, string errors) = await FinishAsync(process, input, token).ConfigureAwait(false);
         token.ThrowIfCancellationRequested();
         if (process.ExitCode == 0)
         {
@@ -69,6 +60,28 @@ public static class Tool
 
         string reason = errors.ReplaceLineEndings(" ").Trim();
         throw new IOException($"{command[0]} failed with exit code {process.ExitCode}: {reason}");
+    }
+
+    /// <summary>Waits for a tool to exit, and returns its standard output and error output.</summary>
+    private static async Task<(string Output, string Errors)> FinishAsync(
+        Process process,
+        ReadOnlyMemory<byte> input,
+        CancellationToken token
+    )
+    {
+        try
+        {
+            (string Output, string Errors) texts = await CommunicateAsync(process, input, token).ConfigureAwait(false);
+            await process.WaitForExitAsync(token).ConfigureAwait(false);
+            return texts;
+        }
+        catch (OperationCanceledException)
+        {
+            // A tool such as runuser does its work in a child. A process that is blocked on a stalled device dies only
+            // when the device responds, so this method does not wait for that.
+            process.Kill(entireProcessTree: true);
+            throw;
+        }
     }
 
     /// <summary>Writes a tool's standard input, and reads its standard output and error output to their ends.</summary>
