@@ -13,6 +13,11 @@ namespace Cairn.Setup;
 /// </summary>
 public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
 {
+    /// <summary>The user and group ID with which the container runs its OSD. It is OSD_USER in cairn-pod.</summary>
+    private const string OsdUser = "64045";
+
+    private const UnixFileMode PrivateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
+
     private static readonly TimeSpan PauseDuration = TimeSpan.FromSeconds(2);
 
     private readonly string _configPath;
@@ -30,8 +35,22 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
         _configPath = configPath;
         _directory = Path.GetFullPath(directory);
         _options = options;
-        _state = new StateDirectory(_directory, options.Time);
+        _state = new StateDirectory(_directory, options);
         _cluster = new ClusterSteps(Connect, options.Report);
+    }
+
+    /// <summary>Brings the node to a goal.</summary>
+    /// <exception cref="AdminException">The goal was refused, or one of its steps failed.</exception>
+    public async Task ProvisionAsync(Goal goal, CancellationToken cancellationToken)
+    {
+        // Another disk of the node may hang, and so may a container that reads it while it has the lock. An existing OSD
+        // must start nevertheless.
+        if (goal is PrepareListedDisk listed && await HasCompleteStoreAsync(listed.Osd, cancellationToken))
+        {
+            return;
+        }
+
+        await Provisioner.RunAsync(this, goal, _options.Notify, cancellationToken);
     }
 
     public Task<IDisposable> LockAsync(CancellationToken cancellationToken) => _state.LockAsync(cancellationToken);
@@ -91,6 +110,21 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
     }
 
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
+
+    /// <summary>This needs no lock, because an intent exists before its store does, and is looked for afterward.</summary>
+    private async Task<bool> HasCompleteStoreAsync(OsdRequest osd, CancellationToken cancellationToken)
+    {
+        // The planner explains what is missing.
+        ConfigText? config = StateDirectory.ReadConfig(_configPath);
+        string? path = osd.Block ?? osd.Directory;
+        if (config is null || path is null)
+        {
+            return false;
+        }
+
+        HostDisk disk = await new DiskInspector(_configPath, config: null).InspectAsync(path, cancellationToken);
+        return ListedDiskPlanner.HasCompleteStore(disk.Contents, config.Fsid, _state.ListIntentUuids());
+    }
 
     /// <summary>Applies a step if it only writes a file or a message.</summary>
     private bool TryApplyToFiles(Step step)
@@ -159,23 +193,58 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
     {
         DeleteLinks(osd.Id);
 
-        List<ConfigEntry> settings = [new("tls_dir", $"{_directory}/osd.{osd.Id}/tls"), .. osd.StoreOptions];
-        if (osd.Request.Directory is null)
-        {
-            settings.Add(new("osd_data", GetOwnDirectory(osd.Id)));
-        }
-
-        string[] arguments =
-        [
-            .. new[] { "--id", $"{osd.Id}", "--uuid", $"{osd.Uuid}", "--conf", _configPath },
-            .. settings.SelectMany(static setting => new[] { "--set", $"{setting.Name}={setting.Value}" }),
-        ];
+        string directory = osd.Request.Directory ?? GetOwnDirectory(osd.Id);
+        StateDirectory.CreatePublicDirectory(directory);
+        File.SetUnixFileMode(directory, PrivateMode);
+        await HostTool.RunAsync(["chown", "-hR", OsdUser, directory], cancellationToken);
         if (osd.IsEncrypted)
         {
-            await HostTool.RunAsync(["cairn-osd", "encrypt", .. arguments], cancellationToken);
+            await HostTool.RunAsync(GetOsdCommand("encrypt", osd, osd.StoreBlock), cancellationToken);
         }
 
-        _options.Report(await HostTool.RunAsync(["cairn-osd", "mkfs", .. arguments], cancellationToken));
+        if (osd.StoreBlock is null)
+        {
+            await FormatAsync(osd, device: null, cancellationToken);
+            return;
+        }
+
+        // The OSDs' user gets its own device node, because the group 'disk' would give it all disks of the host.
+        string node = $"/tmp/disk-{osd.Uuid}";
+        try
+        {
+            await HostTool.RunAsync(["cp", "-RLT", osd.StoreBlock, node], cancellationToken);
+            await HostTool.RunAsync(["chown", "-h", OsdUser, node], cancellationToken);
+            await FormatAsync(osd, node, cancellationToken);
+        }
+        finally
+        {
+            File.Delete(node);
+        }
+    }
+
+    /// <summary>Runs mkfs without privileges, because a compromised OSD could place links in the directory.</summary>
+    private async Task FormatAsync(OsdSetup osd, string? device, CancellationToken cancellationToken)
+    {
+        string[] user = ["--reuid", OsdUser, "--regid", OsdUser, "--clear-groups"];
+        string[] limits = ["--inh-caps=-all", "--bounding-set=-all", "--no-new-privs"];
+        string[] command = ["setpriv", .. user, .. limits, .. GetOsdCommand("mkfs", osd, device)];
+        _options.Report(await HostTool.RunAsync(command, cancellationToken));
+    }
+
+    /// <param name="device">The name by which the command opens the device of the store, if there is one.</param>
+    private string[] GetOsdCommand(string verb, OsdSetup osd, string? device)
+    {
+        var settings = osd.StoreOptions.ToDictionary(static option => option.Name, static option => option.Value);
+        settings["tls_dir"] = $"{_directory}/osd.{osd.Id}/tls";
+        if (device is not null)
+        {
+            settings["osd_store_block"] = device;
+            settings["osd_data"] = GetOwnDirectory(osd.Id);
+        }
+
+        string[] identity = ["--id", $"{osd.Id}", "--uuid", $"{osd.Uuid}", "--conf", _configPath];
+        IEnumerable<string> overrides = settings.SelectMany(static s => new[] { "--set", $"{s.Key}={s.Value}" });
+        return [HostTool.Require("cairn-osd"), verb, .. identity, .. overrides];
     }
 
     private Task<string> CreateMonitorDirectoryAsync(

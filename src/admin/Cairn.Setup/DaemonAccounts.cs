@@ -110,8 +110,18 @@ internal static class DaemonAccounts
             return;
         }
 
-        string staged = $"{directory}.new";
-        await HostTool.RunAsync(["rm", "-rf", staged], cancellationToken);
+        // An interrupted command leaves only an empty directory. Anything else is not this code's to delete, except for
+        // a link, which must not be followed.
+        string staged = $"{DataRoot}/.new-{Path.GetFileName(directory)}";
+        if (new FileInfo(staged).LinkTarget is not null)
+        {
+            File.Delete(staged);
+        }
+        else if (Directory.Exists(staged))
+        {
+            Directory.Delete(staged, recursive: false);
+        }
+
         await HostTool.RunAsync(["install", "-d", "-o", user, "-g", user, "-m", "0750", staged], cancellationToken);
         Directory.Move(staged, directory);
     }

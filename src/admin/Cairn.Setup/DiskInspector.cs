@@ -121,7 +121,8 @@ internal sealed class DiskInspector(string configPath, ConfigText? config)
         return json is null ? [] : JsonSerializer.Deserialize(json, SetupJsonContext.Default.MountList)!.Filesystems;
     }
 
-    private async Task<HostDisk> InspectAsync(string path, CancellationToken cancellationToken)
+    /// <summary>Inspects one device or directory, without locking it.</summary>
+    public async Task<HostDisk> InspectAsync(string path, CancellationToken cancellationToken)
     {
         HostDisk disk;
         if (FileStatus.GetBlockDevice(path) is not null)

@@ -5,7 +5,8 @@ namespace Cairn.Setup;
 /// <summary>A host that can be observed and changed, and its connection to the cluster.</summary>
 public interface IProvisionedHost
 {
-    /// <summary>Waits until no other command provisions the host. A kill releases the lock too.</summary>
+    /// <summary>Waits until no other command provisions the host.</summary>
+    /// <remarks>After a kill, the lock is released when the programs that the command has started have ended.</remarks>
     Task<IDisposable> LockAsync(CancellationToken cancellationToken);
 
     /// <summary>Observes what a goal needs, except for the map.</summary>

@@ -93,7 +93,7 @@ public sealed class Provisioner : IDisposable
         OsdMap? map = await _host.TryGetMapAsync(cancellationToken);
         if (map is null)
         {
-            return ProvisioningPlan.Do(new Step.Pause()).Then(goal);
+            return ProvisioningPlan.Do(new Step.Pause(KeepsLock: goal.HasLiveIntent)).Then(goal);
         }
 
         return ProvisioningPlanner.Plan(goal, state with { Map = map });
@@ -111,7 +111,7 @@ public sealed class Provisioner : IDisposable
             foreach (Step step in plan.Steps)
             {
                 // Such a wait is the last step of its plan. The next goal locks the host and observes it again.
-                if (step is Step.Pause or Step.DrainAndDestroyOsd)
+                if (step is Step.Pause { KeepsLock: false } or Step.DrainAndDestroyOsd)
                 {
                     Unlock();
                 }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using Cairn.Linux;
@@ -9,7 +10,7 @@ using Cairn.Security;
 namespace Cairn.Setup;
 
 /// <summary>The directory with a host's lock and intents. Each change of a file is atomic and durable.</summary>
-internal sealed class StateDirectory(string path, TimeProvider time)
+internal sealed class StateDirectory(string path, SetupOptions options)
 {
     /// <summary>The mode 0755, because the daemons must be able to read what root creates.</summary>
     public const UnixFileMode PublicMode = (UnixFileMode)0b111_101_101;
@@ -17,9 +18,18 @@ internal sealed class StateDirectory(string path, TimeProvider time)
     /// <summary>The errno EWOULDBLOCK.</summary>
     private const int WouldBlock = 11;
 
+    /// <summary>The ioctl FIONCLEX, which keeps a file open in the programs that this process starts.</summary>
+    private const nuint KeepOpenOnExec = 0x5450;
+
+    private const UnixFileMode LockMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+    private const int MaxGuidFileBytes = 128;
+    private const string IntentPrefix = ".new-osd-";
+
     private static readonly TimeSpan LockPollInterval = TimeSpan.FromMilliseconds(100);
 
     private string ClusterIntentPath => Path.Combine(path, ".new-cluster");
+
+    private string LockPath => Path.Combine(path, ".lock");
 
     private string JoinPath => Path.Combine(path, ".join.json");
 
@@ -73,31 +83,48 @@ internal sealed class StateDirectory(string path, TimeProvider time)
     {
         CreatePublicDirectory(path);
 
-        // Opening a file without sharing locks it. Other users must not be able to hold the lock.
-        FileStreamOptions options = new()
+        // Other users must not be able to hold the lock. Earlier versions have left a file that everyone can read.
+        if (File.Exists(LockPath))
         {
-            Mode = FileMode.OpenOrCreate,
-            Access = FileAccess.Write,
-            Share = FileShare.None,
-            UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
-        };
-        while (true)
-        {
-            try
-            {
-                return new FileStream(Path.Combine(path, ".lock"), options);
-            }
-            catch (IOException e) when (e.HResult == WouldBlock)
-            {
-                await Task.Delay(LockPollInterval, time, cancellationToken);
-            }
+            File.SetUnixFileMode(LockPath, LockMode);
         }
+
+        FileStream? file = TryLock();
+        if (file is null)
+        {
+            options.Notify($"waiting for another command, which has locked {LockPath}");
+        }
+
+        while (file is null)
+        {
+            await Task.Delay(LockPollInterval, options.Time, cancellationToken);
+            file = TryLock();
+        }
+
+        // If this process is killed, a program that it has started still changes the host, and so must keep the lock.
+        if (Libc.ioctl(file.SafeFileHandle, KeepOpenOnExec, argument: 0) != 0)
+        {
+            string error = Marshal.GetLastPInvokeErrorMessage();
+            await file.DisposeAsync();
+            throw new IOException($"cannot lock {LockPath}: {error}");
+        }
+
+        return file;
     }
 
-    public ImmutableArray<OsdIntent> ReadIntents()
+    public ImmutableArray<OsdIntent> ReadIntents() =>
+        [.. ListIntentFiles().Select(static file => Read(file, SetupJsonContext.Default.OsdIntent))];
+
+    /// <summary>Lists the UUIDs of the intents without reading the files, so that a corrupt one does no harm.</summary>
+    public IEnumerable<Guid> ListIntentUuids()
     {
-        IEnumerable<string> files = Directory.EnumerateFiles(path, ".new-osd-*.json").Order(StringComparer.Ordinal);
-        return [.. files.Select(static file => Read(file, SetupJsonContext.Default.OsdIntent))];
+        foreach (string file in ListIntentFiles())
+        {
+            if (Guid.TryParse(Path.GetFileNameWithoutExtension(file)[IntentPrefix.Length..], out Guid uuid))
+            {
+                yield return uuid;
+            }
+        }
     }
 
     public void SaveIntent(OsdIntent intent) =>
@@ -116,8 +143,9 @@ internal sealed class StateDirectory(string path, TimeProvider time)
     public void SaveJoin(JoinRecord join) =>
         Write(JoinPath, JsonSerializer.Serialize(join, SetupJsonContext.Default.JoinRecord));
 
+    /// <summary>A compromised monitor could have replaced its file with a FIFO, or with a link to a device.</summary>
     private static Guid? ReadGuid(string file) =>
-        File.Exists(file) && Guid.TryParse(File.ReadAllText(file), out Guid value) ? value : null;
+        Guid.TryParse(UntrustedFile.TryReadText(file, MaxGuidFileBytes), out Guid value) ? value : null;
 
     private static T Read<T>(string file, JsonTypeInfo<T> type)
     {
@@ -139,5 +167,28 @@ internal sealed class StateDirectory(string path, TimeProvider time)
         DirectorySync.SyncParent(file);
     }
 
-    private string GetIntentPath(Guid uuid) => Path.Combine(path, $".new-osd-{uuid}.json");
+    private FileStream? TryLock()
+    {
+        // Opening a file without sharing locks it.
+        FileStreamOptions exclusive = new()
+        {
+            Mode = FileMode.OpenOrCreate,
+            Access = FileAccess.Read,
+            Share = FileShare.None,
+            UnixCreateMode = LockMode,
+        };
+        try
+        {
+            return new FileStream(LockPath, exclusive);
+        }
+        catch (IOException e) when (e.HResult == WouldBlock)
+        {
+            return null;
+        }
+    }
+
+    private IEnumerable<string> ListIntentFiles() =>
+        Directory.Exists(path) ? Directory.GetFiles(path, $"{IntentPrefix}*.json").Order(StringComparer.Ordinal) : [];
+
+    private string GetIntentPath(Guid uuid) => Path.Combine(path, $"{IntentPrefix}{uuid}.json");
 }

@@ -38,7 +38,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
         }
 
         _options = options;
-        _state = new StateDirectory(ConfigDirectory, options.Time);
+        _state = new StateDirectory(ConfigDirectory, options);
         _cluster = new ClusterSteps(Connect, options.Report);
     }
 

@@ -10,6 +10,9 @@ public abstract record Goal
 
     /// <summary>Whether all disks of the host must be inspected. That is avoided, as a failing one can hang.</summary>
     public virtual bool NeedsAllDisks => false;
+
+    /// <summary>Whether the host must stay locked, because another command would undo this one's creation.</summary>
+    public virtual bool HasLiveIntent => false;
 }
 
 /// <summary>Goals that are all pursued, even if some of them fail.</summary>

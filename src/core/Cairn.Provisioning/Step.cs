@@ -13,8 +13,8 @@ public abstract record Step
     /// <summary>Prints a message for the administrator.</summary>
     public sealed record Report(string Message) : Step;
 
-    /// <summary>Waits for a moment, during which other commands may change the host.</summary>
-    public sealed record Pause : Step;
+    /// <summary>Waits for a moment. Unless the lock is kept, other commands may change the host meanwhile.</summary>
+    public sealed record Pause(bool KeepsLock = false) : Step;
 
     /// <summary>Replaces the configuration file atomically.</summary>
     public sealed record WriteConfig(ConfigText Config) : Step;

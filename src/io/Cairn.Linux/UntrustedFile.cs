@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Text;
 using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Linux;
@@ -40,13 +41,32 @@ public static class UntrustedFile
         return file;
     }
 
-    private static bool IsOwnRegularFile(SafeFileHandle file)
+    /// <summary>Reads a small regular file of any user. It may not be a symbolic link.</summary>
+    /// <returns>The text, or null if there is no such file, or if it is larger.</returns>
+    public static string? TryReadText(string path, int maxBytes)
     {
-        if (Libc.statx(file, "", EmptyPath, TypeAndUser, out FileStatus status) != 0)
+        int descriptor = Libc.open(path, ReadNonBlockingCloseOnExec | NoFollow, mode: 0);
+        using SafeFileHandle file = new(descriptor, ownsHandle: true);
+        if (file.IsInvalid || !IsRegularFile(file, out _))
+        {
+            return null;
+        }
+
+        byte[] bytes = new byte[maxBytes + 1];
+        int count = RandomAccess.Read(file, bytes, fileOffset: 0);
+        return count > maxBytes ? null : Encoding.UTF8.GetString(bytes, 0, count);
+    }
+
+    private static bool IsOwnRegularFile(SafeFileHandle file) =>
+        IsRegularFile(file, out FileStatus status) && status.User == Libc.geteuid();
+
+    private static bool IsRegularFile(SafeFileHandle file, out FileStatus status)
+    {
+        if (Libc.statx(file, "", EmptyPath, TypeAndUser, out status) != 0)
         {
             return false;
         }
 
-        return (status.Mode & TypeMask) == RegularFile && status.User == Libc.geteuid();
+        return (status.Mode & TypeMask) == RegularFile;
     }
 }

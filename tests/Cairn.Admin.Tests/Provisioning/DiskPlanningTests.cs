@@ -340,6 +340,90 @@ public sealed class DiskPlanningTests
         await _host.RunAsync(new PrepareListedDisk(OnSdc, [Sdc]));
     }
 
+    [Fact]
+    public async Task An_OSD_is_not_destroyed_if_its_successor_cannot_get_a_recovery_key()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        _host.Fails = static step => step is Step.CreateRecoveryKey;
+        PrepareDisk replace = new(OnSdc with { Id = 0, Encrypt = true }) { Replaces = true };
+
+        await Assert.ThrowsAsync<IOException>(() => _host.RunAsync(replace));
+
+        Assert.Equal([0], _host.RunningOsds);
+    }
+
+    [Fact]
+    public async Task A_failed_replacement_with_another_address_can_be_repeated()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        PrepareDisk replace = new(OnSdc with { Id = 0, Address = "10.0.1.5" }) { Replaces = true };
+        _host.Fails = static step => step is Step.CreateStore;
+        await Assert.ThrowsAsync<IOException>(() => _host.RunAsync(replace));
+
+        _host.Fails = static _ => false;
+        await _host.RunAsync(replace);
+
+        Assert.Equal("10.0.1.5:6800", _host.Map.Osds[0]!.DataAddress);
+    }
+
+    [Fact]
+    public async Task Activation_changes_only_the_paths_and_the_options_that_are_specified()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb with { Address = "10.0.1.5", Host = "shelf" }));
+        _host.Config = new($"{_host.Config!.Text}osd_memory_target = 8GiB # tuned\n\n[osd.9]\nosd_data = /srv/9\n");
+        string[] lines = _host.Config.Text.Replace(Sdb, Sdc).Split('\n');
+        _host.Stop(0);
+        _host.RotateDeviceNames(distance: 1);
+
+        await _host.RunAsync(new ActivateAllDisks(Osd));
+        Assert.Equal(lines.Order(), _host.Config.Text.Split('\n').Order());
+
+        _host.Stop(0);
+        await _host.RunAsync(new ActivateDisk(OnSdc with { Address = "10.0.2.5", IsHostSpecified = true }));
+        Assert.Equal("10.0.2.5:6800", _host.Config.GetOption("osd.0", "osd_addr"));
+        Assert.Equal(SimulatedHost.Name, _host.Config.GetCrushHost(0));
+        Assert.Equal("8GiB", _host.Config.GetOption("osd.0", "osd_memory_target"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_OSD_whose_DB_device_is_missing_is_not_activated(bool isEncrypted)
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb with { Db = Sdc, Encrypt = isEncrypted }));
+        _host.Stop(0);
+        _host.Disks.Remove(_host.Disk(Sdc));
+
+        await AssertRefusedAsync(new ActivateAllDisks(Osd), "its DB device, formerly /dev/sdc, was not found");
+    }
+
+    [Fact]
+    public async Task A_container_that_waits_for_the_monitors_does_not_lose_its_new_OSD_to_another()
+    {
+        int requests = 0;
+        _host.MissesMap = () => ++requests == 2;
+        _host.DuringPause = () => _host.RunAsync(new PrepareListedDisk(OnSdc, [Sdb, Sdc]));
+
+        await _host.RunAsync(new PrepareListedDisk(OnSdb, [Sdb, Sdc]));
+
+        Assert.Single(_host.Steps.OfType<Step.Pause>());
+        Assert.Equal(_host.Map.Osds[0]!.Uuid, _host.Disk(Sdb).Contents.Owner!.Uuid);
+    }
+
+    [Fact]
+    public async Task Wiping_an_empty_disk_does_not_abandon_the_creation_on_another()
+    {
+        _host.Fails = static step => step is Step.DeleteIntent or Step.EraseDisk;
+        await Assert.ThrowsAsync<IOException>(() => _host.RunAsync(new PrepareDisk(OnSdb)));
+        _host.Fails = static _ => false;
+        _host.Disks.Remove(_host.Disk(Sdb));
+
+        await _host.RunAsync(new WipeDisk(Sdc, IsForced: false));
+
+        Assert.Equal([0], _host.Osds);
+        Assert.Single(_host.Intents);
+    }
+
     private async Task AssertRefusedAsync(Goal goal, string error)
     {
         _host.Steps.Clear();

@@ -90,6 +90,12 @@ internal sealed class SimulatedHost : IProvisionedHost
     /// <summary>Runs once, while a command waits for a drain without holding the lock.</summary>
     public Func<Task>? DuringDrain { get; set; }
 
+    /// <summary>Decides whether a request for the map goes unanswered, on a host that then waits for the monitors.</summary>
+    public Func<bool> MissesMap { get; set; } = static () => false;
+
+    /// <summary>Runs whenever a command pauses without holding the lock.</summary>
+    public Func<Task>? DuringPause { get; set; }
+
     /// <summary>The steps that were begun, except for messages.</summary>
     public List<Step> Steps { get; } = [];
 
@@ -240,8 +246,15 @@ internal sealed class SimulatedHost : IProvisionedHost
         return Task.FromResult(state);
     }
 
-    public Task<OsdMap?> TryGetMapAsync(CancellationToken cancellationToken) =>
-        HasQuorum ? Task.FromResult<OsdMap?>(Map) : throw new AdminException(ErrorCode.MonitorUnreachable, "no quorum");
+    public Task<OsdMap?> TryGetMapAsync(CancellationToken cancellationToken)
+    {
+        if (!HasQuorum)
+        {
+            throw new AdminException(ErrorCode.MonitorUnreachable, "no quorum");
+        }
+
+        return Task.FromResult(MissesMap() ? null : Map);
+    }
 
     public async Task ApplyAsync(Step step, CancellationToken cancellationToken)
     {
@@ -251,7 +264,7 @@ internal sealed class SimulatedHost : IProvisionedHost
             return;
         }
 
-        Assert.Equal(step is not (Step.DrainAndDestroyOsd or Step.Pause), _isLocked);
+        Assert.Equal(step is not (Step.DrainAndDestroyOsd or Step.Pause { KeepsLock: false }), _isLocked);
         Steps.Add(step);
         Assert.True(Steps.Count < 1000, "the provisioner makes no progress");
         if (Fails(step))
@@ -263,6 +276,11 @@ internal sealed class SimulatedHost : IProvisionedHost
         if (step is Step.DrainAndDestroyOsd drain)
         {
             await DrainAsync(drain.Id);
+        }
+
+        if (step is Step.Pause && !_isLocked && DuringPause is not null)
+        {
+            await DuringPause();
         }
 
         ApplyToOsds(step);

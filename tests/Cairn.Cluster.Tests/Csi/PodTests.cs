@@ -13,6 +13,12 @@ public sealed class PodTests
     public Task A_device_whose_formatting_was_killed_is_formatted_again() => RunAsync("interrupted_device");
 
     [Fact]
+    public Task An_incomplete_device_is_used_again_after_both_ends_have_been_zeroed() => RunAsync("abandoned_device");
+
+    [Fact]
+    public Task An_existing_OSD_starts_while_another_container_hangs_with_the_lock() => RunAsync("blocked_node");
+
+    [Fact]
     public Task A_missing_disk_is_not_replaced_by_an_empty_one() => RunAsync("missing_disk");
 
     [Fact]

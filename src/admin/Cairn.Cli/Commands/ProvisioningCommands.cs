@@ -61,6 +61,7 @@ internal static class ProvisioningCommands
                 Block = block.Get(cli),
                 Directory = directory.Get(cli),
                 Db = db.Get(cli),
+                IsHostSpecified = host.Get(cli) is not null,
                 Address = address.Get(cli),
             });
         }
@@ -267,7 +268,7 @@ internal static class ProvisioningCommands
     {
         List<string> messages = [];
         await using ContainerHost host = new(cli.ConfigFile, directory, CreateOptions(cli, messages));
-        await Provisioner.RunAsync(host, goal, cli.Notify, cli.Token);
+        await host.ProvisionAsync(goal, cli.Token);
         await cli.Show<IReadOnlyList<string>>(messages, static _ => []);
     }
 

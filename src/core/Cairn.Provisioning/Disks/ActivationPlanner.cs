@@ -48,17 +48,7 @@ internal static class ActivationPlanner
             Db = goal.Osd.Db ?? FindDb(owner, host),
             Encrypt = disk.Contents.IsEncrypted,
         };
-        OsdSetup osd = new(owner.Id, owner.Uuid, OsdRequestChecker.Resolve(request, host));
-
-        // The certificate comes first, because it is the step that the monitors may refuse.
-        return OsdRequestChecker.CheckHost(osd.Request, host)
-            ?? Do(
-                CreationPlanner.IssueCertificate(osd, keepsOld: true),
-                new Step.DisableOsd(osd.Id),
-                new Step.WriteConfig(osd.AddTo(host.Config!)),
-                new Step.StartOsd(osd),
-                new Step.Report(osd.DescribeRunning())
-            );
+        return CheckDbIsFound(owner.Id, request, host) ?? PlanStart(owner, request, host);
     }
 
     public static ProvisioningPlan Plan(ActivateAllDisks goal, HostState host)
@@ -84,6 +74,54 @@ internal static class ActivationPlanner
             .Where(disk => !goal.IsPartOfJoin || !IsBeingCreated(disk, host, host.Map!))
             .Select(disk => new ActivateDisk(WithDisk(goal.Osd, disk)));
         return Do(notices).Then(new IndependentGoals([.. activations]));
+    }
+
+    /// <summary>The address and the host in the OSD's section take precedence over the defaults.</summary>
+    private static ProvisioningPlan PlanStart(DiskOwner owner, OsdRequest request, HostState host)
+    {
+        OsdRequest resolved = OsdRequestChecker.Resolve(request, host);
+        if (!request.IsHostSpecified && host.Config!.GetCrushHost(owner.Id) is string configuredHost)
+        {
+            resolved = resolved with { Host = configuredHost };
+        }
+
+        bool keepsAddress =
+            request.Address is null && host.Config!.GetOption($"osd.{owner.Id}", "osd_addr") is not null;
+        ProvisioningPlan? refusal = keepsAddress
+            ? OsdRequestChecker.CheckEncryption(resolved, host)
+            : OsdRequestChecker.CheckHost(resolved, host);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        // The certificate comes first, because it is the step that the monitors may refuse.
+        OsdSetup osd = new(owner.Id, owner.Uuid, keepsAddress ? resolved with { Address = null } : resolved);
+        return Do(
+            CreationPlanner.IssueCertificate(osd, keepsOld: true),
+            new Step.DisableOsd(osd.Id),
+            new Step.WriteConfig(osd.UpdateIn(host.Config!)),
+            new Step.StartOsd(osd),
+            new Step.Report(osd.DescribeRunning())
+        );
+    }
+
+    /// <summary>The store cannot be opened without its DB device, so the section must continue to name that.</summary>
+    private static ProvisioningPlan? CheckDbIsFound(int id, OsdRequest request, HostState host)
+    {
+        string section = $"osd.{id}";
+        string? configured = host.Config!.GetOption(section, "osd_luks_db")
+            ?? host.Config.GetOption(section, "osd_store_db");
+        if (request.Db is not null || string.IsNullOrEmpty(configured))
+        {
+            return null;
+        }
+
+        return Refuse(
+            ErrorCode.StoreNotFound,
+            $"cannot activate osd.{id}: its DB device, formerly {configured}, was not found; connect it, or name it "
+                + $"with --db. If [{section}] in {host.ConfigPath} describes an earlier OSD, delete that section"
+        );
     }
 
     private static bool HasData(HostDisk disk, HostState host) =>

@@ -136,7 +136,8 @@ internal static class CreationPlanner
         return [.. host.Intents.SelectMany(intent => PlanUndo(intent, named, host, map))];
     }
 
-    private static List<Step> PlanUndo(OsdIntent intent, HostDisk[] named, HostState host, OsdMap map)
+    /// <summary>Returns the steps that undo one interrupted creation. They erase no disks but the named ones.</summary>
+    public static List<Step> PlanUndo(OsdIntent intent, HostDisk[] named, HostState host, OsdMap map)
     {
         // An OSD that has been up may have data, whatever a leftover intent says. One that is not in the map has either
         // never been registered, or has been removed by an administrator, who then also decides about its disk.

@@ -6,6 +6,9 @@ namespace Cairn.Provisioning.Disks;
 /// <param name="Host">The OSD's host in the CRUSH map.</param>
 public sealed record OsdRequest(string Host)
 {
+    /// <summary>Whether the host was specified. A default does not move an OSD that is already configured.</summary>
+    public bool IsHostSpecified { get; init; }
+
     /// <summary>The block device for the data.</summary>
     public string? Block { get; init; }
 
@@ -69,6 +72,8 @@ public sealed record PrepareListedDisk(OsdRequest Osd, ImmutableArray<string> Li
 /// <param name="RunsAsService">Whether the OSD is also configured and started on the host.</param>
 public sealed record FormatDisk(OsdRequest Osd, Guid Uuid, bool RunsAsService) : Goal
 {
+    public override bool HasLiveIntent => true;
+
     public override IEnumerable<string> NamedDisks => Osd.Paths;
 }
 

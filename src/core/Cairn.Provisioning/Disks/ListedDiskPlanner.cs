@@ -4,9 +4,21 @@ using static Cairn.Provisioning.ProvisioningPlan;
 namespace Cairn.Provisioning.Disks;
 
 /// <summary>Decides whether a disk that is listed for a Kubernetes node gets a new OSD, and with which ID.</summary>
-internal static class ListedDiskPlanner
+public static class ListedDiskPlanner
 {
-    public static ProvisioningPlan Plan(PrepareListedDisk goal, HostState host)
+    /// <summary>Whether a disk has an OSD that can start. That needs neither the monitors nor any other disk.</summary>
+    /// <param name="intents">The UUIDs of the OSDs whose creation has not ended.</param>
+    public static bool HasCompleteStore(DiskContents contents, Guid fsid, IEnumerable<Guid> intents)
+    {
+        if (contents.Kind != ContentsKind.Store || contents.Owner is not DiskOwner owner)
+        {
+            return false;
+        }
+
+        return owner.Fsid == fsid && !intents.Contains(owner.Uuid);
+    }
+
+    internal static ProvisioningPlan Plan(PrepareListedDisk goal, HostState host)
     {
         ProvisioningPlan? refusal = OsdRequestChecker.Check(goal.Osd, host);
         if (refusal is not null)
@@ -14,10 +26,8 @@ internal static class ListedDiskPlanner
             return refusal;
         }
 
-        // An existing OSD must start without the monitors.
         HostDisk disk = host.GetDisk(goal.Osd.DataPath);
-        bool hasStore = disk.Contents.Kind == ContentsKind.Store && host.GetOwner(disk) is not null;
-        if (hasStore && host.FindIntent(disk) is null)
+        if (HasCompleteStore(disk.Contents, host.Fsid, host.Intents.Select(static intent => intent.Uuid)))
         {
             return Do();
         }
@@ -61,10 +71,12 @@ internal static class ListedDiskPlanner
             return null;
         }
 
+        string remedy =
+            disk.Type == DiskType.Device ? "zero both its first and its last 2 MiB" : "delete the files in it";
         return Refuse(
             ErrorCode.NotEmpty,
             $"{disk.Path} is neither empty nor a readable OSD of this cluster: it {disk.Contents.Phrase}; "
-                + "see the Kubernetes guide"
+                + $"if you no longer need its data, {remedy} (see 'To remove a disk' in the Kubernetes guide)"
         );
     }
 

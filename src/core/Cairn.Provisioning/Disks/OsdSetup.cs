@@ -12,6 +12,15 @@ public sealed record OsdSetup(int Id, Guid Uuid, OsdRequest Request)
 
     private const long MiB = 1 << 20;
 
+    private static readonly string[] PathOptions =
+    [
+        "osd_data",
+        "osd_store_block",
+        "osd_store_db",
+        "osd_luks_block",
+        "osd_luks_db",
+    ];
+
     public bool IsEncrypted => Request.Encrypt == true;
 
     /// <summary>The device that has the store. For an encrypted OSD, it is the decrypted mapping.</summary>
@@ -77,17 +86,28 @@ public sealed record OsdSetup(int Id, Guid Uuid, OsdRequest Request)
     }
 
     /// <summary>Returns the configuration with this OSD's section, in place of that of any earlier OSD.</summary>
-    internal ConfigText AddTo(ConfigText config)
+    internal ConfigText AddTo(ConfigText config) =>
+        config.WithSection($"osd.{Id}", [.. ListAddressOptions(), GetLocationOption(), .. StoreOptions]);
+
+    /// <summary>
+    /// Returns the configuration with the present paths of this OSD's store. The rest of its section is kept, unless the
+    /// request has an address or another host.
+    /// </summary>
+    internal ConfigText UpdateIn(ConfigText config)
     {
-        int port = FirstPort + (2 * Id);
-        ConfigEntry[] options =
-        [
-            new("osd_addr", AddressText.WithPort(Request.Address!, port)),
-            new("osd_admin_addr", AddressText.WithPort(Request.Address!, port + 1)),
-            new("crush_location", $"root=default host={Request.Host}"),
-            .. StoreOptions,
-        ];
-        return config.WithSection($"osd.{Id}", options);
+        List<ConfigEntry> options = [];
+        if (Request.Address is not null)
+        {
+            options.AddRange(ListAddressOptions());
+        }
+
+        if (config.GetCrushHost(Id) != Request.Host)
+        {
+            options.Add(GetLocationOption());
+        }
+
+        options.AddRange(StoreOptions);
+        return config.WithoutOptions($"osd.{Id}", PathOptions).WithOptions($"osd.{Id}", options);
     }
 
     internal string DescribeRunning()
@@ -95,6 +115,18 @@ public sealed record OsdSetup(int Id, Guid Uuid, OsdRequest Request)
         string capacity = Request.SizeBytes is null ? "" : $" with a capacity of {FormatSize()}";
         return $"osd.{Id} is running on host {Request.Host}{capacity}. Run 'cairn osd tree' to see all OSDs.";
     }
+
+    private ConfigEntry[] ListAddressOptions()
+    {
+        int port = FirstPort + (2 * Id);
+        return
+        [
+            new("osd_addr", AddressText.WithPort(Request.Address!, port)),
+            new("osd_admin_addr", AddressText.WithPort(Request.Address!, port + 1)),
+        ];
+    }
+
+    private ConfigEntry GetLocationOption() => new("crush_location", $"root=default host={Request.Host}");
 
     private string? FormatSize()
     {

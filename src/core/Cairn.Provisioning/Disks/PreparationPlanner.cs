@@ -44,7 +44,7 @@ internal static class PreparationPlanner
 
         if (goal.Replaces)
         {
-            return PlanReplacement(goal, host, map);
+            return PlanReplacement(goal, osd, host, map);
         }
 
         ProvisioningPlan creation = CreationPlanner.Begin(resolved, host, runsAsService: true);
@@ -196,7 +196,8 @@ internal static class PreparationPlanner
     }
 
     /// <summary>Everything that could fail is checked first, because the old OSD cannot be brought back.</summary>
-    private static ProvisioningPlan PlanReplacement(PrepareDisk goal, HostState host, OsdMap map)
+    /// <param name="osd">The request, with its encryption decided.</param>
+    private static ProvisioningPlan PlanReplacement(PrepareDisk goal, OsdRequest osd, HostState host, OsdMap map)
     {
         int id = goal.Osd.Id!.Value;
         ProvisioningPlan? refusal = CheckReplacementDevices(goal.Osd, host) ?? CheckIsLocal(id, host, map);
@@ -212,7 +213,7 @@ internal static class PreparationPlanner
             return Pursue(creation);
         }
 
-        return Do(new Step.DrainAndDestroyOsd(id)).Then(creation);
+        return Do([.. PlanRecoveryKey(osd, map), new Step.DrainAndDestroyOsd(id)]).Then(creation);
     }
 
     private static ProvisioningPlan? CheckReplacementDevices(OsdRequest osd, HostState host)
@@ -252,9 +253,9 @@ internal static class PreparationPlanner
         }
 
         // The section may be left over from a removed OSD whose ID has since been reused on another host. An OSD that
-        // has never started has no address.
+        // has never been up has no data, and any address that the map has for it is its predecessor's.
         string? configured = host.Config.GetOption($"osd.{id}", "osd_addr");
-        bool isComparable = configured is not null && osd.DataAddress.Length > 0;
+        bool isComparable = configured is not null && osd.DataAddress.Length > 0 && !map.HasNeverBeenUp(id);
         if (isComparable && osd.DataAddress != configured)
         {
             return Refuse(

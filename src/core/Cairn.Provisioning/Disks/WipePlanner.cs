@@ -58,21 +58,19 @@ public static class WipePlanner
             return PlanWipe(disk, host);
         }
 
-        // Wiping the disk of an interrupted creation abandons that creation, also if the disk is still empty.
-        bool isEmpty = disk.Contents.Kind == ContentsKind.Empty;
-        bool mayUndo = host.FindIntent(disk) is not null || (isEmpty && !host.Intents.IsEmpty);
-        if (host.Map is null && (mayUndo || host.GetOwner(disk) is not null))
+        OsdIntent[] interrupted = FindInterruptedCreations(disk, host);
+        if (host.Map is null && (interrupted.Length > 0 || host.GetOwner(disk) is not null))
         {
             return NeedsMap;
         }
 
-        List<Step> undo = mayUndo ? CreationPlanner.PlanUndo([goal.Path], host, host.Map!) : [];
-        if (undo.Count > 0)
+        Step[] undo = [.. interrupted.SelectMany(intent => CreationPlanner.PlanUndo(intent, [disk], host, host.Map!))];
+        if (undo.Length > 0)
         {
-            bool isEmptyAfterward = isEmpty || undo.OfType<Step.EraseDisk>().Any();
-            return isEmptyAfterward ? Do(undo) : Do(undo).Then(goal);
+            return PlanAbandonment(goal, disk, undo);
         }
 
+        bool isEmpty = disk.Contents.Kind == ContentsKind.Empty;
         string? reason = GetRefusalReason(isEmpty, disk.Contents.Description, disk.Contents.Owner, host.Fsid, host.Map);
         if (reason is not null)
         {
@@ -83,6 +81,36 @@ public static class WipePlanner
         }
 
         return PlanWipe(disk, host);
+    }
+
+    /// <summary>Finds the creations that have written to a disk, or that were about to if it is still empty.</summary>
+    private static OsdIntent[] FindInterruptedCreations(HostDisk disk, HostState host)
+    {
+        if (host.FindIntent(disk) is OsdIntent writer)
+        {
+            return [writer];
+        }
+
+        if (disk.Contents.Kind != ContentsKind.Empty)
+        {
+            return [];
+        }
+
+        bool NamesDisk(OsdIntent intent) => intent.Disks.Any(path => host.GetDisk(path).Identity == disk.Identity);
+        return [.. host.Intents.Where(NamesDisk)];
+    }
+
+    /// <summary>Wiping the disk of an interrupted creation abandons that creation.</summary>
+    private static ProvisioningPlan PlanAbandonment(WipeDisk goal, HostDisk disk, Step[] undo)
+    {
+        bool isEmptyAfterward = disk.Contents.Kind == ContentsKind.Empty || undo.OfType<Step.EraseDisk>().Any();
+        if (isEmptyAfterward)
+        {
+            return Do(undo);
+        }
+
+        // Only an outdated intent is deleted, and the usual rules then decide about the disk.
+        return Do(undo).Then(goal);
     }
 
     private static ProvisioningPlan PlanWipe(HostDisk disk, HostState host)

@@ -44,6 +44,36 @@ public sealed record ConfigText(string Text)
         return Join([WithoutSection(name).Text, $"[{name}]", .. lines]);
     }
 
+    public ConfigText WithoutOptions(string section, IEnumerable<string> names)
+    {
+        bool IsRemoved(Line line) => line.Section == section && names.Contains(line.Option?.Name);
+        return Join(ReadLines().Where(line => !IsRemoved(line)).Select(static line => line.Text));
+    }
+
+    /// <summary>Sets options in a section, which is added if necessary. Its other lines are kept.</summary>
+    public ConfigText WithOptions(string section, IEnumerable<ConfigEntry> options)
+    {
+        if (!HasSection(section))
+        {
+            return WithSection(section, options);
+        }
+
+        List<Line> lines = [.. WithoutOptions(section, options.Select(static option => option.Name)).ReadLines()];
+        int last = lines.FindLastIndex(line => line.Section == section && StripComment(line.Text).Trim().Length > 0);
+        List<string> texts = [.. lines.Select(static line => line.Text)];
+        texts.InsertRange(last + 1, options.Select(static option => $"{option.Name} = {option.Value}"));
+        return Join(texts);
+    }
+
+    /// <summary>Returns the host in the <c>crush_location</c> of an OSD's section, if there is one.</summary>
+    public string? GetCrushHost(int osd)
+    {
+        const string Prefix = "host=";
+        string[] buckets = (GetOption($"osd.{osd}", "crush_location") ?? "").Split([' ', ',', ';']);
+        string? host = buckets.FirstOrDefault(static bucket => bucket.StartsWith(Prefix, StringComparison.Ordinal));
+        return host?[Prefix.Length..];
+    }
+
     /// <summary>Adds an endpoint to <c>mon_host</c>, unless it is listed there.</summary>
     public ConfigText WithMonitorEndpoint(string endpoint)
     {
