@@ -139,6 +139,32 @@ public sealed class DurabilityTests
         Assert.Equal("b=text", cluster.GetContent(2));
     }
 
+    [Fact]
+    public void A_resent_write_is_not_acknowledged_while_a_full_replica_lacks_it()
+    {
+        var cluster = new TestCluster(2, 1, new PgOptions(), [0, 1]);
+        cluster.Run();
+        cluster.Down(1, 0);
+        cluster.Run();
+        WriteFullOp step = new("text"u8.ToArray());
+        ulong write = cluster.Submit("a", step);
+        cluster.Run();
+        cluster.Replies.Clear();
+        cluster.MessageFilter = static (_, _, message) => message is not Push;
+        cluster.Up(1, 0, 1);
+        cluster.Osds[1].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Full));
+        cluster.RunFor(3000);
+
+        cluster.Resend(write, "a", step);
+        cluster.RunFor(3000);
+        Assert.Null(cluster.FindReply(write));
+
+        cluster.MessageFilter = static (_, _, _) => true;
+        cluster.Osds[1].Handle(cluster.Pg, new Inputs.StoreFullnessChanged(Inputs.StoreFullness.Normal));
+        cluster.RunFor(cluster.Options.BackfillRetryMs + 5000);
+        Assert.Equal(OpStatus.Ok, cluster.FindReply(write)!.Status);
+    }
+
     /// <summary>
     /// The removal of a snapshot or volume is first recorded in an omap. Otherwise a full cluster could not free space
     /// that way.

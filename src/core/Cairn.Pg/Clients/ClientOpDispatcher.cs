@@ -295,7 +295,12 @@ internal sealed class ClientOpDispatcher
     /// Whether the operation is a write that fails the space check, which <see cref="ClientWriteHandler"/> repeats
     /// before it executes anything. Its object then need not be recovered, especially not to a full OSD.
     /// </summary>
-    private bool WillBeRejectedAsFull(WaitingOp op, ObjectId id) => op.IsWrite && _space.Check(op, id) is not null;
+    private bool WillBeRejectedAsFull(WaitingOp op, ObjectId id)
+    {
+        // A resent write that has succeeded is acknowledged instead of checked, so every replica must have it first.
+        bool willBeAcknowledged = op.Duplicate is { Status: OpStatus.Ok };
+        return op.IsWrite && !willBeAcknowledged && _space.Check(op, id) is not null;
+    }
 
     private static bool SupportsBackoff(WaitingOp op) => op.Op.Backoff > 0;
 
