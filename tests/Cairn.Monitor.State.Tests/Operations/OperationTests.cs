@@ -674,6 +674,31 @@ public sealed class OperationTests
         Assert.Equal(isDestroyed, cluster.World.Osd(0).Destroyed);
     }
 
+    [Theory]
+    [InlineData(OperationKind.Replace)]
+    [InlineData(OperationKind.Retire)]
+    public void An_OSD_that_is_started_because_a_PG_needs_it_is_not_stopped_again(OperationKind kind)
+    {
+        OperationWorld cluster = new(5);
+        cluster.Submit(Start(kind, 0));
+        cluster.Recover();
+        cluster.Tick();
+        cluster.Tick();
+        Assert.False(cluster.World.Osd(0).Up);
+
+        // The replacement waits for an inconsistent PG, and the removal for one that is not clean.
+        cluster.EditStat = static stat => stat.ScrubErrors = 1;
+        cluster.World.MarkDown(1);
+        cluster.World.Reboot(0);
+        cluster.Tick();
+        Assert.True(cluster.World.Osd(0).Up);
+
+        cluster.EditStat = static _ => { };
+        cluster.World.Reboot(1);
+        cluster.Settle();
+        Assert.Empty(cluster.World.State.Operations.Active);
+    }
+
     private static Command Move(int osd, string host, bool force = true) =>
         new()
         {

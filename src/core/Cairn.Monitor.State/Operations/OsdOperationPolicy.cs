@@ -101,7 +101,7 @@ public static class OsdOperationPolicy
         OsdId[] running = [.. osds.Where(map.IsUp)];
         if (running.Length > 0)
         {
-            return PlanStop(state, running, seen, progress);
+            return PlanStop(state, operation, running, seen, progress);
         }
 
         // An OSD that is marked down may still have its disk open.
@@ -280,15 +280,25 @@ public static class OsdOperationPolicy
 
     /// <summary>
     /// Returns the plan that stops the OSDs if that is still safe. Another OSD may have failed since the operation was
-    /// approved.
+    /// approved, and the administrator may have started these again because a PG needs them.
     /// </summary>
-    private static OperationPlan PlanStop(MonitorState state, OsdId[] running, ClusterObservation seen, double progress)
+    private static OperationPlan PlanStop(
+        MonitorState state,
+        OperationRecord operation,
+        OsdId[] running,
+        ClusterObservation seen,
+        double progress
+    )
     {
         string names = string.Join(", ", running);
-        SafetyVerdict verdict = SafetyPolicy.CheckOkToStop(state, running, monitors: [], seen);
-        if (verdict.Reason is not null)
+        string? reason = SafetyPolicy.CheckOkToStop(state, running, monitors: [], seen).Reason;
+        reason ??=
+            operation.Kind == OperationKind.Replace
+                ? DrainChecker.CheckDiscard(state.RequireMap(), running[0], seen.Pgs)
+                : SafeToDestroyChecker.Check(state.RequireMap(), running, seen.Pgs).Reason;
+        if (reason is not null)
         {
-            return new OperationPlan(progress, $"cannot stop {names} yet: {verdict.Reason}");
+            return new OperationPlan(progress, $"cannot stop {names} yet: {reason}");
         }
 
         return new OperationPlan(progress, $"{names} still running") { OsdsToStop = running };
