@@ -192,6 +192,18 @@ public sealed class StripeRepairTests
         Assert.Equal(Text, _cluster.Read("a"));
     }
 
+    [Fact]
+    public void A_lost_stripe_is_waited_for_only_once_however_many_shards_move()
+    {
+        Damage(Id, block: 2, osds: [1, 2, 3]);
+
+        _cluster.AdvanceMap([0, 2, 3, 4]);
+        _cluster.RunFor(2 * GraceMs);
+
+        Assert.Equal("active+clean+inconsistent", Stats.State);
+        Assert.Equal([OpStatus.Ok, OpStatus.IoError], [ReadStripe(1), ReadStripe(2)]);
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(3)]

@@ -1,3 +1,4 @@
+using Cairn.Erasure;
 using Cairn.Objects;
 
 namespace Cairn.Pg.Missing;
@@ -20,6 +21,9 @@ internal sealed class DamageRecord(ObjectId id, Eversion version)
 
     /// <summary>Why the rebuild of a missing shard has stopped at a block, or null if none has.</summary>
     public RebuildDelay? Delay { get; set; }
+
+    /// <summary>The blocks that a rebuild has given up in this interval. Further shards do not wait for them.</summary>
+    public HashSet<(ObjectId State, ByteRange Block)> GivenUpBlocks { get; } = [];
 
     /// <summary>The latest failure that only a scrub can resolve, or null if there has been none.</summary>
     public DamageFailure? Failure { get; set; }

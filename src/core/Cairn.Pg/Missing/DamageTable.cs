@@ -102,6 +102,7 @@ internal sealed class DamageTable
         {
             record.ShardsToRepair.Clear();
             record.FailedShards.Clear();
+            record.GivenUpBlocks.Clear();
             record.Delay = null;
             RemoveIfEmpty(record);
         }

@@ -1,3 +1,4 @@
+using Cairn.Erasure;
 using Cairn.Maps;
 using Cairn.Objects;
 using Cairn.Pg.Intervals;
@@ -162,11 +163,12 @@ internal sealed class ShardLocator(PgCore pg)
     /// Postpones a rebuild that cannot decode a block, as long as that block may still become readable. A shard that
     /// was rebuilt without it would count as complete, so the copies that it replaces would be deleted.
     /// </summary>
+    /// <param name="state">The head or the clone that is being read.</param>
     /// <param name="awaited">The copies that may have the block, but could not be asked.</param>
     /// <returns>False if the block is to be given up.</returns>
-    public bool TryDelayRebuild(ObjectId id, Eversion version, List<PeerId> awaited)
+    public bool TryDelayRebuild(ObjectId state, Eversion version, ByteRange block, List<PeerId> awaited)
     {
-        DamageRecord record = pg.Damage.GetOrAdd(id, version);
+        DamageRecord record = pg.Damage.GetOrAdd(state.HeadId, version);
         int failedAttempts = record.Delay?.FailedAttempts ?? 0;
         pg.MarkStatsDirty();
         if (awaited.Count > 0)
@@ -175,8 +177,9 @@ internal sealed class ShardLocator(PgCore pg)
             return true;
         }
 
-        if (failedAttempts >= RetriesInGracePeriod)
+        if (failedAttempts >= RetriesInGracePeriod || record.GivenUpBlocks.Contains((state, block)))
         {
+            record.GivenUpBlocks.Add((state, block));
             return false;
         }
 
