@@ -54,6 +54,21 @@ public sealed class RefusalRemedyTests
     }
 
     [Fact]
+    public void A_replacement_that_an_inconsistent_PG_prevents_needs_a_repair_instead_of_more_replicas()
+    {
+        HealthInput input = RemedyExamples.CreateInput(_world, "active+clean+inconsistent");
+        input.Pgs[0].Stat!.ScrubErrors = 1;
+        Command replace = new()
+        {
+            OperationStart = new() { Kind = OperationKind.Replace, Osds = { 1 } },
+        };
+
+        Remedy[] remedies = new RemedyCatalog(input).ForRefusal(replace, ErrorCode.UnsafeToStop);
+
+        Assert.Equal("Repair the inconsistent PGs", Assert.Single(remedies).Title);
+    }
+
+    [Fact]
     public void A_drain_has_remedies_only_while_something_blocks_it()
     {
         OperationRecord drain = new() { Id = 3, Kind = OperationKind.Drain };

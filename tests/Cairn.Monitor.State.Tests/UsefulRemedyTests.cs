@@ -119,6 +119,77 @@ public sealed class UsefulRemedyTests
     }
 
     [Fact]
+    public void Balancing_is_offered_if_a_command_is_refused_for_lack_of_space()
+    {
+        World world = World.WithOsds(6);
+        world.CreatePool("data");
+        HealthInput input = WithFullestOsd(world, 0);
+        PgMapping onFullest = input.Pgs.First(static view => view.Mapping.Up.Contains(new OsdId(0))).Mapping;
+        input = input with { Pgs = [.. input.Pgs.Select(view => view with { Mapping = onFullest })] };
+        Command markOut = new() { OsdOut = new() { Osds = { 1 } } };
+
+        Remedy[] remedies = new RemedyCatalog(input).ForRefusal(markOut, ErrorCode.InsufficientCapacity);
+
+        Assert.Equal("Balance the OSDs", remedies[0].Title);
+    }
+
+    [Theory]
+    [InlineData(new[] { 3, 0, 2 }, true)]
+    [InlineData(new[] { 0, 3, 2 }, false)]
+    public void A_full_OSD_is_marked_out_only_if_it_waits_for_another_shard_of_its_PG(int[] up, bool isOffered)
+    {
+        World world = World.WithOsds(4);
+        world.CreatePool("data");
+        HealthInput input = RemedyExamples.CreateInput(world, "active+remapped+backfill_toofull");
+        OsdStat report = new()
+        {
+            Osd = 0,
+            UpFrom = world.Osd(0).UpFrom.Value,
+            CapacityBytes = 100,
+            UsedBytes = 93,
+        };
+        input.Stats.Record(world.Map, report, [], nowMs: 0);
+        Pool pool = input.Map.FindPool("data")! with { Type = PoolType.Erasure };
+        PgMapping mapping = input.Pgs[0].Mapping with
+        {
+            Up = [.. up.Select(static id => new OsdId(id))],
+            Acting = [new(0), new(1), new(2)],
+        };
+        input = input with
+        {
+            Map = input.Map with { Pools = input.Map.Pools.SetItem(pool.Id, pool) },
+            Pgs = [input.Pgs[0] with { Mapping = mapping }],
+        };
+
+        string[] titles = GetTitles(input, "PG_BACKFILL_FULL");
+
+        Assert.Equal(isOffered, titles.Contains("Mark osd.0 out until its PGs have moved"));
+    }
+
+    [Fact]
+    public void A_lack_of_space_is_relieved_by_an_OSD_that_is_running_but_out()
+    {
+        World world = World.WithOsds(4);
+        world.CreatePool("data");
+        world.Command(
+            new Command
+            {
+                OsdOut = new() { Osds = { 3 }, Force = true },
+            }
+        );
+
+        Assert.Equal("Mark osd.3 in", GetTitles(WithFullestOsd(world, 0), "LOW_RECOVERY_SPACE")[0]);
+    }
+
+    [Fact]
+    public void A_pool_is_not_widened_onto_a_host_that_is_down()
+    {
+        string[] titles = GetTitles(CreateInput(CreateWorldWithDownOsd()), "POOL_WEAK_REDUNDANCY", "data");
+
+        Assert.Equal(["Restore or remove the hosts that are down first"], titles);
+    }
+
+    [Fact]
     public void Damage_that_cannot_be_repaired_is_not_moved_to_other_disks()
     {
         HealthInput input = WithUnrepairableError(RemedyExamples.CreateWorld(), "active+clean+inconsistent");

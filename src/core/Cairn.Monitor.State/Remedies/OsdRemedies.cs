@@ -19,6 +19,8 @@ internal sealed class OsdRemedies(HealthInput input)
     /// <summary>Returns the OSD with a name such as "osd.3".</summary>
     public static OsdId Parse(string name) => new(int.Parse(name["osd.".Length..], CultureInfo.InvariantCulture));
 
+    public static Remedy MarkIn(OsdId osd) => Safe($"Mark {osd} in", Run("osd in", $"{osd}")).If("its disk is healthy");
+
     /// <summary>Returns the remedies for an OSD, safest first.</summary>
     public IEnumerable<Remedy> For(OsdId osd)
     {

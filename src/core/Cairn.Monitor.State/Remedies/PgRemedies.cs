@@ -173,9 +173,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
     {
         IEnumerable<OsdId> acting = input.Pgs.SelectMany(static view => view.Mapping.Acting);
         OsdId[] outOsds = [.. acting.Where(osd => input.Map.GetOsd(osd) is { In: false }).Distinct().Order()];
-        IEnumerable<Remedy> markIn = ForEach(outOsds, static osd =>
-            [Safe($"Mark {osd} in", Run("osd in", $"{osd}")).If("its disk is healthy")]
-        );
+        IEnumerable<Remedy> markIn = ForEach(outOsds, static osd => [OsdRemedies.MarkIn(osd)]);
         IEnumerable<long> poolIds = input.Pgs.Where(HasTooFewOsds).Select(static view => view.Pg.Pool).Distinct();
         return [.. space.AddFailureDomains([.. poolIds.Select(id => input.Map.Pools[id])]), .. markIn];
     }

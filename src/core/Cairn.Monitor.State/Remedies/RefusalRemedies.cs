@@ -12,7 +12,7 @@ namespace Cairn.Monitor.State.Remedies;
 /// The remedies for a command that the state of the cluster does not allow. Each one but the override changes that
 /// state, and the command is then repeated.
 /// </summary>
-internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, DaemonRemedies daemons)
+internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, SpaceRemedies space, DaemonRemedies daemons)
 {
     public static bool Covers(ErrorCode code) =>
         code
@@ -36,7 +36,13 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, DaemonR
             ErrorCode.OsdDown => [.. RestoreOsds(), .. ReplaceWithoutDrain(command)],
             ErrorCode.QuorumAtRisk => RestoreMonitors(),
             ErrorCode.PlacementImpossible => [.. RestoreOsds(), .. AddSpace()],
-            ErrorCode.InsufficientCapacity => [.. RestoreOsds(), .. AddSpace(), .. ReplaceWithoutDrain(command)],
+            ErrorCode.InsufficientCapacity =>
+            [
+                .. RestoreOsds(),
+                .. space.BalanceIfUneven(),
+                .. AddSpace(),
+                .. ReplaceWithoutDrain(command),
+            ],
             _ => [],
         };
 
@@ -53,6 +59,11 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, DaemonR
         if (input.Pgs.Any(static view => !view.States.HasFlag(PgStates.Clean)))
         {
             remedies.Add(Safe("Wait until all PGs are clean", Run("wait clean")));
+        }
+
+        if (input.Pgs.Any(static view => view.Stat?.ScrubErrors > 0))
+        {
+            remedies.Add(Safe("Repair the inconsistent PGs", Manually("Follow the remedies of PG_DAMAGED")));
         }
 
         return remedies.Count > 0 ? remedies : [.. AddSpareCopies()];

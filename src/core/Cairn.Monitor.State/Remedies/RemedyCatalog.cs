@@ -31,7 +31,7 @@ public sealed class RemedyCatalog
         _services = new ServiceRemedies(input);
         _keys = new KeyRemedies(input, _osds);
         _operations = new OperationRemedies(input);
-        _refusals = new RefusalRemedies(input, _pgs, _daemons);
+        _refusals = new RefusalRemedies(input, _pgs, _space, _daemons);
     }
 
     /// <summary>Returns the remedies of a check, safest first.</summary>

@@ -4,6 +4,7 @@ using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Balancing;
 using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Redundancy;
 using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
@@ -41,16 +42,28 @@ internal sealed class SpaceRemedies(HealthInput input)
     public IEnumerable<Remedy> ForShortage()
     {
         (OsdId fullest, _) = input.Stats.GetFullestOsd(input.Map);
-        PoolWeights[] pools = [.. ListPoolsOn(fullest)];
-        if (pools.Any(pool => HasExcessPgs(pool, fullest)))
+        PoolWeights? pool = ListPoolsOn(fullest).FirstOrDefault();
+        string? host = pool is null ? null : FindHostForNewDisk(pool, fullest);
+        Remedy addDisk = host is null ? AddDisk() : AddDiskTo(host);
+        return
+        [
+            .. ForEach(FindUnusedOsds(), static osd => [OsdRemedies.MarkIn(osd)]),
+            .. BalanceIfUneven(),
+            addDisk,
+            AddHost(),
+            .. ForEach(FindSelfBlockingOsds(), Vacate),
+            DeleteData(),
+        ];
+    }
+
+    /// <summary>Returns the remedy that moves PGs off the fullest OSD, if it has more than its share.</summary>
+    public IEnumerable<Remedy> BalanceIfUneven()
+    {
+        (OsdId fullest, _) = input.Stats.GetFullestOsd(input.Map);
+        if (ListPoolsOn(fullest).Any(pool => HasExcessPgs(pool, fullest)))
         {
             yield return Safe("Balance the OSDs", Run("osd balance", Flag("--apply")));
         }
-
-        string? host = pools.Length > 0 ? FindHostForNewDisk(pools[0], fullest) : null;
-        yield return host is null ? AddDisk() : AddDiskTo(host);
-        yield return AddHost();
-        yield return DeleteData();
     }
 
     /// <summary>Returns the ways to add failure domains for pools that have too few.</summary>
@@ -115,6 +128,15 @@ internal sealed class SpaceRemedies(HealthInput input)
     /// <summary>Returns the one command that widens all of the pools.</summary>
     public IEnumerable<Remedy> ForWeakPools(string[] names)
     {
+        // A pool must not come to depend on a host that may never return.
+        if (HasHostThatIsDown())
+        {
+            return
+            [
+                Safe("Restore or remove the hosts that are down first", Manually("Follow the remedies of OSD_DOWN")),
+            ];
+        }
+
         // On two hosts, a pool that had three replicas on different disks keeps only two.
         Pool[] pools = [.. names.Select(name => input.Map.FindPool(name)!)];
         bool dropsReplicas = pools.Any(pool => RedundancyPolicy.FindWider(input.Map, pool)?.Size < pool.Size);
@@ -192,11 +214,69 @@ internal sealed class SpaceRemedies(HealthInput input)
         return Safe($"Add a disk to {host}", create);
     }
 
+    /// <summary>Returns the OSDs that are running but out, and that neither a PG nor an operation is using.</summary>
+    private OsdId[] FindUnusedOsds()
+    {
+        OsdMap map = input.Map;
+        IEnumerable<OsdId> osds = Enumerable.Range(0, map.Osds.Length).Select(static id => new OsdId(id));
+        OsdId[] markedOut = [.. osds.Where(osd => map.GetOsd(osd) is { Up: true, In: false, IsSlow: false })];
+        if (markedOut.Length == 0)
+        {
+            return [];
+        }
+
+        IEnumerable<OsdId> acting = input.Pgs.SelectMany(static view => view.Mapping.Acting);
+        IEnumerable<OsdId> leaving = input.State.Operations.Active.SelectMany(o => OperationTable.GetOsds(map, o));
+        return [.. markedOut.Except(acting).Except(leaving)];
+    }
+
+    /// <summary>
+    /// Returns the OSDs that are too full to receive a shard of a PG of which they have another. The old shard is
+    /// removed only after the backfill, so space on other OSDs does not help.
+    /// </summary>
+    private OsdId[] FindSelfBlockingOsds()
+    {
+        IEnumerable<PgView> blocked = input.Pgs.Where(static view => view.States.HasFlag(PgStates.BackfillTooFull));
+        IEnumerable<OsdId> changingShards = blocked
+            .Where(view => input.Map.Pools[view.Pg.Pool].Type == PoolType.Erasure)
+            .SelectMany(static view => ListOsdsChangingShards(view.Mapping));
+        return [.. changingShards.Distinct().Where(IsTooFullForBackfill).Order()];
+    }
+
+    private static IEnumerable<OsdId> ListOsdsChangingShards(PgMapping mapping) =>
+        mapping
+            .Up.Zip(mapping.Acting, static (target, holder) => target == holder ? OsdId.None : target)
+            .Where(target => target.IsValid && mapping.Acting.Contains(target));
+
+    private bool IsTooFullForBackfill(OsdId osd) =>
+        input.Stats.GetOsdStat(osd) is OsdStat stat
+        && stat.UsedBytes >= input.Map.BackfillfullRatio * stat.CapacityBytes;
+
+    private static IEnumerable<Remedy> Vacate(OsdId osd)
+    {
+        Remedy vacate = Safe(
+            $"Mark {osd} out until its PGs have moved",
+            Run("osd out", $"{osd}"),
+            Manually("Mark it in again when all PGs are clean")
+        );
+        return [vacate.If("other OSDs can take its data")];
+    }
+
     private bool NeedsDifferentHosts(Pool pool)
     {
         CrushRule? rule = input.Map.Crush.Rules.GetValueOrDefault(pool.CrushRule);
         SimpleRule? simpleRule = rule is null ? null : SimpleRule.Parse(input.Map.Crush, rule);
         return simpleRule?.FailureDomain == RedundancyPolicy.HostDomain;
+    }
+
+    /// <summary>Whether a host has OSDs that are in, but none of them is up.</summary>
+    private bool HasHostThatIsDown()
+    {
+        OsdMap map = input.Map;
+        IEnumerable<OsdId> osds = Enumerable.Range(0, map.Osds.Length).Select(static id => new OsdId(id));
+        OsdId[] inService = [.. osds.Where(osd => map.GetOsd(osd)?.In == true)];
+        IEnumerable<string> runningHosts = OsdHostResolver.GetCrushHosts(map, inService.Where(map.IsUp));
+        return OsdHostResolver.GetCrushHosts(map, inService).Except(runningHosts).Any();
     }
 
     private IEnumerable<PoolWeights> ListPoolsOn(OsdId osd)
