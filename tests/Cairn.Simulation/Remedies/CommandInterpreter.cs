@@ -43,7 +43,7 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
         var line = new CommandLine(command);
         switch (command.Name)
         {
-            case "pg query" or "loss ls":
+            case "pg query" or "loss ls" or "pool ls":
                 return true; // They only show information.
             case "pg list-inconsistent":
                 ListInconsistent(line.GetPg(0));
@@ -53,8 +53,7 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
             case "host add":
                 return true; // It issues a token, which simulated hosts do not need.
             case "scrub":
-                Scrub(line);
-                return true;
+                return Scrub(line);
             case "pg mark-unfound-lost":
                 return GiveUpUnfound(line.GetPg(0), deletes: line[1] == "delete");
             case "osd balance":
@@ -155,8 +154,10 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
         return plan.IsEmpty || Submit("osd balance", new Command { UpmapPlan = plan.ToCommand(Map) });
     }
 
-    private void Scrub(CommandLine line)
+    /// <returns>False if a PG is still waiting for its scrub, in which case the real command would not have ended.</returns>
+    private bool Scrub(CommandLine line)
     {
+        Dictionary<PgId, long?> previousScrubs = [];
         bool repairs = line.Has("--repair");
         var scrub = new ScrubCommand(Deep: repairs || line.Has("--deep"), repairs);
         foreach (PgId pg in PlacementCache.ListPgs(Map))
@@ -164,12 +165,16 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
             IEnumerable<string> osds = simCluster.PlacementCache.Map(Map, pg).Acting.Select(static osd => $"{osd}");
             if (line.Values.Contains($"{pg}") || line.Values.Intersect(osds).Any())
             {
+                previousScrubs[pg] = GetScrubTime(pg);
                 SendToPrimary(pg, scrub);
             }
         }
 
         runUntil(static () => false, ScrubUs);
+        return previousScrubs.All(previous => GetScrubTime(previous.Key) > previous.Value);
     }
+
+    private long? GetScrubTime(PgId pg) => FindPrimary(pg)?.Group.Info.History.LastScrubUnixMs;
 
     private void ListInconsistent(PgId pg)
     {

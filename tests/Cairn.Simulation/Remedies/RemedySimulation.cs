@@ -118,7 +118,8 @@ public sealed class RemedySimulation
             _hardware,
             _checker,
             _commands,
-            _writer
+            _writer,
+            RunUntil
         );
         Monitor.Committed += (_, _, _) => _checker.OnMapChanged();
         _writer.Acknowledged += _checker.OnAcknowledged;
@@ -212,6 +213,7 @@ public sealed class RemedySimulation
         _pendingIncidents--;
         _situationSinceUs = NowUs;
         Checker.OnIncident();
+        _administrator.OnIncident();
         Checker.OnGivenUp(_administrator.WronglyLostOsds);
         if (incident == Incident.Corruption && _random.NextBool(0.5))
         {

@@ -18,11 +18,15 @@ internal sealed class SimAdministrator(
     Hardware hardware,
     RemedyChecker checker,
     CommandInterpreter commands,
-    ObjectWriter writer
+    ObjectWriter writer,
+    Action<Func<bool>, long> runUntil
 )
 {
     /// <summary>The probability of taking any remedy that does not lose data, instead of the safest one.</summary>
     private const double ImpatienceShare = 0.15;
+
+    /// <summary>The time after which the administrator stops waiting for the objects that are being restored.</summary>
+    private const long RestoreTimeoutUs = 2_000_000;
 
     private readonly HashSet<(string Situation, Remedy Remedy)> _tried = [];
     private readonly Dictionary<string, int> _timesTaken = [];
@@ -36,6 +40,9 @@ internal sealed class SimAdministrator(
     /// <summary>The OSDs that peering does not wait for, although they are intact.</summary>
     public SimOsd[] WronglyLostOsds =>
         [.. _givenUp.Where(osd => simCluster.Monitor.Map.GetOsd(osd.Id) is { IsMarkedLost: true })];
+
+    /// <summary>An incident can bring back an earlier situation, in which the same remedies are needed again.</summary>
+    public void OnIncident() => _tried.Clear();
 
     /// <summary>Takes one remedy, or makes one mistake.</summary>
     /// <param name="situation">A description of the cluster, in which each remedy is tried only once.</param>
@@ -119,7 +126,8 @@ internal sealed class SimAdministrator(
         step.Command is { Name: not "host add" } && step.Command.Arguments.Any(static a => a.IsPlaceholder);
 
     private static bool OnlyPrepares(RemedyStep step) =>
-        step.Task?.Action == HostAction.Inspect || step.Command?.Name is "pg query" or "loss ls" or "host add";
+        step.Task?.Action == HostAction.Inspect
+        || step.Command?.Name is "pg query" or "loss ls" or "pool ls" or "host add";
 
     private bool CanPerform(HostTask task) => task.Action == HostAction.RestoreData || hardware.CanPerform(task);
 
@@ -260,5 +268,6 @@ internal sealed class SimAdministrator(
         }
 
         commands.UnrepairableObjects.Clear();
+        runUntil(() => writer.IsIdle, RestoreTimeoutUs);
     }
 }
