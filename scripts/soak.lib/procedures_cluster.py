@@ -3,6 +3,7 @@
 A procedure causes its fault directly. From then on, it changes the cluster only with the commands of a guide's section.
 """
 
+import glob
 import re
 import shutil
 import time
@@ -199,7 +200,9 @@ def interrupt_join(cluster):
 
     milestone = cluster.random.choice(JOIN_MILESTONES)
     process = host.start(join)
-    while process.poll() is None and not any((host.directory / "up").glob(milestone)):
+
+    # Unlike Path.glob, glob.glob finds a link whose target exists only inside the host.
+    while process.poll() is None and not glob.glob(milestone, root_dir=host.directory / "up"):
         time.sleep(MILESTONE_POLL_SECONDS)
     if process.returncode is not None:
         host.kill(process)
