@@ -100,11 +100,14 @@ public sealed class EntityIdentity : IDisposable
     }
 
     /// <summary>Whether the certificate expires soon, or a CA rotation is waiting for its renewal.</summary>
-    public bool IsRenewalDue =>
-        !IsEphemeral && !IsBorrowed && (ExpiresSoon || !IsIssuedByCurrentCa || MustConfirmNewCa);
+    public bool IsRenewalDue => IsRenewable && (ExpiresSoon || IsAwaitedByRotation);
 
     /// <summary>Whether it comes from <see cref="Borrow"/>.</summary>
     public bool IsBorrowed { get; private init; }
+
+    private bool IsRenewable => !IsEphemeral && !IsBorrowed;
+
+    private bool IsAwaitedByRotation => !IsIssuedByCurrentCa || MustConfirmNewCa;
 
     private bool ExpiresSoon => Certificate.NotAfter <= Time.GetUtcNow().LocalDateTime + RenewalWindow;
 
