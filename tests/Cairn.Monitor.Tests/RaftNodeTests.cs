@@ -197,6 +197,9 @@ public sealed class RaftNodeTests : IDisposable
             foreach ((MonitorPeer peer, int delayMs) in peers.Zip(syncMs))
             {
                 RaftNode node = await CreateAsync(peer.Name, peers, isNew: false, static _ => { }, ElectionTimeoutMs);
+
+                // This delay is the injected fault, and nothing waits for it to pass. It takes real time because
+                // DotNext's election timer does.
                 ((DurableRaftLog)node.Cluster.AuditTrail).BeforeSync = token => Task.Delay(delayMs, token);
                 nodes.Add(node);
             }

@@ -151,11 +151,7 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
         }
     }
 
-    private CairnAdmin Connect()
-    {
-        string client = _options.ClientId ?? ClusterDiscovery.FindClientId(_configPath);
-        return new CairnAdmin(new() { Entity = $"client.{client}", ConfigFile = _configPath }, _options.Notify);
-    }
+    private CairnAdmin Connect() => _options.Connect(_configPath);
 
     /// <summary>Returns the data directory of an OSD on a block device.</summary>
     private string GetOwnDirectory(int osd) => $"{_directory}/osd.{osd}/data";

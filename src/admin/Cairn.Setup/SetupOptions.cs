@@ -1,3 +1,5 @@
+using Cairn.Admin;
+
 namespace Cairn.Setup;
 
 /// <summary>How a host talks to the cluster and to the administrator.</summary>
@@ -9,4 +11,11 @@ public sealed record SetupOptions(Action<string> Report, Action<string> Notify)
     public string? ClientId { get; init; }
 
     public TimeProvider Time { get; init; } = TimeProvider.System;
+
+    /// <summary>Connects to the cluster of a configuration file as the selected client.</summary>
+    internal CairnAdmin Connect(string configPath)
+    {
+        string client = ClientId ?? ClusterDiscovery.FindClientId(configPath);
+        return new CairnAdmin(new() { Entity = $"client.{client}", ConfigFile = configPath }, Notify);
+    }
 }

@@ -158,11 +158,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
         }
     }
 
-    private CairnAdmin Connect()
-    {
-        string client = _options.ClientId ?? ClusterDiscovery.FindClientId(ConfigPath);
-        return new CairnAdmin(new() { Entity = $"client.{client}", ConfigFile = ConfigPath }, _options.Notify);
-    }
+    private CairnAdmin Connect() => _options.Connect(ConfigPath);
 
     private static void WriteConfig(ConfigText config) => PemFile.Replace(ConfigPath, config.Text, isSecret: false);
 
