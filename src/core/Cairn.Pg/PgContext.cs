@@ -452,6 +452,19 @@ internal abstract class PgContext
         }
     }
 
+    /// <summary>Removes the unapplied writes after a version from the log, which thereby becomes the authoritative one.</summary>
+    public void DiscardWritesAfter(Eversion version)
+    {
+        LogEvent(PgEventLevel.Info, $"discards the interrupted writes after {version}, which too few shards have");
+
+        var transaction = new StoreTransaction();
+        MergeLog(new LogSegment(Tail: version, Head: version, Entries: [], Dups: []), transaction);
+
+        // The counts include the discarded writes, and no copy has the counts from before them.
+        History = History with { LastEpochMiscounted = Map.Epoch };
+        Save(transaction);
+    }
+
     /// <summary>
     /// Adopts the object and byte counts of the authoritative replica. After a merge, this replica has the same
     /// objects, including those that are missing.

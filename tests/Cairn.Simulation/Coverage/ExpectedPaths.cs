@@ -47,6 +47,7 @@ public static class ExpectedPaths
         Common("event", "its pool was removed"),
         Rare("event", "does not match its checksum"),
         Rare("event", "ReadError"),
+        Rare("event", "discards the interrupted writes"),
         Common("message", "PgNotify of a partially backfilled replica"),
         Common("message", "PgNotify of an empty replica"),
         Common("message", "PgActivate for backfill from the start"),

@@ -45,6 +45,9 @@ internal abstract class PoolBackend
     /// </summary>
     public abstract ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies);
 
+    /// <summary>Finds the writes in the adopted log that the coming activation must not apply, if there are any.</summary>
+    public virtual UnsafeWrites? FindUnsafeWrites(ActingChoice choice) => null;
+
     /// <summary>Adds what must be stored before the result of a log merge.</summary>
     public virtual void OnLogMerged(StoreTransaction transaction, LogMergeResult result) { }
 

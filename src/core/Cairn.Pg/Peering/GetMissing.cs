@@ -1,9 +1,11 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Pg.Backends;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Peering;
 
@@ -108,7 +110,11 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
             return;
         }
 
-        if (Pg.HasUpThru)
+        if (Pg.Backend.FindUnsafeWrites(choice) is UnsafeWrites unsafeWrites)
+        {
+            DiscardOrWait(unsafeWrites);
+        }
+        else if (Pg.HasUpThru)
         {
             Pg.TransitionTo(new Activating(Pg, Prior, choice));
         }
@@ -116,5 +122,20 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
         {
             Pg.TransitionTo(new WaitUpThru(Pg, Prior, choice));
         }
+    }
+
+    /// <summary>Discards writes that must not be applied. If that may be a loss, it waits for an administrator.</summary>
+    private void DiscardOrWait(UnsafeWrites writes)
+    {
+        if (writes.MayBeAcknowledged && !LossDetector.MayRollBack(Pg, Pg.ListCopies()))
+        {
+            Pg.TransitionTo(new Incomplete(Pg, Prior, LossKind.RecentWrites));
+            return;
+        }
+
+        // The replicas' missing sets were computed against the longer log.
+        Pg.DiscardWritesAfter(writes.After);
+        Pg.Peers.ResetMissingSets();
+        Pg.TransitionTo(new GetMissing(Pg, Prior, choice));
     }
 }

@@ -74,7 +74,7 @@ internal static class LossDetector
     }
 
     /// <summary>Whether the last activation has been given up, and no OSD that is down may have a better copy.</summary>
-    private static bool MayRollBack(PgContext pg, List<(PeerId Osd, PgInfo Info)> copies)
+    public static bool MayRollBack(PgContext pg, List<(PeerId Osd, PgInfo Info)> copies)
     {
         Epoch lastStarted = ActingChoice.GetMaxLastEpochStarted(copies).Epoch;
         bool isGivenUp = lastStarted < pg.Map.Losses.GetAcceptedIn(pg.Id, LossKind.RecentWrites);

@@ -85,6 +85,17 @@ internal sealed class ErasureBackend : PoolBackend
         return ShardChoice.Calculate(copies, _pg.Whoami, _pg.Interval, _pg.Pool, applied, _committer.LastCommitPoint);
     }
 
+    public override UnsafeWrites? FindUnsafeWrites(ActingChoice choice)
+    {
+        CommitPoint? commitPoint = _committer.LastCommitPoint;
+        Eversion acknowledgedLimit = ShardChoice.GetAcknowledgedLimit(
+            commitPoint,
+            choice.Started.Interval,
+            _pg.Interval
+        );
+        return new UnsafeWriteFinder(_pg).Find(_committer.NewestApplied, acknowledgedLimit);
+    }
+
     public override void OnLogMerged(StoreTransaction transaction, LogMergeResult result) =>
         _committer.OnLogMerged(transaction, result);
 

@@ -218,6 +218,9 @@ internal sealed class PendingWrites
             childTransaction.Add(Encode(write));
         }
 
+        child.LastApplied = LastApplied;
+        childTransaction.Add(EncodeLastApplied());
+
         foreach (Write write in child._writes)
         {
             parentTransaction.Add(new RemoveMeta(GetKey(write.Version)));

@@ -93,7 +93,7 @@ internal static class ShardChoice
     /// Returns the newest write that the latest activation can have acknowledged. That may be any write, unless a
     /// commit point belongs to that activation and is final, because its interval has ended.
     /// </summary>
-    private static Eversion GetAcknowledgedLimit(CommitPoint? commitPoint, Epoch activeIntervalStart, Interval current)
+    public static Eversion GetAcknowledgedLimit(CommitPoint? commitPoint, Epoch activeIntervalStart, Interval current)
     {
         if (commitPoint is { } point && point.Interval == activeIntervalStart && point.Interval < current.Since)
         {
