@@ -1,7 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Objects;
-using Cairn.Pg.Backends;
 using Cairn.Pg.Intervals;
 using Cairn.Pg.Messages;
 using Cairn.Pg.Missing;

@@ -1,6 +1,6 @@
 using Cairn.Objects;
 
-namespace Cairn.Pg.Backends;
+namespace Cairn.Pg.Peering;
 
 /// <summary>
 /// The writes at the end of the authoritative log that must be discarded before an activation, because applying them
