@@ -75,6 +75,35 @@ public sealed class LossTests
     }
 
     [Fact]
+    public void A_loss_cannot_be_accepted_before_an_OSD_that_has_just_started_has_reported_its_outdated_replica()
+    {
+        TestCluster cluster = LoseReplicasDuringBackfill();
+
+        cluster.MessageFilter = static (from, _, _) => from.Value != 2;
+        cluster.Up(2, 3);
+        cluster.RunFor(SettleMs);
+        Assert.Equal([new OsdId(2)], cluster.Primary.LastStats!.BlockedBy);
+
+        cluster.MessageFilter = static (_, _, _) => true;
+        cluster.RunFor(SettleMs);
+        Assert.Empty(cluster.Primary.LastStats!.BlockedBy);
+        Assert.Equal(LossKind.RecentWrites, cluster.Primary.LastStats.PendingLoss);
+    }
+
+    [Fact]
+    public void An_OSD_that_had_no_copy_is_asked_again_after_a_restart_because_one_may_have_been_imported()
+    {
+        TestCluster cluster = LoseReplicasDuringBackfill();
+
+        cluster.MessageFilter = static (from, _, _) => from.Value != 4;
+        cluster.Down(4, 3);
+        cluster.Up(4, 3);
+        cluster.RunFor(SettleMs);
+
+        Assert.Equal([new OsdId(4)], cluster.Primary.LastStats!.BlockedBy);
+    }
+
+    [Fact]
     public void Requests_that_wait_for_the_lost_PG_are_returned_to_their_clients()
     {
         TestCluster cluster = LoseAllReplicas();
@@ -277,6 +306,23 @@ public sealed class LossTests
         cluster.Down([0, 1, 2], [3, 4, 5]);
         cluster.Osds[3].CreateFromMaps(cluster.Pg);
         MarkLost(cluster, 0, 1, 2);
+        return cluster;
+    }
+
+    /// <summary>Leaves a partial replica on osd.3, and an outdated one on osd.2, which is down and marked lost.</summary>
+    private static TestCluster LoseReplicasDuringBackfill()
+    {
+        var cluster = new TestCluster(5, minSize: 2, ShortLogs, [0, 1, 2]) { OldestEpoch = new Epoch(1) };
+        cluster.Run();
+        WriteObjects(cluster, 20, "old");
+        cluster.MessageFilter = static (_, to, message) => to.Value != 3 || message is not BackfillScan;
+        cluster.Down(2, 0, 1, 3);
+        cluster.RunFor(SettleMs);
+        WriteObjects(cluster, 1, "new");
+        cluster.Down([0, 1], [3]);
+        MarkLost(cluster, 0, 1, 2);
+        Assert.Equal(LossKind.AllObjects, cluster.Primary.LastStats!.PendingLoss);
+        Assert.Empty(cluster.Primary.LastStats.BlockedBy);
         return cluster;
     }
 

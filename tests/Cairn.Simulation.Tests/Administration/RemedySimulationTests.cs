@@ -46,6 +46,34 @@ public sealed class RemedySimulationTests
         Assert.Contains(("outcome", outcome, 1L), result.Coverage.Counts);
     }
 
+    [Theory]
+    [InlineData(10)]
+    [InlineData(13)]
+    public void A_hasty_administrator_cannot_give_up_a_PG_whose_outdated_replica_is_starting(ulong seed)
+    {
+        ClusterOptions cluster = RemedyScenario.FromSeed(1).Cluster;
+        RemedyScenario scenario = new()
+        {
+            Cluster = cluster with
+            {
+                OsdCount = 3,
+                OsdsPerHost = 1,
+                PoolSize = 2,
+                DataShards = 0,
+                StripeUnitBytes = 0,
+                Pg = cluster.Pg with { MinLogEntries = 1, MaxLogEntries = 1, LogTrimBatch = 1 },
+            },
+            Incidents = [Incident.StalledBackfill, Incident.DiskLoss],
+            IncidentGapMaxUs = 3_000_000,
+            AcceptsLossHastily = true,
+        };
+
+        SimulationResult result = RemedySimulation.Run(seed, scenario);
+
+        Assert.Empty(result.Violations);
+        Assert.Contains(result.Coverage.Counts, static count => count.Name == "a hasty loss accept");
+    }
+
     [Fact]
     public void The_same_seed_gives_the_same_history()
     {

@@ -25,4 +25,7 @@ public enum Incident
 
     /// <summary>Somebody marks out a healthy OSD, if the monitors allow it.</summary>
     NeedlessMarkOut,
+
+    /// <summary>An OSD stops for a long time, and somebody marks it out and lost while backfill is disabled.</summary>
+    StalledBackfill,
 }

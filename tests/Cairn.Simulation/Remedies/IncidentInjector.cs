@@ -1,5 +1,6 @@
 using Cairn.Erasure;
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Objects;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
@@ -9,6 +10,8 @@ namespace Cairn.Simulation.Remedies;
 /// <summary>Makes incidents happen, regardless of how many the pool can tolerate.</summary>
 internal sealed class IncidentInjector(SimCluster simCluster, SeededRandom random, Hardware hardware)
 {
+    private const long LongestOutageUs = 25_000_000;
+
     /// <summary>The damage is in the first stripe of every shard, so it is equivalent to the loss of that shard.</summary>
     private static readonly ByteRange FirstBytes = new(0, 16);
 
@@ -51,10 +54,23 @@ internal sealed class IncidentInjector(SimCluster simCluster, SeededRandom rando
             case Incident.NeedlessMarkOut:
                 simCluster.Monitor.SubmitChecked(SimCommands.MarkOut(victim.Id), static _ => { });
                 break;
+            case Incident.StalledBackfill:
+                StallBackfill(victim);
+                break;
         }
     }
 
-    private long PickOutageUs() => random.NextInRange(0, random.Pick([1_000_000, 10_000_000, 25_000_000]));
+    private long PickOutageUs() => random.NextInRange(0, random.Pick([1_000_000, 10_000_000, LongestOutageUs]));
+
+    private void StallBackfill(SimOsd victim)
+    {
+        simCluster.Monitor.Submit(SimCommands.SetFlag("nobackfill"));
+        hardware.Crash(victim, LongestOutageUs);
+        simCluster.Monitor.Submit(SimCommands.MarkOut(victim.Id));
+
+        OsdLost lost = new() { Osd = victim.Id.Value, Confirm = true };
+        simCluster.Monitor.Submit(new Command { OsdLost = lost });
+    }
 
     private void LoseHost(string host)
     {

@@ -21,6 +21,12 @@ public sealed record RemedyScenario
     /// <summary>The probability of a mistake whenever the administrator sees an intact OSD that is down.</summary>
     public double MistakeShare { get; init; }
 
+    /// <summary>
+    /// Whether the administrator gives up lost disks without waiting for the intact ones, and accepts a loss as soon as
+    /// the last of those is up, without looking at health again.
+    /// </summary>
+    public bool AcceptsLossHastily { get; init; }
+
     public int HostCount => Cluster.OsdCount / Cluster.OsdsPerHost;
 
     public string PoolProfile =>
@@ -40,6 +46,7 @@ public sealed record RemedyScenario
             IncidentGapMaxUs = random.Pick([1_000, 2_000_000, 6_000_000, 15_000_000]),
             UsedRatio = random.Pick([0, 0, 0, 0, 0.3, 0.55, 0.8, 0.96]),
             MistakeShare = random.Pick([0, 0, 0.3]),
+            AcceptsLossHastily = random.NextBool(0.5),
         };
     }
 

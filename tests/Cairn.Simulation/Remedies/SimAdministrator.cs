@@ -28,6 +28,12 @@ internal sealed class SimAdministrator(
     /// <summary>The time after which the administrator stops waiting for the objects that are being restored.</summary>
     private const long RestoreTimeoutUs = 2_000_000;
 
+    private const long BootTimeoutUs = 5_000_000;
+    private const long RepeatIntervalUs = 100_000;
+
+    /// <summary>The delay of a starting OSD's messages. It is longer than the interval between the reports of a PG.</summary>
+    private const long SlowStartUs = 1_500_000;
+
     private readonly HashSet<(string Situation, Remedy Remedy)> _tried = [];
     private readonly Dictionary<string, int> _timesTaken = [];
 
@@ -69,7 +75,53 @@ internal sealed class SimAdministrator(
         _timesTaken[GetName(chosen)] = _timesTaken.GetValueOrDefault(GetName(chosen)) + 1;
         simCluster.Coverage.Count("remedy", GetName(chosen));
         Take(chosen);
+        if (scenario.AcceptsLossHastily && chosen.Steps.Any(StartsOsds))
+        {
+            AcceptLossHastily(offered);
+        }
+
         return chosen;
+    }
+
+    private static bool StartsOsds(RemedyStep step) =>
+        step.Task?.Action is HostAction.StartDaemon or HostAction.RestoreHost;
+
+    /// <summary>
+    /// Repeats a command that health offered before the last OSDs were started, from the moment in which they are up.
+    /// Their messages to the other OSDs are slow at first.
+    /// </summary>
+    private void AcceptLossHastily(Remedy[] offered)
+    {
+        Remedy? accept = Array.Find(offered, static r => r.Steps.Any(step => step.Command?.Name == "loss accept"));
+        SimOsd[] starting = [.. ListIntactDownOsds()];
+        if (accept is null || !starting.All(static osd => osd.IsRunning))
+        {
+            return;
+        }
+
+        DelayMessages(starting, SlowStartUs);
+        runUntil(() => !ListIntactDownOsds().Any(), BootTimeoutUs);
+
+        long endUs = simCluster.Events.NowUs + SlowStartUs;
+        while (simCluster.Events.NowUs < endUs && IsJustified(accept, isStable: true))
+        {
+            simCluster.Coverage.Count("mistake", "a hasty loss accept");
+            Take(accept);
+            runUntil(static () => false, RepeatIntervalUs);
+        }
+
+        DelayMessages(starting, delayUs: 0);
+    }
+
+    private void DelayMessages(SimOsd[] senders, long delayUs)
+    {
+        foreach (SimOsd sender in senders)
+        {
+            foreach (SimOsd receiver in simCluster.Osds.Except(senders))
+            {
+                simCluster.Network.Delay(sender.Address, receiver.Address, delayUs);
+            }
+        }
     }
 
     /// <summary>Lists the remedies of the health checks, of the last refusal, and of the operations that are waiting.</summary>
@@ -142,6 +194,7 @@ internal sealed class SimAdministrator(
         {
             null or ConditionKind.Judgment => true,
             ConditionKind.DiskLost => !hardware.HasData(hardware.GetOsd(remedy.Condition.Subject)),
+            ConditionKind.DownOsdsLost when scenario.AcceptsLossHastily && GivesUpLostDisk(remedy) => true,
             ConditionKind.DownOsdsLost => !ListIntactDownOsds().Any(),
             ConditionKind.LastResort => isStable && !hardware.HasOutage,
             ConditionKind.DaemonStopped => !hardware.GetOsd(remedy.Condition.Subject).IsRunning,
@@ -149,6 +202,9 @@ internal sealed class SimAdministrator(
             _ => throw new NotSupportedException($"the simulator cannot judge {remedy.Condition.Kind}"),
         };
     }
+
+    private bool GivesUpLostDisk(Remedy remedy) =>
+        simCluster.Osds.Any(osd => AssumesLoss(remedy, osd) && !hardware.HasData(osd));
 
     private bool SeemsApplicable(Remedy remedy)
     {

@@ -25,7 +25,7 @@ internal static class LossChecker
         foreach (string name in command.Pgs)
         {
             ChangeResult? refusal = PgOverrideHandler.ParseExistingPg(map, name, out PgId pg);
-            refusal ??= CheckPg(views[pg]);
+            refusal ??= CheckPg(map, views[pg]);
             refusal ??= CheckKind(views[pg], command);
             if (refusal is not null)
             {
@@ -59,7 +59,7 @@ internal static class LossChecker
         return ChangeResult.Refused(ErrorCode.PgUnavailable, message);
     }
 
-    private static ChangeResult? CheckPg(PgView view)
+    private static ChangeResult? CheckPg(OsdMap map, PgView view)
     {
         if (CanAccept(view))
         {
@@ -70,10 +70,14 @@ internal static class LossChecker
         if (isStuck && view.Stat is { BlockedBy.Count: > 0 })
         {
             string osds = string.Join(", ", view.Stat.BlockedBy.Select(static id => $"osd.{id}"));
+            bool areAllUp = view.Stat.BlockedBy.All(id => map.IsUp(new OsdId(id)));
+            string advice = areAllUp
+                ? "these OSDs have not replied to its primary yet, so try again in a few seconds, "
+                    + "and check their network links if they stay silent"
+                : "start these OSDs, or mark them lost with 'cairn osd lost' if their disks will never work again";
             return ChangeResult.Refused(
                 ErrorCode.PgUnavailable,
-                $"pg {view.Pg} may still have data on {osds}. Nothing was changed; start these OSDs, "
-                    + "or mark them lost with 'cairn osd lost' if their disks will never work again"
+                $"pg {view.Pg} may still have data on {osds}. Nothing was changed; {advice}"
             );
         }
 

@@ -34,6 +34,9 @@ public sealed record PgInfo
     /// <summary>Whether the OSD has no copy of the PG, or one that was never written or activated.</summary>
     public bool IsEmpty => LastUpdate == Eversion.Zero && LastEpochStarted == Epoch.None;
 
+    /// <summary>Whether this is the reply of an OSD that has no copy of the PG, and so knows none of its history.</summary>
+    public bool IsAbsent => IsEmpty && History.SameIntervalSince == Epoch.None;
+
     public bool IsIncomplete => !LastBackfill.IsComplete;
 
     /// <summary>Whether the replica has no missing objects.</summary>

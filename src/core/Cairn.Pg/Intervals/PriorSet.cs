@@ -69,6 +69,14 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
         return builder.ToPriorSet();
     }
 
+    /// <summary>Lists the copies of the PG that an OSD could have: its replica, or any of the shards.</summary>
+    /// <param name="erasurePool">The pool if it is erasure-coded, or null if it is replicated.</param>
+    public static ImmutableArray<PeerId> ListPossibleCopies(OsdId osd, Pool? erasurePool)
+    {
+        int positions = erasurePool?.Size ?? 1;
+        return PeerId.FromSet([.. Enumerable.Repeat(osd, positions)], isSharded: erasurePool is not null);
+    }
+
     /// <summary>Collects the OSDs of a prior set, one interval at a time.</summary>
     private sealed class Builder(OsdMap map, IReadOnlySet<PeerId>? withMissing, Pool? erasurePool)
     {
@@ -99,7 +107,7 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
                 if (state.Up)
                 {
                     // In an erasure-coded pool the OSD may have held any shard, so it is asked about each one.
-                    _probe.UnionWith(ListPossibleCopies(osd));
+                    _probe.UnionWith(ListPossibleCopies(osd, erasurePool));
                 }
                 else if (!state.IsMarkedLost)
                 {
@@ -182,13 +190,6 @@ internal sealed record PriorSet(ImmutableSortedSet<PeerId> Probe, ImmutableSorte
         }
 
         private bool HasMissingObjects(PeerId member) => withMissing is not null && withMissing.Contains(member);
-
-        /// <summary>Lists the copies of the PG that an OSD could have: its replica, or any of the shards.</summary>
-        private ImmutableArray<PeerId> ListPossibleCopies(OsdId osd)
-        {
-            int positions = erasurePool?.Size ?? 1;
-            return PeerId.FromSet([.. Enumerable.Repeat(osd, positions)], isSharded: erasurePool is not null);
-        }
 
         private static bool MayHaveServed(OsdState state, PastInterval unknown)
         {
