@@ -114,8 +114,8 @@ public sealed record PgOptions
     public int DamageBlockBytes { get; init; } = 4096;
 
     /// <summary>
-    /// How long the rebuild of a shard is retried before a block that cannot be decoded is given up. Reads can fail for
-    /// minutes while a controller is reset or a path fails over. Only tests change it.
+    /// How long the rebuild of a shard is retried before it omits a block that cannot be decoded, if the shard has no
+    /// other copy. Reads can fail for minutes while a controller is reset or a path fails over. Only tests change it.
     /// </summary>
     public long ReadErrorGraceMs { get; init; } = 300_000;
 

@@ -100,9 +100,6 @@ public sealed class PlacementGroup
     /// </summary>
     public IEnumerable<ObjectId> Unfound => IsActive ? _core.MissingLocator.Unfound.Select(static m => m.Object) : [];
 
-    /// <summary>The number of unfound objects that lack only some blocks, and must therefore not be deleted.</summary>
-    public int PartlyUnfoundCount => IsActive ? _core.MissingLocator.Unfound.Count(_core.Backend.LacksOnlyBlocks) : 0;
-
     internal PgCore Core => _core;
 
     /// <summary>

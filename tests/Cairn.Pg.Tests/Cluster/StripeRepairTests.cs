@@ -178,13 +178,15 @@ public sealed class StripeRepairTests
         Assert.Equal("active+clean", Stats.State);
     }
 
-    [Fact]
-    public void A_backfill_outlasts_temporary_read_errors_of_its_sources()
+    [Theory]
+    [InlineData(GraceMs / 2)]
+    [InlineData(3 * GraceMs)]
+    public void A_backfill_outlasts_temporary_read_errors_of_its_sources(int durationMs)
     {
         Damage(Id, block: 2, osds: [1, 2]);
         SetReadsFailing(true, 3);
         _cluster.AdvanceMap([0, 1, 2, 4]);
-        _cluster.RunFor(GraceMs / 2);
+        _cluster.RunFor(durationMs);
         SetReadsFailing(false, 3);
         _cluster.RunFor(30_000);
 
@@ -193,12 +195,15 @@ public sealed class StripeRepairTests
     }
 
     [Fact]
-    public void A_lost_stripe_is_waited_for_only_once_however_many_shards_move()
+    public void Shards_with_a_lost_stripe_move_only_after_an_administrator_has_given_it_up_once()
     {
         Damage(Id, block: 2, osds: [1, 2, 3]);
-
         _cluster.AdvanceMap([0, 2, 3, 4]);
-        _cluster.RunFor(2 * GraceMs);
+        _cluster.RunFor((2 * GraceMs) + 500);
+        Assert.Equal(1, Stats.Unfound);
+
+        _cluster.Primary.Handle(Copy(0), new MarkUnfoundLost(Delete: true));
+        _cluster.RunFor(GraceMs / 2);
 
         Assert.Equal("active+clean+inconsistent", Stats.State);
         Assert.Equal([OpStatus.Ok, OpStatus.IoError], [ReadStripe(1), ReadStripe(2)]);
@@ -259,17 +264,18 @@ public sealed class StripeRepairTests
     }
 
     [Fact]
-    public void An_object_that_lacks_only_a_block_is_not_deleted_as_unfound()
+    public void An_unfound_object_that_lacks_only_a_block_loses_only_that_when_it_is_marked_lost()
     {
         Damage(Id, block: 2, osds: [1, 2]);
         _cluster.Down(3, 0, 1, 2, 4);
         _cluster.RunFor(30_000);
 
-        Assert.Equal(1, _cluster.Primary[Copy(0)].PartlyUnfoundCount);
+        Assert.Equal(1, Stats.Unfound);
         _cluster.Primary.Handle(Copy(0), new MarkUnfoundLost(Delete: true));
         _cluster.RunFor(5000);
 
-        Assert.Equal(OpStatus.Ok, ReadStripe(1));
+        Assert.Equal(0, Stats.Unfound);
+        Assert.Equal([OpStatus.Ok, OpStatus.IoError], [ReadStripe(1), ReadStripe(2)]);
     }
 
     [Fact]

@@ -3,6 +3,8 @@ using Cairn.Erasure;
 using Cairn.Maps.Commands;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
+using Cairn.Pg;
+using Cairn.Pg.Inputs;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
 using Cairn.Simulation.Cluster;
@@ -26,6 +28,7 @@ public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : Repeat
     public const long ReadErrorGraceMs = 6000;
 
     private const long MaxReadErrorsUs = 2_000_000;
+    private const long GiveUpIntervalUs = 3_100_000;
     private const int ObjectCount = 3;
     private const int MaxBlocksPerShard = 6;
 
@@ -40,7 +43,11 @@ public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : Repeat
     /// <summary>Temporary read errors pause for a grace period, so that they do not appear permanent.</summary>
     private bool _areReadErrorsPaused;
 
-    public override void Heal(SimCluster simCluster) => EndReadErrors(simCluster);
+    public override void Heal(SimCluster simCluster)
+    {
+        EndReadErrors(simCluster);
+        GiveUpLostStripes(simCluster);
+    }
 
     public void Repair(SimCluster simCluster) => BitRotFault.RepairAllPgs(simCluster);
 
@@ -77,6 +84,34 @@ public sealed class BadBlocksFault(long meanGapUs, bool mayLoseStripes) : Repeat
         {
             _client.Start(() => ReadAsync(_client, state));
         }
+    }
+
+    /// <summary>
+    /// Keeps giving up the blocks that hold up the move of a shard, as an administrator would once all OSDs are up.
+    /// An object that is unfound as a whole is never deleted.
+    /// </summary>
+    private static void GiveUpLostStripes(SimCluster simCluster)
+    {
+        simCluster.Events.Schedule(GiveUpIntervalUs, () => GiveUpLostStripes(simCluster));
+        if (!simCluster.Osds.All(osd => osd.IsRunning && simCluster.Monitor.Map.IsUp(osd.Id)))
+        {
+            return;
+        }
+
+        foreach (SimOsd osd in simCluster.Osds)
+        {
+            foreach (PgHost host in osd.Process!.Pgs.Where(static host => LacksOnlyDamagedBlocks(host.Group)))
+            {
+                simCluster.Coverage.Count("fault", "a lost stripe is given up");
+                osd.Process.Post(host.Group.Id, new MarkUnfoundLost(Delete: true));
+            }
+        }
+    }
+
+    private static bool LacksOnlyDamagedBlocks(PlacementGroup pg)
+    {
+        bool hasOnlyOwnUnfound = pg.Unfound.Any() && pg.Unfound.All(static id => id.Namespace == Namespace);
+        return hasOnlyOwnUnfound && pg.Core.MissingLocator.Unfound.All(pg.Core.Backend.LacksOnlyBlocks);
     }
 
     private void StartReadErrors(SimCluster simCluster, SeededRandom random, ObjectId id)

@@ -219,8 +219,10 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         bool canRevert = PgId.TryParse(pg, out PgId id) && input.Map.Pools[id.Pool].Type == PoolType.Replicated;
         if (!canRevert)
         {
-            // An object that lacks only some blocks is recovered once their OSDs and their read errors are given up.
-            const string StillUnfound = "they are still unfound ten minutes after all down OSDs have been given up";
+            // An object is also unfound while a disk fails to read some of its blocks, which may be temporary.
+            const string StillUnfound =
+                "they are still unfound ten minutes after all down OSDs have been given up, "
+                + "and the read errors in the primary's journal, if any, are permanent";
             return [delete.If(ConditionKind.DownOsdsLost, StillUnfound)];
         }
 

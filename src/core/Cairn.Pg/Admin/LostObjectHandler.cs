@@ -43,18 +43,17 @@ internal sealed class LostObjectHandler(
 
     public void OnTick() => ContinueRevert();
 
+    /// <summary>Deletes the unfound objects. One that lacks only some blocks is kept, and loses only those.</summary>
     public void DeleteUnfound()
     {
-        foreach (MissingItem kept in missingLocator.Unfound.Where(pg.Backend.LacksOnlyBlocks))
+        MissingItem[] damaged = [.. missingLocator.Unfound.Where(pg.Backend.LacksOnlyBlocks)];
+        MissingItem[] unfound = [.. missingLocator.Unfound.Except(damaged)];
+        foreach (MissingItem item in damaged)
         {
-            pg.LogEvent(
-                PgEventLevel.Warning,
-                $"keeps {kept.Object}, which lacks only some blocks; the rest of it is recovered "
-                    + "once the OSDs that are down have been started or marked lost"
-            );
+            pg.Damage.MarkBlocksLost(item.Object, item.Need);
+            pg.LogEvent(PgEventLevel.Warning, $"gives up the blocks of {item.Object} that cannot be decoded");
         }
 
-        MissingItem[] unfound = [.. missingLocator.Unfound.Where(item => !pg.Backend.LacksOnlyBlocks(item))];
         RecordLoss(unfound.Length, "delete");
         ClearRevertState();
         foreach (MissingItem item in unfound)

@@ -22,8 +22,11 @@ internal sealed class DamageRecord(ObjectId id, Eversion version)
     /// <summary>Why the rebuild of a missing shard has stopped at a block, or null if none has.</summary>
     public RebuildDelay? Delay { get; set; }
 
-    /// <summary>The blocks that a rebuild has given up in this interval. Further shards do not wait for them.</summary>
-    public HashSet<(ObjectId State, ByteRange Block)> GivenUpBlocks { get; } = [];
+    /// <summary>The blocks that a rebuild has omitted in this interval. Their grace period is not repeated.</summary>
+    public HashSet<(ObjectId State, ByteRange Block)> OmittedBlocks { get; } = [];
+
+    /// <summary>Whether an administrator has given up the blocks that cannot be decoded, in this interval.</summary>
+    public bool IsMarkedLost { get; set; }
 
     /// <summary>The latest failure that only a scrub can resolve, or null if there has been none.</summary>
     public DamageFailure? Failure { get; set; }

@@ -77,6 +77,14 @@ internal sealed class DamageTable
         }
     }
 
+    /// <summary>Lets the rebuilds of an object continue at once, without the blocks that cannot be decoded.</summary>
+    public void MarkBlocksLost(ObjectId id, Eversion version)
+    {
+        DamageRecord record = GetOrAdd(id, version);
+        record.IsMarkedLost = true;
+        record.Delay = new RebuildDelay(Awaited: [], FailedAttempts: 0, RetryAtMs: 0);
+    }
+
     public void EndDelay(ObjectId id)
     {
         if (_records.TryGetValue(id, out DamageRecord? record))
@@ -102,7 +110,8 @@ internal sealed class DamageTable
         {
             record.ShardsToRepair.Clear();
             record.FailedShards.Clear();
-            record.GivenUpBlocks.Clear();
+            record.OmittedBlocks.Clear();
+            record.IsMarkedLost = false;
             record.Delay = null;
             RemoveIfEmpty(record);
         }

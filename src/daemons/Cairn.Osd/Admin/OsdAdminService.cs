@@ -89,17 +89,6 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
             );
         }
 
-        int partlyUnfound = await QueryPgAsync(pg, static replica => replica?.PartlyUnfoundCount ?? 0);
-        if (partlyUnfound > 0)
-        {
-            throw CreateError(
-                StatusCode.FailedPrecondition,
-                ErrorCode.PgUnavailable,
-                $"{partlyUnfound} unfound object(s) of pg {pg} lack only some blocks, so nothing was deleted; "
-                    + "start the OSDs that are down or mark them lost, and the rest is recovered within ten minutes"
-            );
-        }
-
         await PostCommandAsync(pg, new MarkUnfoundLost(request.Delete));
         return new MarkUnfoundLostReply { Objects = (uint)unfound };
     }

@@ -144,7 +144,7 @@ internal sealed class GatherOp(ErasureBackend backend, PgContext pg, GatherReque
             return;
         }
 
-        if (backend.Locator.TryDelayRebuild(request.State, request.Version, Part.Ranges[0].Range, awaited))
+        if (backend.Locator.TryDelayRebuild(request.State, request.Version, Part.Ranges[0], awaited))
         {
             Finish(result);
             return;

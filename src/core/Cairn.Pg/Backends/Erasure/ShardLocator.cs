@@ -159,27 +159,39 @@ internal sealed class ShardLocator(PgCore pg)
         return !hasNewerWrite && pg.Catalog.TryStat(pg.Id, id, out ObjectStat stat) && stat.Version == version;
     }
 
-    /// <summary>
-    /// Postpones a rebuild that cannot decode a block, as long as that block may still become readable. A shard that
-    /// was rebuilt without it would count as complete, so the copies that it replaces would be deleted.
-    /// </summary>
+    /// <summary>Postpones a rebuild that cannot decode a block, as long as that block may still become readable.</summary>
+    /// <remarks>
+    /// A shard that was rebuilt without the block counts as complete, so any other copy of that shard is deleted. Read
+    /// errors can end at any time, so only an administrator can allow that. If the shard has no other copy, nothing is
+    /// deleted, and a later repair can still decode the block.
+    /// </remarks>
     /// <param name="state">The head or the clone that is being read.</param>
     /// <param name="awaited">The copies that may have the block, but could not be asked.</param>
-    /// <returns>False if the block is to be given up.</returns>
-    public bool TryDelayRebuild(ObjectId state, Eversion version, ByteRange block, List<PeerId> awaited)
+    /// <returns>False if the shard is to be rebuilt without the block.</returns>
+    public bool TryDelayRebuild(ObjectId state, Eversion version, ShardRange block, List<PeerId> awaited)
     {
         DamageRecord record = pg.Damage.GetOrAdd(state.HeadId, version);
         int failedAttempts = record.Delay?.FailedAttempts ?? 0;
         pg.MarkStatsDirty();
-        if (awaited.Count > 0)
+
+        List<PeerId> stillAwaited = record.IsMarkedLost ? awaited.FindAll(copy => pg.Map.IsUp(copy.Osd)) : awaited;
+        if (stillAwaited.Count > 0)
         {
-            record.Delay = new RebuildDelay(awaited, failedAttempts, RetryAtMs: pg.NowMs);
+            record.Delay = new RebuildDelay(stillAwaited, failedAttempts, RetryAtMs: pg.NowMs);
             return true;
         }
 
-        if (failedAttempts >= RetriesInGracePeriod || record.GivenUpBlocks.Contains((state, block)))
+        if (record.IsMarkedLost)
         {
-            record.GivenUpBlocks.Add((state, block));
+            return false;
+        }
+
+        bool replacesCopy = FindCopies(state.HeadId, version).Exists(copy => copy.Shard.Value == block.Shard);
+        bool wasOmittedBefore = record.OmittedBlocks.Contains((state, block.Range));
+        bool hasGraceEnded = wasOmittedBefore || failedAttempts >= RetriesInGracePeriod;
+        if (hasGraceEnded && !replacesCopy)
+        {
+            record.OmittedBlocks.Add((state, block.Range));
             return false;
         }
 
