@@ -137,6 +137,36 @@ public sealed class TrimmedMapsTests
         Assert.Equal("one", cluster.Read("a"));
     }
 
+    [Theory]
+    [InlineData(2, false, LossKind.None)]
+    [InlineData(2, true, LossKind.RecentWrites)]
+    [InlineData(1, false, LossKind.RecentWrites)]
+    public void An_OSD_that_was_lost_during_a_gap_matters_only_if_it_could_have_accepted_writes_alone(
+        int minSize,
+        bool hasPoolChanged,
+        LossKind expected
+    )
+    {
+        var cluster = new TestCluster(3, minSize, new PgOptions(), [0, 1, 2]);
+        cluster.Run();
+        cluster.Write("a", "one");
+        cluster.Down([0, 1, 2], []);
+        cluster.AdvanceMap(change: map =>
+        {
+            Pool pool = hasPoolChanged ? map.Pools[1] with { LastChange = map.Epoch } : map.Pools[1];
+            OsdState lost = map.Osds[2]! with { LostAt = map.Epoch };
+            return map with { Osds = map.Osds.SetItem(2, lost), Pools = map.Pools.SetItem(1, pool) };
+        });
+        TrimMaps(cluster);
+
+        cluster.Up(0, 0);
+        cluster.Up(1, 0, 1);
+        cluster.RunFor(5000);
+
+        Assert.Equal(expected, cluster.Primary.LastStats!.PendingLoss);
+        Assert.Equal(expected == LossKind.None, cluster.Primary[cluster.Pg].IsActive);
+    }
+
     [Fact]
     public void A_replica_that_missed_a_split_in_trimmed_maps_still_splits_its_objects()
     {

@@ -1,9 +1,12 @@
 using Cairn.Maps;
+using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Wire;
 using Cairn.Pg;
 using Cairn.Pg.Info;
+using Cairn.Pg.Peering;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Randomness;
+using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Simulation.Faults;
 
@@ -152,6 +155,8 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
                 _isReplacing = false;
                 return;
             }
+
+            AcceptUnprovenLosses(simCluster);
         }
         else if (state is { Destroyed: true })
         {
@@ -165,4 +170,30 @@ public sealed class DiskLossFault(long meanGapUs, bool isDisaster) : RepeatedFau
 
         simCluster.Events.Schedule(PollIntervalUs, () => Replace(simCluster, osd));
     }
+
+    /// <summary>
+    /// Accepts the losses that PGs cannot rule out because of trimmed maps, and no others. The checkers are not informed,
+    /// so they still require every acknowledged write.
+    /// </summary>
+    private static void AcceptUnprovenLosses(SimCluster simCluster)
+    {
+        IEnumerable<PgHost> hosts = simCluster.Osds.SelectMany(static osd => osd.Process?.Pgs ?? []);
+        foreach (PlacementGroup pg in hosts.Select(static host => host.Group).Where(HasUnprovenLoss))
+        {
+            LossAccept accept = new()
+            {
+                Pgs = { $"{pg.Id.WithoutShard}" },
+                Kinds = { LossKind.RecentWrites },
+                ReportedEpoch = pg.Map.Epoch.Value,
+                Confirm = true,
+            };
+            simCluster.Coverage.Count("fault", "a loss that trimmed maps cannot rule out is accepted");
+            simCluster.Monitor.Submit(new Command { LossAccept = accept });
+        }
+    }
+
+    private static bool HasUnprovenLoss(PlacementGroup pg) =>
+        pg.Core.State is Incomplete incomplete
+        && !incomplete.BlockedBy.Any()
+        && LossDetector.IsLossOnlyPossible(pg.Core);
 }

@@ -200,8 +200,9 @@ internal static class PgHealth
 
         if (view.PendingLoss != LossKind.None)
         {
-            string lacking = view.PendingLoss == LossKind.AllObjects ? "its objects" : "its latest writes";
-            line += $", the OSDs that are up cannot provide {lacking}";
+            bool lacksAll = view.PendingLoss == LossKind.AllObjects;
+            string lack = lacksAll ? "cannot provide its objects" : "may lack its latest writes";
+            line += $", the OSDs that are up {lack}";
         }
 
         if (view.Stat is not null && view.Stat.BlockedBy.Count > 0)

@@ -30,7 +30,11 @@ internal sealed class Incomplete(PgCore pg, PriorSet prior, LossKind loss) : Pri
 
     public override void Enter()
     {
-        Pg.LogEvent(PgEventLevel.Warning, "is incomplete: no responding OSD has a complete, up-to-date replica");
+        string reason = LossDetector.IsLossOnlyPossible(Pg)
+            ? "no writes are known to be missing, but OSDs that have been lost since may have accepted some "
+                + "in epochs whose maps have been trimmed"
+            : "no responding OSD has a complete, up-to-date replica";
+        Pg.LogEvent(PgEventLevel.Warning, $"is incomplete: {reason}");
         SendRequests();
     }
 

@@ -37,6 +37,17 @@ internal static class LossDetector
         return mayLackWrites ? LossKind.RecentWrites : LossKind.None;
     }
 
+    /// <summary>
+    /// Whether nothing shows that the PG has lost writes, but the maps that could rule it out have been trimmed.
+    /// </summary>
+    public static bool IsLossOnlyPossible(PgContext pg)
+    {
+        List<(PeerId Osd, PgInfo Info)> copies = pg.ListCopies();
+        bool hasData = copies.Exists(static copy => !copy.Info.IsEmpty);
+        bool hasLastActivation = hasData && pg.ChooseActing() is { IsRollback: false };
+        return hasLastActivation && !HasLostInterval(pg, copies) && MayHaveLostUnknownWrites(pg, copies);
+    }
+
     /// <summary>Lists the OSDs that may have a copy of the PG, and that are down but have not been marked lost.</summary>
     public static ImmutableSortedSet<PeerId> ListAwaitedHolders(PgContext pg)
     {
@@ -70,7 +81,7 @@ internal static class LossDetector
         }
 
         PastInterval? unknown = pg.PastIntervals.Intervals.FirstOrDefault(static interval => interval.IsUnknown);
-        return unknown is not null && MayHaveLostOsd(pg.Map, since: unknown.First);
+        return unknown is not null && CountLostOsds(pg.Map, since: unknown.First) > 0;
     }
 
     /// <summary>Whether the last activation has been given up, and no OSD that is down may have a better copy.</summary>
@@ -128,12 +139,19 @@ internal static class LossDetector
 
         // A later activation would have needed one of the members of the last known one.
         int members = copies.Count(copy => !copy.Info.IsIncomplete && copy.Info.LastEpochStarted == lastStarted);
-        return members < pg.Pool.Size && MayHaveLostOsd(pg.Map, since: lastStarted);
+        if (members >= pg.Pool.Size)
+        {
+            return false;
+        }
+
+        // It would also have needed min_size OSDs to accept writes, and any of them that is left would know of it.
+        int fewestWriters = pg.Pool.LastChange <= lastStarted ? pg.Pool.MinSize : 1;
+        return CountLostOsds(pg.Map, since: lastStarted) >= fewestWriters;
     }
 
-    /// <summary>Whether an OSD may have been marked lost, removed or given a new disk since an epoch.</summary>
-    private static bool MayHaveLostOsd(OsdMap map, Epoch since) =>
-        map.Osds.Any(osd => osd is null || osd.Destroyed || osd.IsMarkedLost || osd.CreatedIn > since);
+    /// <summary>Counts the OSDs that may have been marked lost, removed or given a new disk since an epoch.</summary>
+    private static int CountLostOsds(OsdMap map, Epoch since) =>
+        map.Osds.Count(osd => osd is null || osd.Destroyed || osd.IsMarkedLost || osd.CreatedIn > since);
 
     /// <summary>Returns the state of an interval's member, or null if the OSD no longer has the disk of that time.</summary>
     private static OsdState? FindMember(OsdMap map, PastInterval interval, OsdId osd)
