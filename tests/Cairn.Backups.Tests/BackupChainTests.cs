@@ -3,6 +3,8 @@ using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 using Cairn.Client;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Losses;
+using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Copying;
 using Google.Protobuf;
@@ -36,6 +38,30 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         _volume = await Pool.CreateAsync($"v{Guid.NewGuid():N}", 3 * Segment, ObjectSize);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    [Fact]
+    public async Task A_backup_is_refused_until_a_loss_is_acknowledged_and_then_reads_the_whole_volume_once()
+    {
+        await WriteAsync();
+        BackupResult first = Assert.Single(await BackUpAsync());
+        LostObject lost = new(VolumeNamespace.GetName(_volume.Id), VolumeNamespace.GetObjectName(0));
+        LossRecordUnfound record = new()
+        {
+            Pg = $"{_volume.PoolId}.0",
+            Count = 1,
+            Objects = { lost.ToWire() },
+        };
+        await using CairnClient client = await cluster.Cluster.ConnectAsync();
+        await client.SendCommandAsync(new Command { LossRecordUnfound = record }.ToByteArray());
+
+        VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => BackUpAsync());
+        ErrorAssert.Is(ErrorCode.DataCorrupt, refusal, "cairn loss ack");
+        await cluster.Cluster.CairnAsync("loss", "ack", $"{uint.MaxValue}");
+
+        Assert.Equal(first.ReadBytes, Assert.Single(await BackUpAsync()).ReadBytes);
+        Assert.Equal(0, Assert.Single(await BackUpAsync()).ReadBytes);
+        await CheckAsync();
+    }
 
     [Fact]
     public async Task Backups_follow_writes_discards_resizes_and_restores_and_survive_the_removal_of_any_others()

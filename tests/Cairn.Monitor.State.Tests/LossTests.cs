@@ -128,7 +128,8 @@ public sealed class LossTests
         );
 
         Acknowledge(_world.Map.Epoch.Value);
-        Assert.Empty(_world.Map.Losses.Records);
+        Assert.Empty(_world.Map.Losses.Unacknowledged);
+        Assert.Empty(Assert.Single(_world.Map.Losses.Records).Objects);
     }
 
     [Fact]

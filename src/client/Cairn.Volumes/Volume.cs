@@ -260,7 +260,8 @@ public sealed class Volume : IAsyncDisposable
 
     /// <summary>
     /// Lists the 4 KiB blocks in a range that may have changed since a snapshot, as extents in order. Its cost depends
-    /// only on the amount of change. Concurrent writes may or may not be reflected.
+    /// only on the amount of change. Concurrent writes may or may not be reflected. If the volume may have lost data since
+    /// that snapshot, all blocks are listed.
     /// </summary>
     /// <param name="since">
     /// The snapshot ID (<see cref="VolumeSnapshot.Id"/>), or null to list all data in the volume.
@@ -285,9 +286,34 @@ public sealed class Volume : IAsyncDisposable
             return MapAsync(offset, length, cancellationToken).Where(static e => e.IsData);
         }
 
+        // A loss changes the volume and its snapshots alike, so comparing them would not reveal it.
+        if (_metadata.IsAffectedBy(_catalog.Client.Map.Losses.ListSince((ulong)since.Value)))
+        {
+            return MapAsync(offset, length, cancellationToken);
+        }
+
         return BlockExtents.ListAsync(offset, length, Size, (from, to) =>
             Changes.GetChangedExtentsAsync(since.Value, from, to, cancellationToken)
         );
+    }
+
+    /// <summary>
+    /// Throws if a loss that has not been acknowledged can have affected this content, because nothing would mark a copy
+    /// of it. A copy calls this before it starts, and again before it completes, since a read may have waited for data
+    /// that was then given up.
+    /// </summary>
+    internal async Task RequireNoLostDataAsync(CancellationToken cancellationToken)
+    {
+        await _catalog.Client.RefreshAsync(cancellationToken).NoContext();
+        if (_metadata.IsAffectedBy(_catalog.Client.Map.Losses.Unacknowledged))
+        {
+            throw new VolumeException(
+                ErrorCode.DataCorrupt,
+                $"cannot copy {Info}: it may have lost data, and a copy would not show that; "
+                    + "run 'cairn loss ls' to see which ranges, restore what you need from a backup, "
+                    + "and then run the 'cairn loss ack' command that it prints"
+            );
+        }
     }
 
     /// <summary>Checks the handle with the monitors now, and applies any change, such as a new size.</summary>

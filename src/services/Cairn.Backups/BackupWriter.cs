@@ -43,6 +43,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     )
     {
         RequireConsistentSources(name, record, interrupted);
+        await source.RequireNoLostDataAsync(token);
 
         Dictionary<long, SegmentObjects> adopted = await FindFinishedSegmentsAsync(interrupted, token);
         BackupInfo backup = await WriteStartRecordAsync(name, record, interrupted, adopted, token);
@@ -55,6 +56,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         }
 
         CopyTotals read = await WriteChangedSegmentsAsync(name, adopted, token);
+        await source.RequireNoLostDataAsync(token);
         await FinishAsync(name, token);
 
         // The two records are the start record and the manifest, which both exist now.

@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Clones;
 using Cairn.Volumes.Writing;
@@ -60,6 +61,19 @@ internal sealed class VolumeMetadataTracker
     public PoolContext Objects => _objects;
 
     public ReadViewTracker Views { get; }
+
+    /// <summary>Whether some losses can have affected this content, including what it inherits.</summary>
+    public bool IsAffectedBy(IEnumerable<LossRecord> losses)
+    {
+        LossScope scope = new(losses);
+        if (scope.IsEmpty)
+        {
+            return false;
+        }
+
+        VolumeInfo info = Info;
+        return new VolumeLossMapper(scope, info.PoolId, _record, _ancestors).IsAffected((ulong)info.SnapshotId);
+    }
 
     /// <summary>Opens one of the volume's snapshots without a handle of its own.</summary>
     public Volume OpenSnapshot(long id)

@@ -125,7 +125,7 @@ internal sealed class Flattener(Volume volume, CloneLayer clone)
     /// <param name="abandoning">Abandons the I/O of the copy-ups. See <see cref="CloneLayer.CopyUpAsync"/>.</param>
     private ObjectCopy CreateCopy(CancellationToken abandoning)
     {
-        return new ObjectCopy(volume, clone.Parent.ListConfirmedObjectsAsync, CopyUpAsync);
+        return new ObjectCopy(volume, clone.Parent.ListConfirmedObjectsAsync, CopyUpAsync) { Origin = volume };
 
         async Task CopyUpAsync(long number)
         {

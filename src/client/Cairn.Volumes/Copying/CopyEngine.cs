@@ -30,14 +30,20 @@ internal sealed class CopyEngine(IProgress<CopyProgress>? progress = null, Pacer
     /// </remarks>
     public async Task<CopyTotals> RunAsync(ExtentSource source, IExtentSink sink, CancellationToken token)
     {
+        await RequireNoLostDataAsync(source, token).NoContext();
+
         using CancellationTokenSource stopping = CancellationTokenSource.CreateLinkedTokenSource(token);
         Run run = new(this, source, sink, stopping, token);
         await run.CopyBatchesAsync().NoContext();
 
+        await RequireNoLostDataAsync(source, token).NoContext();
         await sink.CompleteAsync(source.Size, token).NoContext();
         Report(completedOffset: source.Size, source.Size);
         return run.Totals;
     }
+
+    private static Task RequireNoLostDataAsync(ExtentSource source, CancellationToken token) =>
+        source.Origin?.RequireNoLostDataAsync(token) ?? Task.CompletedTask;
 
     private void Report(long completedOffset, long size) =>
         progress?.Report(new CopyProgress(_dataBytes, completedOffset, size));

@@ -15,6 +15,9 @@ internal sealed record ExtentSource(
     /// <summary>The window for batches that have a single extent.</summary>
     public const int StreamWindow = 16;
 
+    /// <summary>The volume whose content is copied, or null. The copy fails if that volume may have lost data.</summary>
+    public Volume? Origin { get; init; }
+
     /// <summary>The offset below which an earlier copy is complete. The listing omits what ends there.</summary>
     public long StartOffset { get; init; }
 

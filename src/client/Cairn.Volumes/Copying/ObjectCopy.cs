@@ -16,13 +16,16 @@ internal sealed class ObjectCopy(
 {
     private readonly ObjectLayout _layout = new(volume.Info.ObjectSize);
 
+    /// <inheritdoc cref="ExtentSource.Origin"/>
+    public Volume? Origin { get; init; }
+
     /// <inheritdoc cref="ExtentSource.StartOffset"/>
     public long StartOffset { get; init; }
 
     /// <param name="window">The most objects in flight.</param>
     public Task RunAsync(CopyEngine engine, int window, CancellationToken token)
     {
-        ExtentSource source = new(volume.Size, window, ListBatchesAsync) { StartOffset = StartOffset };
+        ExtentSource source = new(volume.Size, window, ListBatchesAsync) { Origin = Origin, StartOffset = StartOffset };
         return engine.RunAsync(source, new Sink(_layout, copyObject, engine.Pacer), token);
     }
 

@@ -53,7 +53,7 @@ internal static class SnapshotSource
     private static ExtentSource Create(Volume snapshot, long? since, long startOffset, int extentsPerBatch, int window)
     {
         long size = snapshot.Size;
-        return new ExtentSource(size, window, ListBatches) { StartOffset = startOffset };
+        return new ExtentSource(size, window, ListBatches) { Origin = snapshot, StartOffset = startOffset };
 
         IAsyncEnumerable<ExtentBatch> ListBatches(CancellationToken token)
         {

@@ -13,6 +13,9 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
 
     public long UnixMs { get; init; }
 
+    /// <summary>The cluster's newest snapshot at that time. No diff since it, or since an older one, shows the loss.</summary>
+    public ulong NewestSnapshot { get; init; }
+
     /// <summary>The unfound objects. The names of the objects in a PG that was lost as a whole are unknown.</summary>
     public ImmutableArray<LostObject> Objects { get; init; } = [];
 
@@ -48,6 +51,7 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
         {
             Epoch = new Epoch(wire.Epoch),
             UnixMs = wire.UnixMs,
+            NewestSnapshot = wire.NewestSnapshot,
             Objects = [.. wire.Objects.Select(LostObject.FromWire)],
             HasUnlistedObjects = wire.HasUnlistedObjects,
             IsAcknowledged = wire.Acknowledged,
@@ -63,6 +67,7 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
             Kind = Kind,
             Epoch = Epoch.Value,
             UnixMs = UnixMs,
+            NewestSnapshot = NewestSnapshot,
             Objects = { Objects.Select(static lost => lost.ToWire()) },
             HasUnlistedObjects = HasUnlistedObjects,
             Acknowledged = IsAcknowledged,

@@ -5,7 +5,8 @@ namespace Cairn.Maps.Losses;
 
 /// <summary>The losses of data that administrators have accepted.</summary>
 /// <remarks>
-/// The record of a whole PG stays for as long as its pool does, because an older copy of the PG can return at any time.
+/// A record stays for as long as its pool does, because an older copy of the PG can return, and a diff since an older
+/// snapshot can be requested, at any time. Only the names of its objects are dropped when it is acknowledged.
 /// The table is still bounded, because a PG has at most one record of each kind for each of the pool's PG counts.
 /// </remarks>
 /// <param name="Records">Oldest first.</param>
@@ -14,6 +15,15 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
     public static LossTable Empty { get; } = new([]);
 
     public IEnumerable<LossRecord> Unacknowledged => Records.Where(static record => !record.IsAcknowledged);
+
+    /// <summary>
+    /// Lists the losses since a snapshot was created, whether they have been acknowledged or not. Each counts for its
+    /// whole PG, because its record may have replaced one that named other objects.
+    /// </summary>
+    public IEnumerable<LossRecord> ListSince(ulong snapshot) =>
+        Records
+            .Where(record => record.NewestSnapshot >= snapshot)
+            .Select(static record => record with { Objects = [], HasUnlistedObjects = true });
 
     /// <summary>Returns the last epoch in which such a loss was accepted for a PG or its ancestors, if any.</summary>
     public Epoch GetAcceptedIn(PgId pg, LossKind kind)

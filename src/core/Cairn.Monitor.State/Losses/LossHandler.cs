@@ -86,7 +86,7 @@ internal static class LossHandler
 
         LossKind kind = command.Delete ? LossKind.DeletedObjects : LossKind.RevertedObjects;
         LossRecord record = CreateRecord(draft, pg, kind);
-        LossRecord earlier = draft.Map.Losses.Records.FirstOrDefault(record.HasSameSubject) ?? record;
+        LossRecord earlier = draft.Map.Losses.Unacknowledged.FirstOrDefault(record.HasSameSubject) ?? record;
 
         LostObject[] added = [.. command.Objects.Select(LostObject.FromWire).Except(earlier.Objects)];
         ImmutableArray<LostObject> listed = TakeWhileThereIsRoom(draft.Map.Losses, added);
@@ -113,12 +113,8 @@ internal static class LossHandler
                 continue;
             }
 
-            // Peering still needs the record of a whole PG. The others have served their purpose.
             acknowledged++;
-            if (record.IsOfWholePg)
-            {
-                records.Add(record with { IsAcknowledged = true });
-            }
+            records.Add(record with { IsAcknowledged = true, Objects = [] });
         }
 
         if (acknowledged > 0)
@@ -148,7 +144,12 @@ internal static class LossHandler
     }
 
     private static LossRecord CreateRecord(Draft draft, PgId pg, LossKind kind) =>
-        new(pg, draft.Map.Pools[pg.Pool].PgNum, kind) { Epoch = draft.NextEpoch, UnixMs = draft.StampUnixMs };
+        new(pg, draft.Map.Pools[pg.Pool].PgNum, kind)
+        {
+            Epoch = draft.NextEpoch,
+            UnixMs = draft.StampUnixMs,
+            NewestSnapshot = draft.Map.NewestSnapshot,
+        };
 
     private static string DescribeConsequences(List<LossRecord> records)
     {
