@@ -1,5 +1,6 @@
 using Cairn.Admin.Auth;
 using Cairn.Client;
+using Cairn.Control;
 using Cairn.Volumes;
 
 namespace Cairn.Admin.Tests;
@@ -77,19 +78,35 @@ public sealed class HostAdminTests(ClusterFixture fixture)
     [Fact]
     public async Task A_running_host_gets_a_monitor_token_without_confirmation_while_it_has_volumes_open()
     {
-        // All daemons of the cluster share one address, so the host must be named after the monitor.
-        await using InProcessCluster cluster = await InProcessCluster.StartAsync();
-        await cluster.CairnAsync("osd", "crush", "rename-bucket", "host0", "a");
+        // All daemons of the cluster share one address, so another host must be named after the existing monitor.
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 2);
         await cluster.CreatePoolAsync("vms");
         await cluster.CairnAsync("volume", "create", "vms/db", "8M");
-        await cluster.CairnAsync("host", "add", "a", "--pool", "vms");
-        await cluster.CairnAsync("auth", "issue", "client.a");
-        await using CairnClient host = await cluster.ConnectAsync("client.a");
+        await cluster.CairnAsync("osd", "crush", "rename-bucket", "host0", "a");
+        await cluster.CairnAsync("host", "add", "host1", "--pool", "vms");
+        await cluster.CairnAsync("auth", "issue", "client.host1");
+        await using CairnClient host = await cluster.ConnectAsync("client.host1");
         VolumePool pool = await VolumePool.OpenAsync(host, "vms");
         await using Volume volume = await pool.OpenAsync("db");
 
-        await cluster.AssertRefusedAsync(ErrorCode.ConfirmationRequired, "host", "add", "a");
-        Assert.Contains("--join", await cluster.CairnAsync("host", "add", "a", "--monitor"));
+        await cluster.AssertRefusedAsync(ErrorCode.ConfirmationRequired, "host", "add", "host1");
+        string token = GetToken(await cluster.CairnAsync("host", "add", "host1", "--monitor"));
+
+        // Another machine of that name cannot use the token, and the host itself keeps its key.
+        string otherConf = Path.Combine(cluster.DataDirectory, "other", "cairn.conf");
+        AdminException refusal = await Assert.ThrowsAsync<AdminException>(() =>
+            AuthAdmin.JoinAsync(token, otherConf, "client.host1")
+        );
+        ErrorAssert.Mentions(refusal.Message, "cairn host add host1 --monitor --yes-i-really-mean-it");
+        Assert.False(File.Exists(otherConf));
+
+        string certificates = await cluster.CairnAsync("auth", "get", "client.host1");
+        JoinResult joined = await AuthAdmin.JoinAsync(token, cluster.ConfPath, "client.host1");
+        Assert.Equal(["mon.host1"], joined.Daemons);
+        Assert.Equal(certificates, await cluster.CairnAsync("auth", "get", "client.host1"));
+
+        string confirmed = await cluster.CairnAsync("host", "add", "host1", "--monitor", "--yes-i-really-mean-it");
+        await AuthAdmin.JoinAsync(GetToken(confirmed), otherConf, "client.host1");
     }
 
     /// <summary>Creates a pool that has a replica on each of the three hosts, and needs two of them.</summary>
@@ -109,9 +126,10 @@ public sealed class HostAdminTests(ClusterFixture fixture)
 
     private async Task AddAndJoinAsync(string conf, params string[] arguments)
     {
-        // The output ends with a command line that passes the token as a here-string.
         string output = await Cluster.CairnAsync(["host", "add", .. arguments]);
-        string token = output.Split("<<<")[1].Trim();
-        await AuthAdmin.JoinAsync(token, conf);
+        await AuthAdmin.JoinAsync(GetToken(output), conf);
     }
+
+    /// <summary>The output ends with a command line that passes the token as a here-string.</summary>
+    private static string GetToken(string output) => output.Split("<<<")[1].Trim();
 }

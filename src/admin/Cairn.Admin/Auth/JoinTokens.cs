@@ -40,7 +40,9 @@ internal static class JoinTokens
     }
 
     /// <summary>Redeems a token from its text, and creates the configuration file if it does not exist.</summary>
-    /// <param name="expectedEntity">The entity that the token must be for, or null for any.</param>
+    /// <param name="expectedEntity">
+    /// The entity that the token must be for, or null for any. A host's client also accepts a token for its monitor.
+    /// </param>
     /// <param name="directory">The directory for the keys and certificates, or null for the configured one.</param>
     public static async Task<JoinResult> JoinAsync(
         string text,
@@ -51,16 +53,16 @@ internal static class JoinTokens
     )
     {
         JoinResult result = await RedeemAsync(text, configFile, expectedEntity, directory, cancellationToken);
-        DeletePendingKeys(result.TlsDirectory, [result.Entity, .. GetDaemons(text)]);
+        DeletePendingKeys(result.TlsDirectory, GetClaims(ParseToken(text)).Select(GetEntity));
         return result;
     }
 
     /// <summary>Deletes the keys that were saved for another attempt to redeem a token.</summary>
-    private static void DeletePendingKeys(string directory, IEnumerable<string> entities)
+    private static void DeletePendingKeys(string directory, IEnumerable<EntityName> entities)
     {
-        foreach (string entity in entities)
+        foreach (EntityName entity in entities)
         {
-            File.Delete(GetPendingKeyPath(directory, entity));
+            File.Delete(GetPendingKeyPath(directory, $"{entity}"));
         }
     }
 
@@ -78,6 +80,12 @@ internal static class JoinTokens
     {
         Token token = ParseToken(text);
         EntityName entity = GetEntity(token.Claim);
+        if (entity.Type == EntityType.Monitor && expectedEntity == $"client.{entity.Id}")
+        {
+            entity = EntityName.Client(entity.Id);
+            ThrowIfHostLacksKey(entity, configFile, directory);
+        }
+
         if (expectedEntity is not null && expectedEntity != $"{entity}")
         {
             throw new AdminException(
@@ -90,9 +98,28 @@ internal static class JoinTokens
         directory ??= config.TlsDirectory;
         List<EntityName> redeemed = await RedeemClaimsAsync(token, directory, TimeProvider.System, cancellationToken);
 
-        // The last entity is the token's own. Any others are the daemons of a host.
-        IEnumerable<string> daemons = redeemed.SkipLast(1).Select(static e => $"{e}");
+        IEnumerable<string> daemons = redeemed.Where(e => e != entity).Select(static e => $"{e}");
         return new JoinResult($"{config.Entity}", directory, [.. daemons]);
+    }
+
+    /// <summary>Refuses the token of a running host's monitor on another machine of the same name.</summary>
+    private static void ThrowIfHostLacksKey(EntityName client, string configFile, string? directory)
+    {
+        if (File.Exists(configFile))
+        {
+            directory ??= KnownOptions.LoadConfig(configFile, $"{client}").TlsDirectory;
+            if (File.Exists(Path.Combine(directory, $"{client}.key")))
+            {
+                return;
+            }
+        }
+
+        throw new AdminException(
+            ErrorCode.TokenInvalid,
+            $"this token only adds a monitor to {client.Id}, whose OSDs were running, but this machine lacks the key of "
+                + $"{client}; to replace that host and revoke its key, "
+                + $"run 'cairn host add {client.Id} --monitor --yes-i-really-mean-it' as the administrator"
+        );
     }
 
     /// <summary>Loads the configuration file, which is first created from the token if it does not exist.</summary>
@@ -251,9 +278,6 @@ internal static class JoinTokens
 
     private static string GetPendingKeyPath(string directory, string entity) =>
         Path.Combine(directory, entity + PendingSuffix);
-
-    private static IEnumerable<string> GetDaemons(string text) =>
-        ParseToken(text).DaemonClaims.Select(static claim => $"{GetEntity(claim)}");
 
     private static ByteString[] GetClaims(Token token) => [token.Claim, .. token.DaemonClaims];
 

@@ -93,12 +93,16 @@ internal static class HostEnrollment
     {
         List<EntityName> daemons = await ListDaemonsNeedingKeysAsync(monitors, map, host, options, cancellationToken);
 
-        // The confirmation protects a running host from a token that is meant for its replacement. A monitor for a host
-        // whose OSDs are up is meant for that same host, whose clients switch to the new key.
-        bool isForRunningHost = options.Monitor && GetOsdsOnHost(map, host).Any(map.IsUp);
-        IssuanceRequest request = new(client, Hosts: [], Confirm: options.Confirm || isForRunningHost);
+        // A running host that only gains a monitor keeps its own key, which it may be using. Its token is therefore the
+        // monitor's. A confirmation means that the host's key is to be replaced, for example on another machine.
+        EntityName monitor = EntityName.Monitor(host);
+        bool isRunning = map.Auth.ContainsKey($"{client}") && GetOsdsOnHost(map, host).Any(map.IsUp);
+        bool keepsOwnKey = isRunning && daemons.Contains(monitor) && !options.Confirm;
+        IssuanceRequest request = keepsOwnKey
+            ? CreateDaemonRequest(monitor)
+            : new IssuanceRequest(client, Hosts: [], Confirm: options.Confirm);
         Token token = await JoinTokenFactory.CreateAsync(monitors, request, options.Lifetime, cancellationToken);
-        return new Enrollment(host, token, daemons);
+        return new Enrollment(host, token, request.Entity, daemons);
     }
 
     /// <summary>Returns the name of a host's client.</summary>
@@ -172,7 +176,7 @@ internal static class HostEnrollment
     )
     {
         Token hostToken = enrollment.Token;
-        foreach (EntityName daemon in enrollment.Daemons)
+        foreach (EntityName daemon in enrollment.Daemons.Where(daemon => daemon != enrollment.Owner))
         {
             // The daemon's token is created only for its claim, which is valid only while the host's token exists.
             Token daemonToken = await JoinTokenFactory.CreateAsync(
@@ -306,5 +310,6 @@ internal static class HostEnrollment
         HostPort.TryParse(address, out HostPort parsed) ? parsed.Host : null;
 
     /// <summary>A host whose token has been registered, and the daemons on it that get new keys.</summary>
-    private sealed record Enrollment(string Host, Token Token, List<EntityName> Daemons);
+    /// <param name="Owner">The entity of the token itself, which is the host's client or its monitor.</param>
+    private sealed record Enrollment(string Host, Token Token, EntityName Owner, List<EntityName> Daemons);
 }
