@@ -33,7 +33,7 @@ public sealed class EntityIdentity : IDisposable
     private volatile TrustedCas _trustedCas;
     private volatile OsdMap? _map;
 
-    /// <summary>The version of the trusted CAs when the identity was loaded or last renewed.</summary>
+    /// <summary>The version of the trusted CAs when the certificate was last renewed, or 0 if it never was.</summary>
     private volatile uint _caVersionAtRenewal;
 
     private EntityIdentity(
@@ -47,7 +47,7 @@ public sealed class EntityIdentity : IDisposable
         Time = time;
         _certificateState = new CertificateState(credential, certificate);
         _trustedCas = trustedCas;
-        _caVersionAtRenewal = trustedCas.Version;
+        _caVersionAtRenewal = files?.ReadCaVersionAtRenewal() ?? 0;
         _files = files;
     }
 
@@ -327,7 +327,7 @@ public sealed class EntityIdentity : IDisposable
         {
             (X509Certificate2 certificate, TrustedCas trustedCas) = files.Read();
             certificateToDispose = certificate;
-            if (!TrySwitchKey(certificate, trustedCas, files.CertificatePath))
+            if (!TrySwitchKey(certificate, trustedCas, files))
             {
                 return false;
             }
@@ -400,17 +400,18 @@ public sealed class EntityIdentity : IDisposable
 
     /// <summary>Switches to a certificate and its key, unless that key is already in use or has been revoked.</summary>
     /// <exception cref="IdentityException">The certificate is invalid.</exception>
-    private bool TrySwitchKey(X509Certificate2 certificate, TrustedCas trustedCas, string certificatePath)
+    private bool TrySwitchKey(X509Certificate2 certificate, TrustedCas trustedCas, IdentityFiles files)
     {
         lock (_gate)
         {
             TrustedCas mergedCas = _trustedCas.Merge(trustedCas);
-            Credential credential = Validate(Name, certificate, mergedCas, certificatePath, Time);
+            Credential credential = Validate(Name, certificate, mergedCas, files.CertificatePath, Time);
             if (PemFile.HaveSameKey(certificate, Certificate) || credential.GetRevocationReason(_map) is not null)
             {
                 return false;
             }
 
+            _caVersionAtRenewal = files.ReadCaVersionAtRenewal();
             _certificateState = new CertificateState(credential, certificate);
             _trustedCas = mergedCas;
             return true;
@@ -567,7 +568,7 @@ public sealed class EntityIdentity : IDisposable
     {
         try
         {
-            _files?.Write(Certificate, _trustedCas);
+            _files?.Write(Certificate, _trustedCas, _caVersionAtRenewal);
             SaveError = null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or IdentityException)

@@ -45,6 +45,14 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
     }
 
     /// <summary>
+    /// Reads the version of the trusted CAs with which a client's certificate was renewed, or 0 if it was not. The version
+    /// in ca.crt does not show that, because it is saved before the renewal, and also by the other clients of the host.
+    /// </summary>
+    /// <exception cref="IdentityException">The certificate is missing or unreadable.</exception>
+    public uint ReadCaVersionAtRenewal() =>
+        PemFile.Read(CertificatePath, static path => TrustedCas.ParseVersion(File.ReadAllText(path)));
+
+    /// <summary>
     /// Reads the CA certificates that follow the renewed certificate in a daemon's file. Returns null if there are
     /// none, or if the renewed certificate has a different key than the issued one.
     /// </summary>
@@ -66,7 +74,7 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
     /// <exception cref="IOException">The files cannot be written.</exception>
     /// <exception cref="UnauthorizedAccessException">The files belong to another user.</exception>
     /// <exception cref="IdentityException">The existing files can no longer be read.</exception>
-    public void Write(X509Certificate2 certificate, TrustedCas trustedCas)
+    public void Write(X509Certificate2 certificate, TrustedCas trustedCas, uint caVersionAtRenewal)
     {
         string pem = certificate.ExportCertificatePem() + "\n";
         if (RenewedPath is not null)
@@ -82,7 +90,7 @@ internal sealed class IdentityFiles(string tlsDirectory, EntityName name, string
         using X509Certificate2 existing = PemFile.Read(CertificatePath, X509CertificateLoader.LoadCertificateFromFile);
         if (IsRenewalOf(certificate, existing))
         {
-            PemFile.Replace(CertificatePath, pem, isSecret: false);
+            PemFile.Replace(CertificatePath, pem + TrustedCas.FormatVersion(caVersionAtRenewal), isSecret: false);
         }
     }
 

@@ -98,19 +98,15 @@ public sealed record TrustedCas(uint Version, IReadOnlyList<X509Certificate2> Al
         return CreateNonEmpty(ParseVersion(pem), [.. all]);
     }
 
-    public string ToPem()
-    {
-        string certificates = string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n"));
-        if (Version == 0)
-        {
-            return certificates;
-        }
+    public string ToPem() =>
+        string.Concat(All.Select(static c => c.ExportCertificatePem() + "\n")) + FormatVersion(Version);
 
-        return string.Create(CultureInfo.InvariantCulture, $"{certificates}{VersionLine}{Version}\n");
-    }
+    /// <returns>The line for a version of the list, or an empty string for version 0.</returns>
+    internal static string FormatVersion(uint version) =>
+        version == 0 ? "" : string.Create(CultureInfo.InvariantCulture, $"{VersionLine}{version}\n");
 
     /// <returns>The number in the last version line, or 0 if that line is missing or malformed.</returns>
-    private static uint ParseVersion(string pem)
+    internal static uint ParseVersion(string pem)
     {
         string? line = pem.Split('\n').LastOrDefault(static l => l.StartsWith(VersionLine, StringComparison.Ordinal));
         if (line is null)

@@ -72,6 +72,26 @@ public sealed class EntityIdentityTests : IDisposable
     }
 
     [Fact]
+    public void A_restarted_client_confirms_a_new_CA_unless_it_has_already_done_so()
+    {
+        EntityName name = EntityName.Client("web");
+        using EntityIdentity first = _cluster.IssueIdentity(name);
+        using ClusterCa ca = ClusterCa.Open(_cluster.Directory);
+        using ClusterCa next = ClusterCa.CreateSuccessor(_cluster.Directory, Guid.NewGuid(), 1, TimeProvider.System);
+        TrustedCas both = new(1, [first.TrustedCas.Current, next.Certificate]);
+
+        // Any client that shares the directory saves the new CA in this way.
+        first.Update(renewed: null, both);
+        using EntityIdentity second = EntityIdentity.Load(_cluster.Directory, name);
+        Assert.True(second.IsRenewalDue);
+
+        using X509Certificate2 renewed = ca.Reissue(second.Certificate, TimeProvider.System);
+        second.Update(renewed, both);
+        using EntityIdentity third = EntityIdentity.Load(_cluster.Directory, name);
+        Assert.False(third.IsRenewalDue);
+    }
+
+    [Fact]
     public void A_certificate_that_was_renewed_while_the_clock_was_ahead_is_valid_now()
     {
         using EntityIdentity osd = _cluster.IssueIdentity(EntityName.Osd(7));
