@@ -196,7 +196,21 @@ public sealed class RaftNodeTests : IDisposable
         {
             foreach ((MonitorPeer peer, int delayMs) in peers.Zip(syncMs))
             {
-                RaftNode node = await CreateAsync(peer.Name, peers, isNew: false, static _ => { }, ElectionTimeoutMs);
+                // Every running monitor is needed for a quorum, so no election can succeed while the leader runs. Only
+                // a request that timed out could end its term, and so none does before the test counts as hung.
+                RaftNode node = await CreateAsync(
+                    peer.Name,
+                    peers,
+                    isNew: false,
+                    static _ => { },
+                    static settings =>
+                        settings with
+                        {
+                            ElectionTimeoutMs = ElectionTimeoutMs,
+                            RequestTimeout = Hang.Limit,
+                            SlowRequestTimeout = Hang.Limit,
+                        }
+                );
 
                 // This delay is the injected fault, and nothing waits for it to pass. It takes real time because
                 // DotNext's election timer does.
@@ -366,20 +380,16 @@ public sealed class RaftNodeTests : IDisposable
         MonitorPeer[] members,
         bool isNew,
         Action<AppliedEntry> applied,
-        int electionTimeoutMs = 1000
+        Func<RaftSettings, RaftSettings>? adjust = null
     )
     {
         EntityName entity = EntityName.Monitor(name);
         _ca.Issue(Tls, entity, TimeProvider.System);
         DirectoryInfo nodeDirectory = _directory.CreateSubdirectory(name);
+        MonitorPeer self = members.Single(p => p.Name == name);
+        RaftSettings settings = new(self, nodeDirectory.FullName, members, ElectionTimeoutMs: 1000, isNew);
         return await RaftNode.CreateAsync(
-            new RaftSettings(
-                members.Single(p => p.Name == name),
-                nodeDirectory.FullName,
-                members,
-                electionTimeoutMs,
-                isNew
-            ),
+            adjust?.Invoke(settings) ?? settings,
             EntityIdentity.Load(Tls, entity),
             new MonitorStateMachine(nodeDirectory.CreateSubdirectory("snapshots"), applied, static _ => { }),
             NullLoggerFactory.Instance,

@@ -18,18 +18,6 @@ internal sealed class ElectionPacer(
     TimeProvider time
 )
 {
-    /// <summary>
-    /// The time that a request may take during a slow election, and in the term of its winner. A follower needs three
-    /// syncs to append entries, and may first have to finish three others.
-    /// </summary>
-    public static readonly TimeSpan SlowRequestTimeout = TimeSpan.FromSeconds(20);
-
-    /// <summary>
-    /// The entire backlog of a lagging follower is sent in one request. With the default limit (the election timeout),
-    /// it would be canceled and restarted forever.
-    /// </summary>
-    public static readonly TimeSpan NormalRequestTimeout = TimeSpan.FromSeconds(5);
-
     /// <summary>With the default settings, the longest timeout is below 40 seconds.</summary>
     private const int MaxStretch = 64;
 
@@ -103,7 +91,7 @@ internal sealed class ElectionPacer(
 
     /// <summary>Sets the timeout of the requests to a member, which DotNext has created with the longer one.</summary>
     public void ApplyRequestTimeout(RaftClusterMember member) =>
-        RequestTimeout(member) = _areRequestsSlow ? SlowRequestTimeout : NormalRequestTimeout;
+        RequestTimeout(member) = _areRequestsSlow ? settings.SlowRequestTimeout : settings.RequestTimeout;
 
     private void SetSlowRequests(bool areSlow)
     {

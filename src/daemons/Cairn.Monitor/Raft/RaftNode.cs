@@ -154,7 +154,10 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         RaftMembershipStorage storage = new(peers.Keys);
         RaftTls tls = new(identity, settings.IsPeer);
         HandshakeLog handshakeLog = new("Raft", identity.Time, logs.CreateLogger("Cairn.Monitor"));
-        RaftTransport transport = new(tls, handshakeLog, settings.UnclaimedConnectionLifetime, identity.Time);
+        RaftTransport transport = new(tls, handshakeLog, settings.UnclaimedConnectionLifetime, identity.Time)
+        {
+            MaxSilenceInRequest = settings.RequestTimeout,
+        };
 
         RaftCluster.CustomTransportConfiguration configuration = CreateConfiguration(
             settings,
@@ -196,7 +199,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
             // disk then times out, and must not depose it.
             AggressiveLeaderStickiness = true,
             // This also limits the requests that this monitor serves. The pacer sets the limit for those that it sends.
-            RequestTimeout = ElectionPacer.SlowRequestTimeout,
+            RequestTimeout = settings.SlowRequestTimeout,
             ConnectTimeout = settings.ConnectTimeout,
             ConfigurationStorage = storage,
             LoggerFactory = logs,

@@ -26,6 +26,20 @@ internal sealed record RaftSettings(
     bool IsNew
 )
 {
+    public static readonly TimeSpan DefaultRequestTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>
+    /// The time that a request normally may take. The entire backlog of a lagging follower is sent in one request. With
+    /// DotNext's default limit (the election timeout), it would be canceled and restarted forever.
+    /// </summary>
+    public TimeSpan RequestTimeout { get; init; } = DefaultRequestTimeout;
+
+    /// <summary>
+    /// The time that a request may take during a slow election, and in the term of its winner. A follower needs three
+    /// syncs to append entries, and may first have to finish three others.
+    /// </summary>
+    public TimeSpan SlowRequestTimeout { get; init; } = TimeSpan.FromSeconds(20);
+
     /// <summary>Whether a certificate is accepted. A removed monitor still has its key.</summary>
     public Func<Credential, bool> IsPeer { get; init; } = static peer => peer.Name.Type == EntityType.Monitor;
 

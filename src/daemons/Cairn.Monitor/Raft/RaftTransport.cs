@@ -37,6 +37,12 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeSpan uncl
     public TimeSpan UnclaimedLifetime { get; set; } = unclaimedLifetime;
 
     /// <summary>
+    /// How long a peer may pause in the middle of a request. A follower neither votes nor stands for election while it
+    /// receives entries, and DotNext's limit for the whole request is longer, because it must allow for a slow disk.
+    /// </summary>
+    public TimeSpan MaxSilenceInRequest { get; init; } = RaftSettings.DefaultRequestTimeout;
+
+    /// <summary>
     /// Connects to a peer. Raft waits only briefly, so that a hung monitor does not delay an election. A handshake that
     /// takes longer continues in the background, and Raft's next attempt gets its connection.
     /// </summary>
@@ -188,6 +194,7 @@ internal sealed class RaftTransport(RaftTls tls, HandshakeLog log, TimeSpan uncl
                 await connection.Tls.AuthenticateAsServerAsync(tls.Options.ServerOptions, timeout.Token);
             }
 
+            connection.LimitSilenceInRequests(MaxSilenceInRequest, time);
             if (authenticated.TryWrite(connection))
             {
                 return; // The listener now owns the connection.
