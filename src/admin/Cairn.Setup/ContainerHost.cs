@@ -1,5 +1,3 @@
-using System.Collections.Immutable;
-using Cairn.Admin;
 using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Provisioning.Disks;
@@ -11,7 +9,7 @@ namespace Cairn.Setup;
 /// A Kubernetes node, seen from a privileged container. The configuration is read-only, and the container itself gives
 /// the daemon its files and starts it.
 /// </summary>
-public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
+public sealed class ContainerHost : LocalHost
 {
     /// <summary>The user and group ID with which the container runs its OSD. It is OSD_USER in cairn-pod.</summary>
     private const string OsdUser = "64045";
@@ -20,24 +18,14 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
 
     private static readonly TimeSpan PauseDuration = TimeSpan.FromSeconds(2);
 
-    private readonly string _configPath;
     private readonly string _directory;
-    private readonly SetupOptions _options;
-    private readonly StateDirectory _state;
-    private readonly ClusterSteps _cluster;
 
     /// <param name="configPath">The configuration file, with the keys in the directory "tls" next to it.</param>
     /// <param name="directory">
     /// The directory on the node that its containers share. It has a subdirectory for each daemon, such as "osd.3".
     /// </param>
     public ContainerHost(string configPath, string directory, SetupOptions options)
-    {
-        _configPath = configPath;
-        _directory = Path.GetFullPath(directory);
-        _options = options;
-        _state = new StateDirectory(_directory, options);
-        _cluster = new ClusterSteps(Connect, options.Report);
-    }
+        : base(configPath, Path.GetFullPath(directory), options) => _directory = Path.GetFullPath(directory);
 
     /// <summary>Brings the node to a goal.</summary>
     /// <exception cref="AdminException">The goal was refused, or one of its steps failed.</exception>
@@ -50,96 +38,45 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
             return;
         }
 
-        await Provisioner.RunAsync(this, goal, _options.Notify, cancellationToken);
+        await Provisioner.RunAsync(this, goal, Options.Notify, cancellationToken);
     }
 
-    public Task<IDisposable> LockAsync(CancellationToken cancellationToken) => _state.LockAsync(cancellationToken);
-
-    public async Task<HostState> ObserveAsync(Goal goal, CancellationToken cancellationToken)
+    public override Task<HostState> ObserveAsync(Goal goal, CancellationToken cancellationToken)
     {
-        ConfigText? config = StateDirectory.ReadConfig(_configPath);
-        string keyDirectory = KnownOptions.LoadConfig(_configPath, "client.admin").TlsDirectory;
-        ImmutableArray<OsdIntent> intents = _state.ReadIntents();
-        return new HostState
-        {
-            ConfigPath = _configPath,
-            KeyDirectory = keyDirectory,
-            NewUuid = Guid.NewGuid(),
-            Config = config,
-            KeyFiles = StateDirectory.ListFiles(keyDirectory),
-            Disks = await new DiskInspector(_configPath, config).InspectNamedAsync(goal, intents, cancellationToken),
-            Intents = intents,
-            CanEncrypt = HostTool.CanEncrypt,
-            MonitorDirectories = StateDirectory.ListMonitors(_directory),
-        };
+        string keyDirectory = KnownOptions.LoadConfig(ConfigFile, "client.admin").TlsDirectory;
+        return ObserveFilesAndDisksAsync(goal, State.ReadIntents(), keyDirectory, _directory, cancellationToken);
     }
 
     /// <summary>All pods start at once, so the monitors may not be running yet, or may not know this client.</summary>
-    public async Task<OsdMap?> TryGetMapAsync(CancellationToken cancellationToken)
+    public override async Task<OsdMap?> TryGetMapAsync(CancellationToken cancellationToken)
     {
         try
         {
-            return await _cluster.GetMapAsync(cancellationToken);
+            return await Cluster.GetMapAsync(cancellationToken);
         }
         catch (AdminException e) when (!cancellationToken.IsCancellationRequested)
         {
-            _options.Notify($"waiting for the monitors: {e.Message}");
-            await _cluster.DisposeAsync();
+            Options.Notify($"waiting for the monitors: {e.Message}");
+            await Cluster.DisposeAsync();
             return null;
         }
     }
 
-    public Task ApplyAsync(Step step, CancellationToken cancellationToken)
-    {
-        cancellationToken.ThrowIfCancellationRequested();
-        if (TryApplyToFiles(step))
+    private protected override Task ApplyToDaemonsAsync(Step step, CancellationToken cancellationToken) =>
+        step switch
         {
-            return Task.CompletedTask;
-        }
-
-        return step switch
-        {
-            Step.Pause => Task.Delay(PauseDuration, _options.Time, cancellationToken),
+            Step.Pause => Task.Delay(PauseDuration, Options.Time, cancellationToken),
             Step.IssueCertificate issue => IssueCertificateAsync(issue, cancellationToken),
             Step.DisableOsd osd => LockDevicesAsync(osd.Id, cancellationToken),
             Step.CreateStore create => CreateStoreAsync(create.Osd, cancellationToken),
-            Step.EraseDisk erase => DiskInspector.EraseAsync(erase, cancellationToken),
             Step.CreateMonitorDirectory monitor => CreateMonitorDirectoryAsync(monitor, cancellationToken),
-            _ => _cluster.ApplyAsync(step, cancellationToken),
+            _ => Cluster.ApplyAsync(step, cancellationToken),
         };
-    }
 
-    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
-
-    /// <summary>This needs no lock, because an intent exists before its store does, and is looked for afterward.</summary>
-    private async Task<bool> HasCompleteStoreAsync(OsdRequest osd, CancellationToken cancellationToken)
-    {
-        // The planner explains what is missing.
-        ConfigText? config = StateDirectory.ReadConfig(_configPath);
-        string? path = osd.Block ?? osd.Directory;
-        if (config is null || path is null)
-        {
-            return false;
-        }
-
-        HostDisk disk = await new DiskInspector(_configPath, config: null).InspectAsync(path, cancellationToken);
-        return ListedDiskPlanner.HasCompleteStore(disk.Contents, config.Fsid, _state.ListIntentUuids());
-    }
-
-    /// <summary>Applies a step if it only writes a file or a message.</summary>
-    private bool TryApplyToFiles(Step step)
+    private protected override bool TryApplyToFiles(Step step)
     {
         switch (step)
         {
-            case Step.Report report:
-                _options.Report(report.Message);
-                return true;
-            case Step.SaveIntent save:
-                _state.SaveIntent(save.Intent);
-                return true;
-            case Step.DeleteIntent delete:
-                _state.DeleteIntent(delete.Uuid);
-                return true;
             case Step.DeleteOsdLinks osd:
                 DeleteLinks(osd.Id);
                 return true;
@@ -151,7 +88,20 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
         }
     }
 
-    private CairnAdmin Connect() => _options.Connect(_configPath);
+    /// <summary>This needs no lock, because an intent exists before its store does, and is looked for afterward.</summary>
+    private async Task<bool> HasCompleteStoreAsync(OsdRequest osd, CancellationToken cancellationToken)
+    {
+        // The planner explains what is missing.
+        ConfigText? config = StateDirectory.ReadConfig(ConfigFile);
+        string? path = osd.Block ?? osd.Directory;
+        if (config is null || path is null)
+        {
+            return false;
+        }
+
+        HostDisk disk = await new DiskInspector(ConfigFile, config: null).InspectAsync(path, cancellationToken);
+        return ListedDiskPlanner.HasCompleteStore(disk.Contents, config.Fsid, State.ListIntentUuids());
+    }
 
     /// <summary>Returns the data directory of an OSD on a block device.</summary>
     private string GetOwnDirectory(int osd) => $"{_directory}/osd.{osd}/data";
@@ -169,13 +119,13 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
     {
         string keys = $"{_directory}/{step.Daemon}/tls";
         StateDirectory.CreatePublicDirectory(keys);
-        return _cluster.IssueCertificateAsync(step, keys, cancellationToken);
+        return Cluster.IssueCertificateAsync(step, keys, cancellationToken);
     }
 
     /// <summary>The mappings outlive the container. Another cluster on the node may have an OSD with the same ID.</summary>
     private async Task LockDevicesAsync(int osd, CancellationToken cancellationToken)
     {
-        foreach (OsdIntent intent in _state.ReadIntents())
+        foreach (OsdIntent intent in State.ReadIntents())
         {
             string mapping = $"cairn-osd.{osd}-{intent.Uuid}";
             if (File.Exists($"/dev/mapper/{mapping}"))
@@ -224,7 +174,7 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
         string[] user = ["--reuid", OsdUser, "--regid", OsdUser, "--clear-groups"];
         string[] limits = ["--inh-caps=-all", "--bounding-set=-all", "--no-new-privs"];
         string[] command = ["setpriv", .. user, .. limits, .. GetOsdCommand("mkfs", osd, device)];
-        _options.Report(await HostTool.RunAsync(command, cancellationToken));
+        Options.Report(await HostTool.RunAsync(command, cancellationToken));
     }
 
     /// <param name="device">The name by which the command opens the device of the store, if there is one.</param>
@@ -238,7 +188,7 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
             settings["osd_data"] = GetOwnDirectory(osd.Id);
         }
 
-        string[] identity = ["--id", $"{osd.Id}", "--uuid", $"{osd.Uuid}", "--conf", _configPath];
+        string[] identity = ["--id", $"{osd.Id}", "--uuid", $"{osd.Uuid}", "--conf", ConfigFile];
         IEnumerable<string> overrides = settings.SelectMany(static s => new[] { "--set", $"{s.Key}={s.Value}" });
         return [HostTool.Require("cairn-osd"), verb, .. identity, .. overrides];
     }
@@ -249,7 +199,7 @@ public sealed class ContainerHost : IProvisionedHost, IAsyncDisposable
     )
     {
         string[] newCluster = step.IsNewCluster ? ["--new-cluster"] : [];
-        string[] location = ["--conf", _configPath, "--set", $"mon_data={_directory}/mon.{step.Name}"];
+        string[] location = ["--conf", ConfigFile, "--set", $"mon_data={_directory}/mon.{step.Name}"];
         return HostTool.RunAsync(
             ["cairn-mon", "mkfs", "--id", step.Name, .. location, .. newCluster],
             cancellationToken

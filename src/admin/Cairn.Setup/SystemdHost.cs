@@ -6,7 +6,6 @@ using Cairn.Admin.Auth;
 using Cairn.Admin.Hosts;
 using Cairn.Common;
 using Cairn.Linux;
-using Cairn.Maps;
 using Cairn.Provisioning.Disks;
 using Cairn.Provisioning.Hosts;
 using Cairn.Security;
@@ -14,7 +13,7 @@ using Cairn.Security;
 namespace Cairn.Setup;
 
 /// <summary>This host, on which the package is installed and systemd runs the daemons.</summary>
-public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
+public sealed class SystemdHost : LocalHost
 {
     /// <summary>The configuration file that the units use.</summary>
     public const string ConfigPath = ClusterDiscovery.SystemConfigFile;
@@ -25,21 +24,14 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
 
     private static readonly TimeSpan OsdStartTimeout = TimeSpan.FromSeconds(60);
 
-    private readonly SetupOptions _options;
-    private readonly StateDirectory _state;
-    private readonly ClusterSteps _cluster;
-
     /// <exception cref="AdminException">This process does not run as root.</exception>
     public SystemdHost(SetupOptions options)
+        : base(ConfigPath, ConfigDirectory, options)
     {
         if (!Environment.IsPrivilegedProcess)
         {
             throw new AdminException(ErrorCode.PermissionDenied, "this command must be run as root");
         }
-
-        _options = options;
-        _state = new StateDirectory(ConfigDirectory, options);
-        _cluster = new ClusterSteps(Connect, options.Report);
     }
 
     /// <summary>Prepares the text of a token for <see cref="JoinCluster"/>.</summary>
@@ -50,65 +42,48 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
         return new SecretToken(token, Convert.ToHexStringLower(hash));
     }
 
-    public Task<IDisposable> LockAsync(CancellationToken cancellationToken) => _state.LockAsync(cancellationToken);
-
-    public async Task<HostState> ObserveAsync(Goal goal, CancellationToken cancellationToken)
+    public override async Task<HostState> ObserveAsync(Goal goal, CancellationToken cancellationToken)
     {
-        ConfigText? config = StateDirectory.ReadConfig(ConfigPath);
         bool concernsDisks = goal.NeedsAllDisks || goal.NamedDisks.Any();
-        ImmutableArray<OsdIntent> intents = concernsDisks ? _state.ReadIntents() : [];
-
-        DiskInspector inspector = new(ConfigPath, config);
-        ImmutableArray<HostDisk> disks = await inspector.InspectNamedAsync(goal, intents, cancellationToken);
+        ImmutableArray<OsdIntent> intents = concernsDisks ? State.ReadIntents() : [];
+        HostState host = await ObserveFilesAndDisksAsync(
+            goal,
+            intents,
+            KeyDirectory,
+            DaemonAccounts.MonitorDirectory,
+            cancellationToken
+        );
 
         // A running creation has its own intent, and no use for the other disks.
+        ImmutableArray<HostDisk> disks = host.Disks;
         bool mayUndo = !intents.IsEmpty && goal is not FormatDisk;
-        if (config is not null && (goal.NeedsAllDisks || mayUndo))
+        if (host.Config is not null && (goal.NeedsAllDisks || mayUndo))
         {
-            disks = await inspector.InspectAllAsync(disks, cancellationToken);
+            disks = await new DiskInspector(ConfigPath, host.Config).InspectAllAsync(disks, cancellationToken);
         }
 
-        return new HostState
+        return host with
         {
-            ConfigPath = ConfigPath,
-            KeyDirectory = KeyDirectory,
-            NewUuid = Guid.NewGuid(),
-            Config = config,
-            KeyFiles = StateDirectory.ListFiles(KeyDirectory),
             Addresses = HostAddresses.List(),
-            AddressTowardMonitors = HostAddresses.FindTowardMonitors(config),
+            AddressTowardMonitors = HostAddresses.FindTowardMonitors(host.Config),
             Disks = disks,
-            Intents = intents,
-            RunningOsds = config is null ? [] : await SystemdUnits.ListRunningOsdsAsync(cancellationToken),
-            CanEncrypt = HostTool.CanEncrypt,
-            MonitorDirectories = StateDirectory.ListMonitors(DaemonAccounts.MonitorDirectory),
+            RunningOsds = host.Config is null ? [] : await SystemdUnits.ListRunningOsdsAsync(cancellationToken),
             EnabledMonitors = SystemdUnits.ListEnabledMonitors(),
-            ClusterIntent = _state.ReadClusterIntent(),
-            Join = _state.ReadJoin(),
+            ClusterIntent = State.ReadClusterIntent(),
+            Join = State.ReadJoin(),
         };
     }
 
-    public async Task<OsdMap?> TryGetMapAsync(CancellationToken cancellationToken) =>
-        await _cluster.GetMapAsync(cancellationToken);
-
-    public Task ApplyAsync(Step step, CancellationToken cancellationToken)
-    {
-        cancellationToken.ThrowIfCancellationRequested();
-        if (TryApplyToFiles(step))
+    private protected override Task ApplyToDaemonsAsync(Step step, CancellationToken cancellationToken) =>
+        step switch
         {
-            return Task.CompletedTask;
-        }
-
-        return step switch
-        {
-            Step.IssueCertificate issue => _cluster.IssueCertificateAsync(issue, KeyDirectory, cancellationToken),
+            Step.IssueCertificate issue => Cluster.IssueCertificateAsync(issue, KeyDirectory, cancellationToken),
             Step.StopDaemon stop => SystemdUnits.StopAsync([SystemdUnits.GetName(stop.Daemon)], cancellationToken),
             Step.CreateRecoveryKey => CreateRecoveryKeyAsync(cancellationToken),
             Step.DisableOsd osd => DisableOsdAsync(osd.Id, cancellationToken),
             Step.DeleteOsdLinks osd => DeleteOsdLinksAsync(osd.Id, cancellationToken),
             Step.CreateStore create => CreateStoreAsync(create.Osd, cancellationToken),
             Step.StartOsd start => StartOsdAsync(start.Osd, cancellationToken),
-            Step.EraseDisk erase => DiskInspector.EraseAsync(erase, cancellationToken),
             Step.CreateClusterKeys keys => CreateClusterKeysAsync(keys, cancellationToken),
             Step.CreateMonitorDirectory monitor => CreateMonitorDirectoryAsync(monitor, cancellationToken),
             Step.DisableMonitor monitor => SystemdUnits.DisableAsync(
@@ -118,37 +93,24 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
             Step.StartMonitor monitor => StartMonitorAsync(monitor.Name, cancellationToken),
             Step.EnrollHost host => EnrollAsync(host, cancellationToken),
             Step.RedeemToken redeem => RedeemAsync(redeem, cancellationToken),
-            _ => _cluster.ApplyAsync(step, cancellationToken),
+            _ => Cluster.ApplyAsync(step, cancellationToken),
         };
-    }
 
-    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
-
-    /// <summary>Applies a step if it only writes a file or a message.</summary>
-    private bool TryApplyToFiles(Step step)
+    private protected override bool TryApplyToFiles(Step step)
     {
         switch (step)
         {
-            case Step.Report report:
-                _options.Report(report.Message);
-                return true;
             case Step.WriteConfig write:
                 WriteConfig(write.Config);
                 return true;
             case Step.RemoveConfigSection section:
                 WriteConfig(StateDirectory.ReadConfig(ConfigPath)!.WithoutSection(section.Name));
                 return true;
-            case Step.SaveIntent save:
-                _state.SaveIntent(save.Intent);
-                return true;
-            case Step.DeleteIntent delete:
-                _state.DeleteIntent(delete.Uuid);
-                return true;
             case Step.SaveClusterIntent cluster:
-                _state.SaveClusterIntent(cluster.Fsid);
+                State.SaveClusterIntent(cluster.Fsid);
                 return true;
             case Step.DeleteClusterIntent:
-                _state.DeleteClusterIntent();
+                State.DeleteClusterIntent();
                 return true;
             case Step.CompleteJoin join:
                 CompleteJoin(join.Record);
@@ -157,8 +119,6 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
                 return false;
         }
     }
-
-    private CairnAdmin Connect() => _options.Connect(ConfigPath);
 
     private static void WriteConfig(ConfigText config) => PemFile.Replace(ConfigPath, config.Text, isSecret: false);
 
@@ -177,7 +137,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
     {
         try
         {
-            await _cluster.Admin.Encryption.CreateRecoveryKeyAsync(RecoveryKeyPath, replace: false, cancellationToken);
+            await Cluster.Admin.Encryption.CreateRecoveryKeyAsync(RecoveryKeyPath, replace: false, cancellationToken);
         }
         catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
         {
@@ -188,7 +148,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
             );
         }
 
-        _options.Report(
+        Options.Report(
             $"The recovery key is in {RecoveryKeyPath}. If all monitors are lost, encrypted disks cannot be read "
                 + "without it. Store it outside the\ncluster, run 'cairn encryption recovery-key confirm' with that "
                 + "copy, and delete the file, because it unlocks every disk."
@@ -231,7 +191,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
             await HostTool.RunAsync([.. GetOsdCommand("encrypt", osd.Id), .. uuid], cancellationToken);
         }
 
-        _options.Report(
+        Options.Report(
             await DaemonAccounts.RunAsOsdAsync([.. GetOsdCommand("mkfs", osd.Id), .. uuid], cancellationToken)
         );
     }
@@ -250,7 +210,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
             }
 
             await SystemdUnits.EnableAsync(EntityName.Osd(osd.Id), cancellationToken);
-            await _cluster.Admin.Cluster.WaitForOsdAsync(
+            await Cluster.Admin.Cluster.WaitForOsdAsync(
                 osd.Id,
                 isUp: true,
                 isIn: null,
@@ -313,7 +273,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
 
         Directory.Move(Staged, KeyDirectory);
         DirectorySync.Sync(ConfigDirectory);
-        _options.Report(
+        Options.Report(
             $"created the CA of cluster {step.Fsid}, and the keys of client.admin and the monitors, in {KeyDirectory}"
         );
     }
@@ -339,7 +299,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
     private async Task EnrollAsync(Step.EnrollHost step, CancellationToken cancellationToken)
     {
         HostJoinOptions options = new() { Pools = step.Pools, Confirm = true };
-        IReadOnlyList<HostToken> tokens = await _cluster.Admin.Hosts.AddAsync([step.Host], options, cancellationToken);
+        IReadOnlyList<HostToken> tokens = await Cluster.Admin.Hosts.AddAsync([step.Host], options, cancellationToken);
         await AuthAdmin.JoinAsync(
             tokens[0].Token,
             ConfigPath,
@@ -363,7 +323,7 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
             cancellationToken
         );
         File.SetUnixFileMode(KeyDirectory, StateDirectory.PublicMode);
-        _state.SaveJoin(new JoinRecord(step.Token.Hash, [.. result.Daemons], IsComplete: false));
+        State.SaveJoin(new JoinRecord(step.Token.Hash, [.. result.Daemons], IsComplete: false));
     }
 
     private void CompleteJoin(JoinRecord join)
@@ -374,6 +334,6 @@ public sealed class SystemdHost : IProvisionedHost, IAsyncDisposable
         }
 
         DirectorySync.Sync(KeyDirectory);
-        _state.SaveJoin(join);
+        State.SaveJoin(join);
     }
 }
