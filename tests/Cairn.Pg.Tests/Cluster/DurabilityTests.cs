@@ -139,6 +139,37 @@ public sealed class DurabilityTests
         Assert.Equal("b=text", cluster.GetContent(2));
     }
 
+    /// <summary>A full primary must recover before it can backfill. Any other full OSD gets no more data.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(2)]
+    public void A_PG_moves_away_from_a_full_OSD_that_lacks_objects(int full)
+    {
+        int[] Replace(int replacement) => [.. Enumerable.Range(0, 3).Select(osd => osd == full ? replacement : osd)];
+        var cluster = new TestCluster(4, 2, new PgOptions(), [0, 1, 2], dataShards: 2);
+        cluster.Run();
+        cluster.Write("a", "old text");
+        cluster.Down(full, Replace(OsdId.None.Value));
+        cluster.Run();
+        cluster.Write("b", "new text");
+        cluster.MessageFilter = static (_, _, message) => message is not Push;
+        cluster.Up(full, 0, 1, 2);
+        Inputs.StoreFullnessChanged becameFull = new(Inputs.StoreFullness.Full);
+        cluster.Osds[full].Handle(cluster.GetCopy(cluster.Pg, full), becameFull);
+        cluster.RunFor(30 * cluster.Options.ResendMs);
+        Assert.Contains("recovery_toofull", cluster.Primary.LastStats!.State);
+
+        cluster.AdvanceMap(Replace(3));
+        cluster.MessageFilter = (_, to, message) => message is not Push || to.Value != full || to == cluster.Primary.Id;
+        cluster.RunFor(cluster.Options.BackfillRetryMs + 5000);
+
+        Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
+        cluster.MessageFilter = static (_, _, _) => true;
+        cluster.Down(1, [.. Replace(3).Select(static osd => osd == 1 ? OsdId.None.Value : osd)]);
+        cluster.Run();
+        Assert.Equal(("old text", "new text"), (cluster.Read("a"), cluster.Read("b")));
+    }
+
     [Fact]
     public void A_resent_write_is_not_acknowledged_while_a_full_replica_lacks_it()
     {

@@ -142,9 +142,12 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
         Committed = version;
     }
 
-    /// <summary>Records that the peer has our log and all objects up to the head.</summary>
-    public void MarkUpToDate(Eversion head, Eversion tail) =>
-        Info = Info with { LastUpdate = head, LastComplete = head, LogTail = tail };
+    /// <summary>Records that the peer has our log, and all objects up to the head unless some are missing.</summary>
+    public void MarkUpToDate(Eversion head, Eversion tail)
+    {
+        Eversion lastComplete = Missing is { IsEmpty: false } ? Info.LastComplete : head;
+        Info = Info with { LastUpdate = head, LastComplete = lastComplete, LogTail = tail };
+    }
 
     /// <summary>Advances the position that backfill has scanned to.</summary>
     public void SetLastBackfillStarted(BackfillCursor cursor) => LastBackfillStarted = cursor;

@@ -30,6 +30,12 @@ internal sealed class RecoveryScheduler(
     /// <summary>Whether any object's recovery could be started now.</summary>
     public bool HasCandidates => GetCandidates().Any() || pg.Damage.Repairs.Any(CanRepair);
 
+    /// <summary>
+    /// Whether the PG will move away from its primary once it has been backfilled. Backfill needs a primary that has
+    /// every object, so that primary recovers them even if it is full, in the space above the full ratio.
+    /// </summary>
+    private bool IsLeavingAfterBackfill => !pg.BackfillTargets.IsEmpty && !pg.Interval.Up.Contains(pg.Whoami);
+
     public void EndInterval() => _urgent.Clear();
 
     /// <summary>Recovers the object ahead of all others, because a client is waiting for it.</summary>
@@ -178,7 +184,7 @@ internal sealed class RecoveryScheduler(
     /// </summary>
     private IEnumerable<ObjectId> GetCandidates()
     {
-        if (pg.Fullness != StoreFullness.Full)
+        if (pg.Fullness != StoreFullness.Full || IsLeavingAfterBackfill)
         {
             foreach (ObjectId id in pg.Missing.InLogOrder.Where(CanPull))
             {

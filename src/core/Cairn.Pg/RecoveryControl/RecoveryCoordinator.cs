@@ -312,7 +312,7 @@ internal sealed class RecoveryCoordinator
     private RecoveryPhase SelectNextWork(bool needsRecovery)
     {
         bool isRecoveryPaused = _pg.Map.Flags.HasFlag(OsdMapFlags.NoRecover);
-        if (needsRecovery)
+        if (needsRecovery && !CanSkipRecovery())
         {
             return IsWaitingForUnfound || isRecoveryPaused ? RecoveryPhase.None : RecoveryPhase.Recovery;
         }
@@ -324,6 +324,29 @@ internal sealed class RecoveryCoordinator
 
         return _pgTempRemover.IsNeeded ? RecoveryPhase.WaitPgTemp : RecoveryPhase.None;
     }
+
+    /// <summary>
+    /// Whether the only copies that need recovery are on full OSDs that the PG is moving away from. Those OSDs may gain
+    /// space only when the PG has left them, so the move must not wait for their recovery.
+    /// </summary>
+    private bool CanSkipRecovery()
+    {
+        // Backfill sends the objects that the primary has, so it would omit those that the primary is missing.
+        if (!_pg.Missing.IsEmpty || !_writeReplicator.IsReplicaFull)
+        {
+            return false;
+        }
+
+        bool areAllLeaving = _pg.Replicas.Where(HasMissingObjects).All(IsFullAndLeaving);
+        if (!areAllLeaving || _pg.Damage.RepairCount > 0 || _missingLocator.Unfound.Any())
+        {
+            return false;
+        }
+
+        return _backfills.IsNeeded || _pgTempRemover.IsNeeded;
+    }
+
+    private bool IsFullAndLeaving(PeerId osd) => _writeReplicator.IsFull(osd) && !_pg.Interval.Up.Contains(osd);
 
     private bool HasMissingObjects(PeerId osd) => _pg.Peers[osd].Missing is { IsEmpty: false };
 
