@@ -328,7 +328,7 @@ groups:
           command: "cairn health detail"
       - alert: CairnHostLossNotTolerated
         expr: >-
-          (ceph_health_detail{name=~"LOW_RECOVERY_SPACE|MON_NO_REDUNDANCY|POOL_WEAK_REDUNDANCY"} == 1)
+          (ceph_health_detail{name=~"LOW_RECOVERY_SPACE|MON_NO_REDUNDANCY|POOL_NOT_FAULT_TOLERANT|POOL_WEAK_REDUNDANCY"} == 1)
           unless on (cluster, name) cairn_health_muted
         for: 1h
         labels: { severity: warning }

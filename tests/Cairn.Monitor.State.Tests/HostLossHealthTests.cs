@@ -16,7 +16,9 @@ public sealed class HostLossHealthTests
     [InlineData(3, "host0 host0 host1", "host0")]
     [InlineData(3, "host0 host1 host2", "")]
     [InlineData(3, "host0 host0 host1 host1 host2", "")]
-    [InlineData(2, "host0", "")]
+    [InlineData(2, "host0", "host0")]
+    [InlineData(2, "host0 host1 host2", "")]
+    [InlineData(1, "host0", "")]
     public void Each_host_whose_loss_would_end_the_quorum_is_named(int osdHosts, string monitorHosts, string expected)
     {
         World world = World.WithOsds(osdHosts);

@@ -91,6 +91,57 @@ internal static class RemedyExamples
         return input;
     }
 
+    /// <summary>
+    /// Returns an input in which a PG of 10 bytes cannot be backfilled to the last OSD of its up set. Of the three OSDs
+    /// outside that set, the last is the emptiest.
+    /// </summary>
+    public static HealthInput WithBlockedBackfill()
+    {
+        World world = World.WithOsds(6);
+        world.CreatePool("data");
+        HealthInput input = CreateInput(world, "active+remapped+backfill_toofull");
+        PgView view = input.Pgs[0];
+        view.Stat!.Bytes = 10;
+
+        OsdId[] others = [.. Enumerable.Range(0, 6).Select(static id => new OsdId(id)).Except(view.Mapping.Up)];
+        ReportUsage(input, view.Mapping.Up[^1], percent: 93);
+        ReportUsage(input, others[1], percent: 60);
+        ReportUsage(input, others[2], percent: 50);
+        PgMapping mapping = view.Mapping with { Acting = view.Mapping.Up.SetItem(2, others[0]) };
+        return input with { Pgs = [view with { Mapping = mapping }] };
+    }
+
+    /// <summary>Records the usage of an OSD that has a capacity of 100 bytes.</summary>
+    public static void ReportUsage(HealthInput input, OsdId osd, ulong percent)
+    {
+        OsdStat report = new()
+        {
+            Osd = osd.Value,
+            UpFrom = input.Map.GetOsd(osd)!.UpFrom.Value,
+            CapacityBytes = 100,
+            UsedBytes = percent,
+            AvailableBytes = 100 - percent,
+        };
+        input.Stats.Record(input.Map, report, [], nowMs: 0);
+    }
+
+    /// <summary>Returns an input in which the only PG has two of its three copies on host0, and stays there.</summary>
+    public static HealthInput WithTwoCopiesOnOneHost(Func<Pool, Pool> changePool)
+    {
+        World world = World.WithOsds(6, perHost: 2);
+        world.CreatePool("data");
+        HealthInput input = WithPool(CreateInput(world, "active+clean"), changePool);
+        OsdId first = new(0);
+        PgMapping mapping = new([first, new(1), new(2)], first, [first, new(1), new(2)], first);
+        return input with { Pgs = [input.Pgs[0] with { Mapping = mapping }] };
+    }
+
+    public static HealthInput WithPool(HealthInput input, Func<Pool, Pool> change)
+    {
+        Pool pool = change(input.Map.FindPool("data")!);
+        return input with { Map = input.Map with { Pools = input.Map.Pools.SetItem(pool.Id, pool) } };
+    }
+
     private static HealthInput[] GetSituations(string code) =>
         code switch
         {
@@ -113,7 +164,14 @@ internal static class RemedyExamples
             "OSD_HOST_DOWN" or "FAILED_DAEMON" => [Down(Degraded)],
             "PG_DAMAGED" => [Running(), WithUnrepairableObject()],
             "OSD_NEARFULL" or "OSD_BACKFILLFULL" or "POOL_BACKFILLFULL" => [WithOverloadedOsd()],
-            "PG_BACKFILL_FULL" or "LOW_RECOVERY_SPACE" or "OSD_FULL" or "PG_RECOVERY_FULL" => [WithOverloadedOsd()],
+            "PG_BACKFILL_FULL" => [WithBlockedBackfill()],
+            "POOL_NOT_FAULT_TOLERANT" =>
+            [
+                WithPool(Running(), static pool => pool with { MinSize = pool.Size }),
+                WithTwoCopiesOnOneHost(static pool => pool),
+                WithTwoCopiesOnOneHost(static pool => pool with { Type = PoolType.Erasure, DataShards = 2 }),
+            ],
+            "LOW_RECOVERY_SPACE" or "OSD_FULL" or "PG_RECOVERY_FULL" => [WithOverloadedOsd()],
             "PG_ORPHANED" => [WithOrphanedPgs()],
             "TOO_FEW_OSDS" => [WithDataOnOutOsd()],
             "MON_NOT_JOINED" => [Running(), WithMovingMonitor()],
@@ -134,7 +192,7 @@ internal static class RemedyExamples
             "PG_DAMAGED" or "OBJECT_UNFOUND" or "PG_NOT_SCRUBBED" or "PG_NOT_DEEP_SCRUBBED" => [Pg],
             "MON_DOWN" or "MON_DISK_LOW" or "MON_DISK_CRIT" or "MON_NOT_JOINED" => [Monitor],
             "OSD_HOST_DOWN" or "HOST_IN_MAINTENANCE" => [Host],
-            "POOL_NO_REDUNDANCY" or "POOL_WEAK_REDUNDANCY" => [Pool],
+            "POOL_NO_REDUNDANCY" or "POOL_WEAK_REDUNDANCY" or "POOL_NOT_FAULT_TOLERANT" => [Pool],
             "POOL_FULL" or "POOL_NEAR_FULL" => [Subject(HealthSubjectKind.ByteQuota, "data")],
             "OPERATION_FAILED" or "OPERATION_STALLED" => [Operation],
             "CLIENT_CERTIFICATE_EXPIRING" or "SECRET_STORE_FULL" => [Client],

@@ -96,6 +96,26 @@ public sealed class UsefulRemedyTests
 
     /// <summary>A disk in the largest host would add no room for the loss of that host.</summary>
     [Fact]
+    public void An_OSD_that_is_kept_down_can_be_started_or_reconnected_however_many_others_are_down()
+    {
+        World world = World.WithOsds(6);
+        world.CreatePool("data");
+        for (int osd = 0; osd < 4; osd++)
+        {
+            world.MarkDown(osd);
+        }
+
+        HealthInput input = RemedyExamples.CreateInput(world, "down");
+        OsdState held = input.Map.Osds[3]! with { Hold = new OsdHold([new OsdId(5)], IsConfirmed: true) };
+        input = input with { Map = input.Map with { Osds = input.Map.Osds.SetItem(3, held) } };
+
+        string[] titles = GetTitles(input, "PG_AVAILABILITY");
+
+        Assert.Contains("Start osd.3", titles);
+        Assert.Contains("Reconnect osd.3", titles);
+    }
+
+    [Fact]
     public void A_lack_of_space_is_relieved_by_a_disk_in_the_smallest_host()
     {
         World world = World.WithOsds(7, perHost: 2);
@@ -131,39 +151,6 @@ public sealed class UsefulRemedyTests
         Remedy[] remedies = new RemedyCatalog(input).ForRefusal(markOut, ErrorCode.InsufficientCapacity);
 
         Assert.Equal("Balance the OSDs", remedies[0].Title);
-    }
-
-    [Theory]
-    [InlineData(new[] { 3, 0, 2 }, true)]
-    [InlineData(new[] { 0, 3, 2 }, false)]
-    public void A_full_OSD_is_marked_out_only_if_it_waits_for_another_shard_of_its_PG(int[] up, bool isOffered)
-    {
-        World world = World.WithOsds(4);
-        world.CreatePool("data");
-        HealthInput input = RemedyExamples.CreateInput(world, "active+remapped+backfill_toofull");
-        OsdStat report = new()
-        {
-            Osd = 0,
-            UpFrom = world.Osd(0).UpFrom.Value,
-            CapacityBytes = 100,
-            UsedBytes = 93,
-        };
-        input.Stats.Record(world.Map, report, [], nowMs: 0);
-        Pool pool = input.Map.FindPool("data")! with { Type = PoolType.Erasure };
-        PgMapping mapping = input.Pgs[0].Mapping with
-        {
-            Up = [.. up.Select(static id => new OsdId(id))],
-            Acting = [new(0), new(1), new(2)],
-        };
-        input = input with
-        {
-            Map = input.Map with { Pools = input.Map.Pools.SetItem(pool.Id, pool) },
-            Pgs = [input.Pgs[0] with { Mapping = mapping }],
-        };
-
-        string[] titles = GetTitles(input, "PG_BACKFILL_FULL");
-
-        Assert.Equal(isOffered, titles.Contains("Mark osd.0 out until its PGs have moved"));
     }
 
     [Fact]

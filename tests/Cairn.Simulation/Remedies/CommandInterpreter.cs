@@ -58,6 +58,8 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
                 return GiveUpUnfound(line.GetPg(0), deletes: line[1] == "delete");
             case "osd balance":
                 return Balance();
+            case "pg move":
+                return MovePg(line.GetPg(0), from: line.GetOsd(1), to: line.GetOsd(2));
             default:
                 return Submit(command.Name, ToMonitorCommand(command.Name, line));
         }
@@ -71,6 +73,9 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
             SendToPrimary(pg, new ScrubCommand(Deep: true, Repair: false));
         }
     }
+
+    /// <summary>Lists the unfound objects of a PG, as <c>cairn pg query</c> does.</summary>
+    public ObjectId[] ListUnfound(PgId pg) => [.. FindPrimary(pg)?.Group.Unfound ?? []];
 
     private static Command ToMonitorCommand(string name, CommandLine line) =>
         name switch
@@ -154,6 +159,19 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
         return plan.IsEmpty || Submit("osd balance", new Command { UpmapPlan = plan.ToCommand(Map) });
     }
 
+    private bool MovePg(PgId pg, OsdId from, OsdId to)
+    {
+        PgMover mover = new(Map, pg);
+        string? reason = mover.GetRefusalReason(from, to);
+        if (reason is not null)
+        {
+            simCluster.Trace($"admin: Refused: {reason}");
+            return false;
+        }
+
+        return Submit("pg move", new Command { UpmapPlan = mover.Plan(from, to).ToCommand(Map) });
+    }
+
     /// <returns>False if a PG is still waiting for its scrub, in which case the real command would not have ended.</returns>
     private bool Scrub(CommandLine line)
     {
@@ -210,8 +228,6 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
         return true;
     }
 
-    private ObjectId[] ListUnfound(PgId pg) => [.. FindPrimary(pg)?.Group.Unfound ?? []];
-
     private void SendToPrimary(PgId pg, AdminCommand command)
     {
         PgHost? primary = FindPrimary(pg);
@@ -236,7 +252,7 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
         public string[] Values { get; } =
         [.. command.Arguments.Where(static a => a.Option.Length == 0).Select(static a => a.Value)];
 
-        public OsdId Osd => new(int.Parse(Values[0]["osd.".Length..], CultureInfo.InvariantCulture));
+        public OsdId Osd => GetOsd(0);
 
         public bool IsConfirmed => Has("--yes-i-really-mean-it");
 
@@ -246,6 +262,8 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
 
         public double GetNumber(string option) =>
             double.Parse(command.Arguments.Single(a => a.Option == option).Value, CultureInfo.InvariantCulture);
+
+        public OsdId GetOsd(int index) => new(int.Parse(Values[index]["osd.".Length..], CultureInfo.InvariantCulture));
 
         public PgId GetPg(int index) =>
             PgId.TryParse(Values[index], out PgId pg) ? pg : throw new FormatException($"invalid PG {Values[index]}");

@@ -29,6 +29,7 @@ public static class RemedyCoverage
         ("remedy", "Repair PG #"),
         ("remedy", "Add a host"),
         ("remedy", "Add a disk to #"),
+        ("remedy", "Move PG # from # to #"),
         ("remedy", "Widen sim"),
     ];
 

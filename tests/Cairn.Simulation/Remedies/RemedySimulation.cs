@@ -3,6 +3,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Stats;
+using Cairn.Objects;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Coverage;
@@ -315,6 +316,12 @@ public sealed class RemedySimulation
         foreach (PgView view in Monitor.GetPgViews())
         {
             text.Append($"; {view.Pg} {view.State} [").AppendJoin(',', view.Mapping.Acting).Append(']');
+
+            // Another unfound object is a new problem, for which the same remedies are taken again.
+            foreach (ObjectId unfound in _commands.ListUnfound(view.Pg))
+            {
+                text.Append($" {unfound.Name} unfound");
+            }
         }
 
         return text.ToString();

@@ -79,6 +79,27 @@ public sealed class BalancerAdmin
         );
     }
 
+    /// <summary>Moves one replica or shard of a PG to another OSD, with an upmap entry.</summary>
+    public async Task<CommandOutcome> MovePgAsync(
+        string pg,
+        int fromOsd,
+        int toOsd,
+        CancellationToken cancellationToken = default
+    )
+    {
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        PgMover mover = new(map, map.RequirePg(pg));
+        OsdId from = new(fromOsd);
+        OsdId to = new(toOsd);
+        string? reason = mover.GetRefusalReason(from, to);
+        if (reason is not null)
+        {
+            throw new AdminException(ErrorCode.InvalidArgument, $"cannot move pg {pg} from {from} to {to}: {reason}");
+        }
+
+        return await _monitors.ApplyAsync(new() { UpmapPlan = mover.Plan(from, to).ToCommand(map) }, cancellationToken);
+    }
+
     /// <summary>
     /// Gets an option from the central configuration, or its default. A monitor's own configuration file is not visible
     /// from here.

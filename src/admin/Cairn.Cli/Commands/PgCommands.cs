@@ -42,6 +42,7 @@ internal static class PgCommands
             DefineStat(),
             DefineDump(),
             DefineMap(),
+            DefineMove(),
             DefineQuery(),
             DefineListInconsistent(),
             DefineMarkUnfoundLost()
@@ -190,6 +191,16 @@ internal static class PgCommands
         PgPlacement placement = await cli.Admin.Pgs.MapAsync(pg, cli.Token);
         await cli.Show(placement, _ => [$"e{placement.Epoch} {Format(placement)}"]);
     }
+
+    private static Command DefineMove() =>
+        Define(
+            "move",
+            "Move one replica or shard of a PG to another OSD, if the CRUSH rule allows that and the OSD has room.",
+            Pg,
+            Value("from", "The OSD that the PG is mapped to, for example 3 or osd.3.", ParseOsd),
+            Value("to", "The OSD that takes its place.", ParseOsd),
+            (cli, pg, from, to) => cli.ShowAsync(cli.Admin.Balancer.MovePgAsync(pg, from, to, cli.Token))
+        );
 
     private static Command DefineQuery() =>
         Define("query", "Show the detailed state of a PG as JSON, as reported by its primary.", Pg, QueryAsync);

@@ -66,6 +66,7 @@ public static class HealthCodes
         "POOL_FULL",
         "POOL_NEAR_FULL",
         "POOL_NEAR_MAP_LIMIT",
+        "POOL_NOT_FAULT_TOLERANT",
         "POOL_NO_REDUNDANCY",
         "POOL_WEAK_REDUNDANCY",
         "RECENT_CRASH",

@@ -32,6 +32,7 @@ public static class HealthEvaluator
         MetricsHealth.Check(input, checks);
         PoolHealth.Check(input, checks);
         HostLossHealth.Check(input, checks);
+        FaultToleranceHealth.Check(input, checks);
         SnapshotHealth.Check(input, checks);
         VolumeHealth.Check(input, checks);
         PgHealth.Check(input, checks);

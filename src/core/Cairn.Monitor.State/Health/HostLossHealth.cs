@@ -15,9 +15,6 @@ namespace Cairn.Monitor.State.Health;
 /// </remarks>
 internal static class HostLossHealth
 {
-    /// <summary>The fewest hosts on which monitors can keep a majority when any one of them fails.</summary>
-    private const int MinHostsForQuorum = 3;
-
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
         CheckMonitors(input, checks);
@@ -54,7 +51,8 @@ internal static class HostLossHealth
 
     private static void CheckMonitors(HealthInput input, HealthCheckCollector checks)
     {
-        if (CountOsdHosts(input) < MinHostsForQuorum)
+        // The data of a single host does not survive its loss either.
+        if (CountOsdHosts(input) < 2)
         {
             return;
         }

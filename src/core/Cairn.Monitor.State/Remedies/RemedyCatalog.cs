@@ -15,6 +15,7 @@ public sealed class RemedyCatalog
     private readonly OsdRemedies _osds;
     private readonly PgRemedies _pgs;
     private readonly SpaceRemedies _space;
+    private readonly FaultToleranceRemedies _faultTolerance;
     private readonly DaemonRemedies _daemons;
     private readonly ServiceRemedies _services;
     private readonly KeyRemedies _keys;
@@ -27,6 +28,7 @@ public sealed class RemedyCatalog
         _osds = new OsdRemedies(input);
         _space = new SpaceRemedies(input);
         _pgs = new PgRemedies(input, _osds, _space);
+        _faultTolerance = new FaultToleranceRemedies(input, _pgs);
         _daemons = new DaemonRemedies(input, _osds);
         _services = new ServiceRemedies(input);
         _keys = new KeyRemedies(input, _osds);
@@ -106,6 +108,7 @@ public sealed class RemedyCatalog
             "POOL_FULL" or "POOL_NEAR_FULL" => ForEach(check.Subjects, SpaceRemedies.ForQuota),
             "POOL_NO_REDUNDANCY" => ForEach(names, _space.ForSingleReplica),
             "POOL_WEAK_REDUNDANCY" => _space.ForWeakPools(names),
+            "POOL_NOT_FAULT_TOLERANT" => ForEach(names, _faultTolerance.For),
             "POOL_NEAR_MAP_LIMIT" or "TOO_MANY_SNAPSHOTS" => SpaceRemedies.ForTooMuchMetadata(),
             "TOO_FEW_OSDS" => _pgs.ForTooFewOsds(),
             "TOO_MANY_PGS" => SpaceRemedies.ForTooManyPgs(),

@@ -18,9 +18,13 @@ internal static class RemedyFactory
     {
         IEnumerable<T> listed = subjects.Take(Health.HealthCheckCollector.MaxDetailLines);
         IEnumerable<Remedy> detailed = listed.Take(MaxDetailedSubjects).SelectMany(getRemedies);
-        IEnumerable<Remedy> brief = listed.Skip(MaxDetailedSubjects).SelectMany(s => getRemedies(s).Take(1));
+        IEnumerable<Remedy> brief = listed.Skip(MaxDetailedSubjects).SelectMany(s => TakeFirst(getRemedies(s)));
         return detailed.Concat(brief);
     }
+
+    /// <summary>Returns the first remedy, and the second if it starts a daemon that the first one needs.</summary>
+    private static IEnumerable<Remedy> TakeFirst(IEnumerable<Remedy> remedies) =>
+        remedies.Take(2).Where(static (r, index) => index == 0 || r.Condition?.Kind == ConditionKind.DaemonStopped);
 
     public static Remedy Safe(string title, params RemedyStep[] steps) => Risky(RemedyRisk.None, title, steps);
 

@@ -18,8 +18,12 @@ internal sealed class SpaceRemedies(HealthInput input)
     /// <summary>The highest full ratio that is advised. An OSD needs the rest to process deletions.</summary>
     private const double EmergencyFullRatio = 0.97;
 
+    /// <summary>Each move changes which others are best, so only a few are listed at a time.</summary>
+    private const int MaxMoves = 3;
+
     /// <summary>The PGs are counted at most once for each report, however many checks need them.</summary>
     private ILookup<long, PgView>? _pgsOnFullestOsd;
+    private PgMove[]? _moves;
 
     public static Remedy AddHost() =>
         Safe(
@@ -49,9 +53,9 @@ internal sealed class SpaceRemedies(HealthInput input)
         [
             .. ForEach(FindUnusedOsds(), static osd => [OsdRemedies.MarkIn(osd)]),
             .. BalanceIfUneven(),
+            .. MovePgs(),
             addDisk,
             AddHost(),
-            .. ForEach(FindSelfBlockingOsds(), Vacate),
             DeleteData(),
         ];
     }
@@ -230,37 +234,17 @@ internal sealed class SpaceRemedies(HealthInput input)
         return [.. markedOut.Except(acting).Except(leaving)];
     }
 
-    /// <summary>
-    /// Returns the OSDs that are too full to receive a shard of a PG of which they have another. The old shard is
-    /// removed only after the backfill, so space on other OSDs does not help.
-    /// </summary>
-    private OsdId[] FindSelfBlockingOsds()
+    private IEnumerable<Remedy> MovePgs()
     {
-        IEnumerable<PgView> blocked = input.Pgs.Where(static view => view.States.HasFlag(PgStates.BackfillTooFull));
-        IEnumerable<OsdId> changingShards = blocked
-            .Where(view => input.Map.Pools[view.Pg.Pool].Type == PoolType.Erasure)
-            .SelectMany(static view => ListOsdsChangingShards(view.Mapping));
-        return [.. changingShards.Distinct().Where(IsTooFullForBackfill).Order()];
+        _moves ??= PgMoveFinder.Find(input);
+        return _moves.Take(MaxMoves).Select(MovePg);
     }
 
-    private static IEnumerable<OsdId> ListOsdsChangingShards(PgMapping mapping) =>
-        mapping
-            .Up.Zip(mapping.Acting, static (target, holder) => target == holder ? OsdId.None : target)
-            .Where(target => target.IsValid && mapping.Acting.Contains(target));
-
-    private bool IsTooFullForBackfill(OsdId osd) =>
-        input.Stats.GetOsdStat(osd) is OsdStat stat
-        && stat.UsedBytes >= input.Map.BackfillfullRatio * stat.CapacityBytes;
-
-    private static IEnumerable<Remedy> Vacate(OsdId osd)
-    {
-        Remedy vacate = Safe(
-            $"Mark {osd} out until its PGs have moved",
-            Run("osd out", $"{osd}"),
-            Manually("Mark it in again when all PGs are clean")
+    private static Remedy MovePg(PgMove move) =>
+        Safe(
+            $"Move PG {move.Pg} from {move.From} to {move.To}",
+            Run("pg move", $"{move.Pg}", $"{move.From}", $"{move.To}")
         );
-        return [vacate.If("other OSDs can take its data")];
-    }
 
     private bool NeedsDifferentHosts(Pool pool)
     {
