@@ -97,7 +97,10 @@ internal sealed class Hardware(SimCluster simCluster, SeededRandom random)
     {
         switch (task.Action)
         {
-            case HostAction.StartDaemon or HostAction.RestartDaemon:
+            case HostAction.StartDaemon:
+                StartIfStopped(GetOsd(task.Daemon));
+                break;
+            case HostAction.RestartDaemon:
                 Restart(GetOsd(task.Daemon));
                 break;
             case HostAction.StopDaemon:
@@ -148,6 +151,15 @@ internal sealed class Hardware(SimCluster simCluster, SeededRandom random)
     {
         IEnumerable<SimOsd> working = simCluster.Osds.Where(o => !IsInOutage(o) && !_abandonedHosts.Contains(o.Host));
         return [.. working.Select(static osd => osd.Host).Distinct().Where(name => host.Length == 0 || name == host)];
+    }
+
+    /// <summary>Like <c>systemctl start</c>, this does nothing to an OSD that is running.</summary>
+    private static void StartIfStopped(SimOsd osd)
+    {
+        if (!osd.IsRunning)
+        {
+            osd.Start();
+        }
     }
 
     private void Restart(SimOsd osd)

@@ -53,6 +53,8 @@ public sealed class RemedyChecker : IChecker
 
     private IEnumerable<SimOsd> IntactOsds => _simCluster.Osds.Where(_hardware.HasData);
 
+    private SimOsd[] RunningOsds => [.. IntactOsds.Where(static osd => osd.IsRunning)];
+
     private IEnumerable<TrackedObject> Survivors => _objects.Where(static target => !target.IsLost);
 
     public IEnumerable<Violation> Check(SimCluster simCluster) => _violations;
@@ -87,6 +89,7 @@ public sealed class RemedyChecker : IChecker
         target.IsLost = !Survey(IntactOsds).CanRecover(target);
     }
 
+    /// <summary>Records which objects an incident has destroyed.</summary>
     internal void OnIncident()
     {
         _lastDamageUs = _simCluster.Events.NowUs;
@@ -109,6 +112,7 @@ public sealed class RemedyChecker : IChecker
         }
     }
 
+    /// <summary>Called right before a remedy is taken, so that later damage is attributed to it.</summary>
     internal void OnRemedy(Remedy remedy)
     {
         CheckNothingDestroyed();
@@ -156,6 +160,7 @@ public sealed class RemedyChecker : IChecker
         }
     }
 
+    /// <summary>Records the losses that a report names, and checks the promise if it says HEALTH_OK.</summary>
     internal void OnHealth(HealthReport report)
     {
         IEnumerable<HealthSubject> namedPgs = report
@@ -173,12 +178,14 @@ public sealed class RemedyChecker : IChecker
         if (report.Status == HealthSeverity.HealthOk && haveReportsArrived)
         {
             CheckRedundancy(static (disks, target) => disks.SeemsRecoverable(target));
+            CheckAvailability();
         }
     }
 
     /// <summary>Checks the promise of HEALTH_OK once deep scrubs have read everything.</summary>
     internal void CheckFinalRedundancy() => CheckRedundancy(static (disks, target) => disks.CanRecover(target));
 
+    /// <summary>Requires that an object has its acknowledged content, unless it is lost and health has named it.</summary>
     internal void OnFinalRead(TrackedObject target, OsdOpReply reply)
     {
         bool isValid =
@@ -263,7 +270,8 @@ public sealed class RemedyChecker : IChecker
     {
         CheckNothingDestroyed();
         _simCluster.Coverage.Count("checked", "the promise of HEALTH_OK");
-        SimOsd[] running = [.. IntactOsds.Where(static osd => osd.IsRunning)];
+        SimOsd[] running = RunningOsds;
+        ReclaimGivenUpObjects(Survey(running));
         foreach (IGrouping<string, SimOsd> domain in GroupByFailureDomain(running))
         {
             DiskSurvey others = Survey(running.Except(domain));
@@ -271,6 +279,38 @@ public sealed class RemedyChecker : IChecker
             if (exposed is not null)
             {
                 Add(KeepsPromise, $"{Describe(exposed)} would be lost with {domain.Key}");
+            }
+        }
+    }
+
+    /// <summary>
+    /// Protects the objects again that were given up, but are still on the running OSDs of a healthy cluster. One
+    /// mistake would otherwise excuse their loss for the rest of the history.
+    /// </summary>
+    private void ReclaimGivenUpObjects(DiskSurvey running)
+    {
+        foreach (TrackedObject target in Survivors.Where(target => target.IsGivenUp && running.CanRecover(target)))
+        {
+            _simCluster.Coverage.Count("checked", "an object that was given up has survived");
+            target.IsGivenUp = false;
+        }
+    }
+
+    /// <summary>Requires that each PG would still have enough running members to serve clients.</summary>
+    private void CheckAvailability()
+    {
+        OsdMap map = _simCluster.Monitor.Map;
+        SimOsd[] running = RunningOsds;
+        foreach (IGrouping<string, SimOsd> domain in GroupByFailureDomain(running))
+        {
+            OsdId[] others = [.. running.Except(domain).Select(static osd => osd.Id)];
+            foreach (PgId pg in PlacementCache.ListPgs(map))
+            {
+                int members = _simCluster.PlacementCache.Map(map, pg).Acting.Intersect(others).Count();
+                if (members < map.Pools[pg.Pool].MinSize)
+                {
+                    Add(KeepsPromise, $"pg {pg} would have only {members} member(s) without {domain.Key}");
+                }
             }
         }
     }

@@ -104,6 +104,7 @@ public sealed class RemedySimulation
         );
     }
 
+    /// <exception cref="TimeoutException">The history has not reached a healthy cluster that serves clients.</exception>
     private void Run()
     {
         CreatePool();
@@ -143,6 +144,25 @@ public sealed class RemedySimulation
         _writer.ReadAll(Checker.OnFinalRead);
         Require("the final reads are answered", () => _writer.IsIdle);
         CountOutcome();
+        RequireWritable();
+    }
+
+    /// <summary>Requires that the healthy cluster accepts writes to each PG, and to the objects that it has lost.</summary>
+    private void RequireWritable()
+    {
+        // Restoring the lost objects may fill a disk of limited size.
+        if (_scenario.UsedRatio > 0 && Checker.HasSeenLoss)
+        {
+            return;
+        }
+
+        long startUs = NowUs;
+        TrackedObject[] sample = [.. _writer.Objects.DistinctBy(static target => (target.Pg, target.IsLost))];
+        foreach (TrackedObject target in sample)
+        {
+            _writer.StartWriteIfIdle(target);
+            Require($"{target.Id.Name} is written", () => target.AcknowledgedUs > startUs);
+        }
     }
 
     private void CreatePool()
@@ -234,7 +254,7 @@ public sealed class RemedySimulation
             Remedy? remedy = _administrator.Act(_health, _situation, IsStable);
             if (remedy is null)
             {
-                RequireHope(idleUs: NowUs - Math.Max(lastActionUs, _hardware.LastFailureUs));
+                ThrowIfStuck(idleUs: NowUs - Math.Max(lastActionUs, _hardware.LastFailureUs));
                 Observe();
                 continue;
             }
@@ -262,7 +282,7 @@ public sealed class RemedySimulation
         return isQuiet && isIdle && IsStable && _health.Status == HealthSeverity.HealthOk;
     }
 
-    private void RequireHope(long idleUs)
+    private void ThrowIfStuck(long idleUs)
     {
         long limitUs = Monitor.State.Operations.Active.Any() ? StalledDeadEndUs : DeadEndUs;
         if (idleUs > limitUs)

@@ -183,6 +183,7 @@ internal sealed class SimAdministrator(
 
     private bool CanPerform(HostTask task) => task.Action == HostAction.RestoreData || hardware.CanPerform(task);
 
+    /// <summary>Whether the condition of a remedy is true in the simulated world, as far as a program can judge it.</summary>
     private bool IsJustified(Remedy remedy, bool isStable)
     {
         if (remedy.Risk == RemedyRisk.LosesData && !isStable)
@@ -206,6 +207,7 @@ internal sealed class SimAdministrator(
     private bool GivesUpLostDisk(Remedy remedy) =>
         simCluster.Osds.Any(osd => AssumesLoss(remedy, osd) && !hardware.HasData(osd));
 
+    /// <summary>Whether the administrator likes a remedy. A condition that only a person can judge is guessed once.</summary>
     private bool SeemsApplicable(Remedy remedy)
     {
         if (remedy.Condition is not { Kind: ConditionKind.Judgment })
