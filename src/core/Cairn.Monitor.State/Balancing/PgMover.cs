@@ -59,7 +59,7 @@ public sealed class PgMover
         int formerPosition = Array.IndexOf(_chosenByCrush, to.Value);
         if (formerPosition >= 0 && formerPosition != position)
         {
-            return $"{to} can only take back the replica that was moved from it to osd.{_members[formerPosition]}";
+            return $"{to} can only receive the replica that was moved from it to osd.{_members[formerPosition]}";
         }
 
         return _topology.CanReplace(_members, from.Value, to.Value) ? null : "its CRUSH rule does not allow that";
