@@ -19,7 +19,8 @@ internal static class FaultToleranceHealth
         foreach (PgView view in input.Pgs)
         {
             Pool pool = map.Pools[view.Pg.Pool];
-            if (pool.Size == 1 || !FaultTolerance.IsComplete(view.Mapping.Acting, pool))
+            bool hasRule = map.Crush.Rules.ContainsKey(pool.CrushRule);
+            if (!hasRule || pool.Size == 1 || !FaultTolerance.IsComplete(view.Mapping.Acting, pool))
             {
                 continue;
             }
