@@ -68,7 +68,10 @@ internal sealed class StateDirectory(string path, SetupOptions options)
             return [];
         }
 
-        IEnumerable<DirectoryInfo> directories = new DirectoryInfo(parent).EnumerateDirectories($"{Prefix}*");
+        // The search pattern "mon.*" would also match the directory "mon", which a Kubernetes node with a monitor has.
+        IEnumerable<DirectoryInfo> directories = new DirectoryInfo(parent)
+            .EnumerateDirectories()
+            .Where(static d => d.Name.StartsWith(Prefix, StringComparison.Ordinal));
         return
         [
             .. directories.Select(static d => new MonitorData(
