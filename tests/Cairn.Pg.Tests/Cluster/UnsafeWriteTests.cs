@@ -52,6 +52,31 @@ public sealed class UnsafeWriteTests
     }
 
     [Fact]
+    public void The_log_does_not_end_before_the_commit_point_if_a_split_has_moved_that_write()
+    {
+        const uint PgNum = 2;
+        string[] names = [.. Enumerable.Range(0, 20).Select(static i => $"object{i}")];
+        string moved = names.First(name => _cluster.GetObjectId(name).Hash % PgNum == 1);
+        string kept = names.First(name => _cluster.GetObjectId(name).Hash % PgNum == 0);
+        OsdOpReply acknowledged = _cluster.Write(moved, Acknowledged);
+        _cluster.MessageFilter = static (_, to, message) => message is not RepOp || to.Value != 2;
+        _cluster.Submit(kept, new WriteFullOp(Encoding.UTF8.GetBytes(Interrupted)));
+        _cluster.Run();
+
+        _cluster.MessageFilter = static (_, _, _) => true;
+        _cluster.Down(2, 0, 1, Vacant, Vacant);
+        _cluster.AdvanceMap(change: static map =>
+            map with
+            {
+                Pools = map.Pools.SetItem(1, map.Pools[1] with { PgNum = PgNum, PgpNum = 1 }),
+            }
+        );
+        _cluster.RunFor(SettleMs);
+
+        Assert.Equal(acknowledged.Version, _cluster.Primary[_cluster.GetCopy(_cluster.Pg, 0)].Info.LastUpdate);
+    }
+
+    [Fact]
     public void A_write_that_cannot_be_decoded_is_applied_when_its_other_shard_returns()
     {
         InterruptWriteAndActivation();

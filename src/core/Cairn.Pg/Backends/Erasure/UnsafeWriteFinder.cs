@@ -33,7 +33,10 @@ internal sealed class UnsafeWriteFinder(PgContext pg)
             bool isUnsafe = mayBeAcknowledged ? WouldDestroyLastVersion(write) : LacksRedundancy(write);
             if (isUnsafe)
             {
-                return new UnsafeWrites(GetVersionBefore(write), mayBeAcknowledged);
+                // After a split, the newest committed version may be that of a sibling's write, which this log lacks.
+                Eversion committed = mayBeAcknowledged ? applied : acknowledgedLimit;
+                Eversion previous = GetVersionBefore(write);
+                return new UnsafeWrites(After: committed > previous ? committed : previous, mayBeAcknowledged);
             }
         }
 
