@@ -45,7 +45,7 @@ public sealed class RepairAfterCaRotationTests : IDisposable
         CairnConfig config = KnownOptions.LoadConfig(path, "osd.0");
 
         Exception failure = await Assert.ThrowsAnyAsync<Exception>(() =>
-            StoreCommands.ThrowIfUnsafeToDiscardAsync(config, default)
+            StoreCommands.ThrowIfUnsafeToDiscardAsync(config, StoreCommands.TruncationForceHint, default)
         );
 
         // The check has accepted the certificate, and fails only because no monitor is running.

@@ -1,5 +1,7 @@
 using Cairn.Maps;
 using Cairn.Objects.Operations;
+using Cairn.Objects.Transactions;
+using Cairn.Pg.Hosting;
 using Cairn.Pg.Messages;
 using LossKind = Cairn.Maps.Wire.LossKind;
 
@@ -61,6 +63,42 @@ public sealed class LossTests
         cluster.RunFor(SettleMs);
 
         Assert.Equal([0, 1, 2, 3, 4, 5], cluster.Primary.LastStats!.PossibleHolders.Select(static osd => osd.Value));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_replica_that_was_removed_by_force_does_not_roll_back_the_one_that_was_down(bool hasLaterWrite)
+    {
+        var cluster = new TestCluster(2, minSize: 1, new PgOptions(), [0, 1]) { OldestEpoch = new Epoch(1) };
+        cluster.Run();
+        cluster.Write("a", "old");
+        cluster.Down(1, 0);
+        cluster.RunFor(SettleMs);
+        if (hasLaterWrite)
+        {
+            cluster.Write("b", "later");
+        }
+
+        cluster.Down(0);
+        var store = cluster.Osds[0].Store;
+        var removal = new StoreTransaction().Add(new RemoveCollection()).Add(new CreateCollection());
+        removal.Append(EmptiedCopy.CreateMetadata(store, cluster.Pg));
+        store.Flush(store.Submit(cluster.Pg, removal));
+        cluster.Up(0, 0);
+        cluster.RunFor(SettleMs);
+        Assert.Equal("undersized+incomplete", cluster.Primary.LastStats!.State);
+
+        cluster.Up(1, 0, 1);
+        cluster.RunFor(SettleMs);
+        if (hasLaterWrite)
+        {
+            cluster.AcceptLoss(LossKind.RecentWrites);
+            cluster.RunFor(SettleMs);
+        }
+
+        Assert.Equal("old", cluster.Read("a"));
+        Assert.Equal(cluster.GetContent(1), cluster.GetContent(0));
     }
 
     [Fact]

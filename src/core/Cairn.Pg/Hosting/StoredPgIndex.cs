@@ -51,7 +51,8 @@ public sealed class StoredPgIndex
 
         StoredPgIndex stored = Load(catalog);
 
-        foreach (PgId other in stored._epochs.Keys)
+        // If the store has the PG itself, that is a placeholder which the import replaces.
+        foreach (PgId other in stored._epochs.Keys.Where(other => other != pg))
         {
             // Either of the two PGs may be the ancestor of the other.
             if (Covers(parent: pg, parentInfo: meta.Value.Span, child: other))

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Linux;
 using Cairn.Maps;
@@ -23,6 +24,11 @@ internal static class StoreCommands
 {
     private const string ListHint =
         "'cairn-osd store list-pgs' shows the IDs, which include the shard if a pool is erasure-coded";
+
+    private const string RemovalForceHint =
+        "With --force, the PG stays incomplete until another replica with its latest writes is up";
+
+    internal const string TruncationForceHint = "With --force, the other replicas may discard acknowledged writes too";
 
     private const int MaxBenchBytes = 4 << 20;
     private const int MaxBenchWriters = 1024;
@@ -84,7 +90,7 @@ internal static class StoreCommands
 
     private static readonly Option<bool> ForceOption = new("--force")
     {
-        Description = "Proceed even if PGs may still need this OSD. Their other replicas may then lose writes too.",
+        Description = "Proceed even if PGs may still need this OSD. That can lose acknowledged writes.",
     };
 
     /// <summary>Runs a subcommand and returns its exit code.</summary>
@@ -157,7 +163,7 @@ internal static class StoreCommands
     /// <summary>Creates the subcommands that write to the store.</summary>
     private static IEnumerable<Subcommand> CreateMaintenanceCommands()
     {
-        Command import = new("import", "Import a PG from an export file. The PG must not exist in the store.")
+        Command import = new("import", "Import a PG from an export file. The store must have no objects of that PG.")
         {
             FileArgument,
         };
@@ -352,11 +358,14 @@ internal static class StoreCommands
         string file = GetFile(parsed);
 
         await using Stream input = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
-        Task<PgId> importing = StoreTool.ImportPgAsync(directory, input, stopping, ThrowIfOverlaps);
+        Task<PgId> importing = StoreTool.ImportPgAsync(directory, input, stopping, ThrowIfOverlaps, GetPlaceholder);
         PgId pg = await TranslatePgErrorAsync(importing, ErrorCode.AlreadyExists);
         Console.WriteLine($"imported pg {pg}");
         return 0;
     }
+
+    private static StoreTransaction? GetPlaceholder(IObjectCatalog store, PgId pg) =>
+        EmptiedCopy.IsPlaceholder(store, pg) ? EmptiedCopy.CreateMetadata(store, pg) : null;
 
     private static void ThrowIfOverlaps(IObjectCatalog store, PgId pg, SetMeta meta)
     {
@@ -394,9 +403,10 @@ internal static class StoreCommands
             );
         }
 
-        if (!parsed.GetValue(ForceOption))
+        bool isForced = parsed.GetValue(ForceOption);
+        if (!isForced)
         {
-            await ThrowIfUnsafeToDiscardAsync(config, stopping);
+            await ThrowIfUnsafeToDiscardAsync(config, RemovalForceHint, stopping);
         }
 
         // This collection holds the OSD's maps. It is not a PG, and must not be removed.
@@ -407,7 +417,7 @@ internal static class StoreCommands
 
         // This also removes the pool's incomplete PGs, which an interrupted split or import has left behind. Those of a
         // split are recognized only by their parent, so they must not outlive it.
-        bool wasRemoved = await StoreTool.RemovePgAsync(directory, pg, IsIncomplete, stopping);
+        bool wasRemoved = await StoreTool.RemovePgAsync(directory, pg, IsIncomplete, GetRemains, stopping);
         if (!wasRemoved)
         {
             throw CreatePgNotFoundError(pg, directory);
@@ -415,6 +425,27 @@ internal static class StoreCommands
 
         Console.WriteLine($"removed pg {pg}");
         return 0;
+
+        StoreTransaction GetRemains(IObjectCatalog store, PgId removed) =>
+            isForced ? RecordHistory(store, removed) : new StoreTransaction();
+    }
+
+    /// <summary>Returns the metadata that shows peering which writes the PG had on this OSD.</summary>
+    private static StoreTransaction RecordHistory(IObjectCatalog store, PgId pg)
+    {
+        try
+        {
+            return EmptiedCopy.CreateMetadata(store, pg);
+        }
+        catch (Exception e) when (e is MalformedDataException or InvariantException)
+        {
+            throw new OsdStartException(
+                ErrorCode.FileCorrupt,
+                $"the history of pg {pg} is unreadable ({e.Message}), so nothing would show which writes its removal "
+                    + "loses; remove it without --force once all PGs are active, or export the other PGs, "
+                    + "and mark this OSD lost"
+            );
+        }
     }
 
     /// <summary>Measures durable writes to the store, and prints the result.</summary>
@@ -495,7 +526,7 @@ internal static class StoreCommands
 
         if (!parsed.GetValue(ForceOption))
         {
-            await ThrowIfUnsafeToDiscardAsync(config, stopping);
+            await ThrowIfUnsafeToDiscardAsync(config, TruncationForceHint, stopping);
         }
 
         StoreTool.TruncateWal(directory);
@@ -509,9 +540,12 @@ internal static class StoreCommands
     /// <summary>
     /// Asks the monitors whether the PGs can do without this OSD's data, and throws unless they confirm it.
     /// </summary>
-    internal static async Task ThrowIfUnsafeToDiscardAsync(CairnConfig config, CancellationToken stopping)
+    internal static async Task ThrowIfUnsafeToDiscardAsync(
+        CairnConfig config,
+        string forceHint,
+        CancellationToken stopping
+    )
     {
-        const string ForceHint = "With --force, the other replicas may discard acknowledged writes too";
         SafetyReply reply;
         try
         {
@@ -521,7 +555,7 @@ internal static class StoreCommands
         {
             throw new OsdStartException(
                 ErrorCode.PgUnavailable,
-                $"cannot check whether the PGs are active without {config.Entity}: {e.Message}. {ForceHint}"
+                $"cannot check whether the PGs are active without {config.Entity}: {e.Message}. {forceHint}"
             );
         }
 
@@ -530,7 +564,7 @@ internal static class StoreCommands
             throw new OsdStartException(
                 ErrorCode.PgUnavailable,
                 $"{reply.Reason}; start any other OSDs that are down, wait until all PGs have recovered, and retry. "
-                    + $"If that is impossible, copy the disk first. {ForceHint}"
+                    + $"If that is impossible, copy the disk first. {forceHint}"
             );
         }
     }

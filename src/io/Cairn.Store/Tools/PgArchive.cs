@@ -66,7 +66,8 @@ internal static class PgArchive
         ObjectStore store,
         Stream input,
         CancellationToken cancellationToken,
-        Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null
+        Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null,
+        Func<IObjectCatalog, PgId, StoreTransaction?>? getPlaceholder = null
     )
     {
         byte[] header = new byte[HeaderBytes];
@@ -78,43 +79,63 @@ internal static class PgArchive
         }
 
         var frames = new ArchiveFrameStream(input, header);
-        if (store.CollectionExists(pg))
-        {
-            await RemoveInterruptedImportAsync(store, pg, cancellationToken);
-        }
-
+        StoreTransaction placeholder = GetPlaceholder(store, pg, getPlaceholder);
         try
         {
+            await ReplaceAsync(store, pg, placeholder, cancellationToken);
             await SubmitOpAsync(store, pg, new CreateCollection(), cancellationToken);
             await ImportFramesAsync(store, pg, frames, checkMeta, cancellationToken);
             return pg;
         }
         catch
         {
-            if (store.CollectionExists(pg))
-            {
-                await SubmitOpAsync(store, pg, new RemoveCollection(), CancellationToken.None);
-            }
-
+            await ReplaceAsync(store, pg, placeholder, CancellationToken.None);
             throw;
         }
     }
 
-    /// <summary>Removes what an interrupted import has left of a PG, and throws if the PG is complete.</summary>
-    private static async Task RemoveInterruptedImportAsync(
+    /// <summary>
+    /// Replaces everything that the store has of a PG with some metadata, in one transaction. Without metadata, the PG
+    /// is removed.
+    /// </summary>
+    internal static async Task ReplaceAsync(
         ObjectStore store,
         PgId pg,
+        StoreTransaction metadata,
         CancellationToken cancellationToken
     )
     {
-        bool hasMetadata = store.ListMeta(pg, from: "", to: "\uffff").Count > 0;
-        if (hasMetadata)
+        if (!store.CollectionExists(pg))
         {
-            throw new ArgumentException($"pg {pg} already exists in this store; remove it first");
+            return;
         }
 
+        var transaction = new StoreTransaction().Add(new RemoveCollection());
+        if (!metadata.IsEmpty)
+        {
+            transaction.Add(new CreateCollection());
+            transaction.Append(metadata);
+        }
+
+        await store.SubmitAsync(pg, transaction, cancellationToken);
+    }
+
+    /// <summary>Returns the metadata that a PG keeps until its import is complete, and throws if the PG has data.</summary>
+    private static StoreTransaction GetPlaceholder(
+        ObjectStore store,
+        PgId pg,
+        Func<IObjectCatalog, PgId, StoreTransaction?>? getPlaceholder
+    )
+    {
         // A collection without metadata is what an interrupted import leaves.
-        await SubmitOpAsync(store, pg, new RemoveCollection(), cancellationToken);
+        bool hasMetadata = store.CollectionExists(pg) && store.ListMeta(pg, from: "", to: "\uffff").Count > 0;
+        if (!hasMetadata)
+        {
+            return new StoreTransaction();
+        }
+
+        return getPlaceholder?.Invoke(store, pg)
+            ?? throw new ArgumentException($"pg {pg} already exists in this store; remove it first");
     }
 
     /// <summary>
@@ -131,7 +152,7 @@ internal static class PgArchive
     {
         // Write the PG's metadata and log last. Otherwise an incomplete copy would look like a PG whose missing objects
         // had been deleted.
-        var metadata = new StoreTransaction();
+        var metadata = new StoreTransaction().Add(new RemoveMetaRange("", "\uffff"));
         while (true)
         {
             StoreTransaction? frame = await frames.ReadAsync(cancellationToken);

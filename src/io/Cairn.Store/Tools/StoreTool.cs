@@ -96,30 +96,37 @@ public static class StoreTool
         return await PgArchive.ExportAsync(store, pg, output, cancellationToken);
     }
 
-    /// <summary>Imports a PG that <see cref="ExportPgAsync"/> wrote. The PG must not exist in the store.</summary>
+    /// <summary>Imports a PG that <see cref="ExportPgAsync"/> wrote.</summary>
     /// <param name="checkMeta">
     /// Sees each entry of the PG's metadata, which is opaque to the store, and throws to refuse the PG.
+    /// </param>
+    /// <param name="getPlaceholder">
+    /// Is asked if the store has the PG. It returns the metadata that the PG keeps until the import is complete, or null
+    /// to refuse the import.
     /// </param>
     public static async Task<PgId> ImportPgAsync(
         string directory,
         Stream input,
         CancellationToken cancellationToken,
-        Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null
+        Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null,
+        Func<IObjectCatalog, PgId, StoreTransaction?>? getPlaceholder = null
     )
     {
         await using ObjectStore store = await ObjectStore.OpenAsync(directory, Options, cancellationToken);
-        return await PgArchive.ImportAsync(store, input, cancellationToken, checkMeta);
+        return await PgArchive.ImportAsync(store, input, cancellationToken, checkMeta, getPlaceholder);
     }
 
     /// <summary>
     /// Removes a PG with all its objects, after the incomplete PGs of its pool. Each takes one transaction.
     /// </summary>
     /// <param name="isIncomplete">Selects the PGs of the same pool that are removed before it.</param>
+    /// <param name="getPlaceholder">Returns the metadata that takes the PG's place, which may be none.</param>
     /// <returns>False if the store has no such PG.</returns>
     public static async Task<bool> RemovePgAsync(
         string directory,
         PgId pg,
         Func<IObjectCatalog, PgId, bool> isIncomplete,
+        Func<IObjectCatalog, PgId, StoreTransaction> getPlaceholder,
         CancellationToken cancellationToken
     )
     {
@@ -129,16 +136,18 @@ public static class StoreTool
             return false;
         }
 
+        StoreTransaction placeholder = getPlaceholder(store, pg);
+
         // The empty children of an interrupted split are recognized by their parent, so they must not outlive it.
         IEnumerable<PgId> othersInPool = store.ListCollections().Where(other => other != pg && other.Pool == pg.Pool);
-        IEnumerable<PgId> incomplete = othersInPool.Where(other => isIncomplete(store, other));
-        PgId[] removalOrder = [.. incomplete, pg];
-        foreach (PgId next in removalOrder)
+        PgId[] incomplete = [.. othersInPool.Where(other => isIncomplete(store, other))];
+        foreach (PgId next in incomplete)
         {
             var transaction = new StoreTransaction().Add(new RemoveCollection());
             await store.SubmitAsync(next, transaction, cancellationToken);
         }
 
+        await PgArchive.ReplaceAsync(store, pg, placeholder, cancellationToken);
         return true;
     }
 
