@@ -1,3 +1,4 @@
+using Cairn.Buckets.Data;
 using Cairn.Buckets.Index;
 using Cairn.Common;
 
@@ -18,6 +19,9 @@ public readonly struct MultipartUploads(Bucket bucket)
 
     /// <summary>With the longest keys, the changes for this many parts still fit in one operation.</summary>
     private const int CleanupBatch = 64;
+
+    /// <summary>The number of pieces whose existence a completion checks at once.</summary>
+    private const int CheckBatch = 32;
 
     /// <summary>
     /// The ID of an upload is its creation time in 12 hexadecimal digits, followed by this many random ones.
@@ -144,6 +148,18 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             (ObjectRecord attributes, List<Blob> kept) = assemble(upload, parts);
             RequireOwnParts(id, parts, kept);
+            if (await FindLostPartAsync(kept, token) is Blob lost)
+            {
+                // The data of a part that has been replaced or aborted meanwhile may have been collected.
+                reread = await FindAsync(key, id, token);
+                if (reread is null || reread.Revision != upload.Revision)
+                {
+                    continue;
+                }
+
+                throw new S3Exception(S3Error.InvalidPart, $"Part {lost.PartNumber} has been lost. Upload it again.");
+            }
+
             attributes.UploadId = id;
             attributes.Parts = kept.Count;
             attributes.Size = kept.Sum(static blob => blob.Size);
@@ -323,6 +339,28 @@ public readonly struct MultipartUploads(Bucket bucket)
         part.Blob.PartNumber = number;
         part.Blob.Checksum = checksum.Value;
         return part;
+    }
+
+    /// <summary>
+    /// Finds a part that lacks a piece, because the cluster has lost data since it was uploaded. The client still has
+    /// that data, but may delete it once the upload is complete.
+    /// </summary>
+    private async Task<Blob?> FindLostPartAsync(List<Blob> parts, CancellationToken token)
+    {
+        BlobStore blobs = bucket.Blobs;
+        var pieces = parts.SelectMany(part => blobs.ListPieces(part).Select(piece => (Part: part, Piece: piece)));
+        foreach (var batch in pieces.Chunk(CheckBatch))
+        {
+            var checks = batch.Select(item => blobs.HasPieceAsync(item.Piece.Name, item.Piece.Bytes, token));
+            bool[] exist = await Task.WhenAll(checks);
+            int missing = Array.IndexOf(exist, false);
+            if (missing >= 0)
+            {
+                return batch[missing].Part;
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Removes the entries of some parts of a finished upload in one transaction.</summary>
