@@ -2,6 +2,7 @@ using System.Text.Json;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Common;
+using Cairn.Pg.Hosting;
 using Cairn.Store.Tools;
 
 namespace Cairn.Cluster.Tests;
@@ -111,17 +112,18 @@ public sealed class StoreToolTests
 
         await RemoveAsync("1.0");
         ErrorAssert.Printed(ErrorCode.AlreadyExists, (await StoreAsync(cluster, "import", parent)).Error);
-        Assert.Equal("1.1\n", (await StoreAsync(cluster, "list-pgs")).Output);
+        Assert.Equal("1.0\n1.1\n", (await StoreAsync(cluster, "list-pgs")).Output);
 
         // Without the check, the import leaves the same state as a crash after the child's metadata was stored.
         await using (FileStream input = File.OpenRead(parent))
         {
-            await StoreTool.ImportPgAsync(Path.Combine(cluster.DataDirectory, "osd.0"), input, CancellationToken.None);
+            string directory = Path.Combine(cluster.DataDirectory, "osd.0");
+            await StoreTool.ImportPgAsync(directory, input, default, getPlaceholder: EmptiedCopy.CreateMetadata);
         }
 
         ErrorAssert.Printed(ErrorCode.PgNotFound, (await StoreAsync(cluster, "export", "1.1", child + "2")).Error);
         await RemoveAsync("1.0");
-        Assert.Equal("", (await StoreAsync(cluster, "list-pgs")).EnsureSuccess().Output);
+        Assert.Equal("1.0\n", (await StoreAsync(cluster, "list-pgs")).EnsureSuccess().Output);
 
         (await StoreAsync(cluster, "import", parent)).EnsureSuccess();
         ErrorAssert.Printed(ErrorCode.AlreadyExists, (await StoreAsync(cluster, "import", child)).Error);
@@ -132,6 +134,31 @@ public sealed class StoreToolTests
 
         async Task RemoveAsync(string pg) =>
             (await StoreAsync(cluster, "remove-pg", pg, "--force", "--yes-i-really-mean-it")).EnsureSuccess();
+    }
+
+    [Fact]
+    public async Task The_forced_removal_of_the_only_replica_is_listed_as_a_loss_until_its_export_is_imported()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
+        await cluster.CreatePoolAsync("data", size: 1, pgs: 1);
+        await cluster.CairnAsync("volume", "create", "data/disk", "8MiB");
+        await cluster.DevAsync("stop", "osd.0");
+        string export = Path.Combine(cluster.DataDirectory, "export");
+        (await StoreAsync(cluster, "export", "1.0", export)).EnsureSuccess();
+
+        (await StoreAsync(cluster, "remove-pg", "1.0", "--force", "--yes-i-really-mean-it")).EnsureSuccess();
+        await cluster.DevAsync("start", "osd.0");
+
+        await cluster.WaitForAsync("an incomplete PG", static s => s.PgStates.Any(static p => p.State == "incomplete"));
+        string losses = await cluster.CairnAsync("loss", "ls");
+        Assert.Matches(@"1\.0 +data +all objects +unavailable", losses);
+        Assert.Matches(@"data/disk +8(\.0)? MiB", losses);
+
+        await cluster.DevAsync("stop", "osd.0");
+        (await StoreAsync(cluster, "import", export)).EnsureSuccess();
+        await cluster.DevAsync("start", "osd.0");
+        await cluster.WaitForCleanAsync();
+        Assert.StartsWith("no data is missing", await cluster.CairnAsync("loss", "ls"), StringComparison.Ordinal);
     }
 
     private static Task<ProcessResult> StoreAsync(TestCluster cluster, params string[] arguments) =>

@@ -24,6 +24,7 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         string piece = bucket.Blobs.ListPieces(version!.Content.Blobs[0]).Single().Name;
         await PutAsync("kept", body);
         Assert.Equal("lost", Assert.Single((await ScanAsync(store, piece, ObjectFate.Unavailable))!.Objects).Key);
+        Assert.Null(await ScanAsync(store, piece, ObjectFate.Blocked));
         Assert.Null(await ScanAsync(store, piece, ObjectFate.GivenUp));
 
         await cluster.OpenPool(bucket.Record.DataPool).WithNamespace(BucketStore.Name).RemoveAsync(piece);
@@ -54,6 +55,34 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
 
         S3Exception error = await Assert.ThrowsAsync<S3Exception>(() => upload);
         Assert.Equal(S3Error.RequestTimeout, error.Error);
+    }
+
+    [Fact]
+    public async Task An_upload_with_a_lost_part_is_completed_only_after_that_part_has_been_uploaded_again()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (_, Bucket bucket) = await OpenAsync(cluster);
+        string id = await bucket.Uploads.CreateAsync("key", new ObjectRecord(), "alice", default);
+        PartRecord part = await PutPartAsync();
+        string piece = bucket.Blobs.ListPieces(part.Blob).Single().Name;
+
+        await cluster.OpenPool(bucket.Record.DataPool).WithNamespace(BucketStore.Name).RemoveAsync(piece);
+
+        S3Exception error = await Assert.ThrowsAsync<S3Exception>(CompleteAsync);
+        Assert.Equal(S3Error.InvalidPart, error.Error);
+        await PutPartAsync();
+        Assert.Equal(part.Blob.Size, (await CompleteAsync()).Size);
+
+        Task<PartRecord> PutPartAsync()
+        {
+            Payload payload = new(new MemoryStream(new byte[5000]), 5000, null);
+            return bucket.Uploads.PutPartAsync("key", id, 1, payload, static () => ("etag", new()), default);
+        }
+
+        Task<ObjectRecord> CompleteAsync() => bucket.Uploads.CompleteAsync("key", id, KeepAll, check: null, default);
+
+        static (ObjectRecord, List<Blob>) KeepAll(UploadRecord upload, List<PartRecord> parts) =>
+            (upload.Template.Clone(), parts.ConvertAll(static part => part.Blob));
     }
 
     [Theory]

@@ -3,8 +3,10 @@ using Cairn.Buckets.Losses;
 namespace Cairn.Admin.Losses;
 
 /// <summary>The data that is unavailable, or whose loss has been accepted but not acknowledged.</summary>
-/// <param name="Epoch">The epoch of the map, with which to acknowledge the accepted losses of this report.</param>
-/// <param name="S3Catalog">"intact", "unavailable" or "given up". The catalog lists the users, keys and buckets.</param>
+/// <param name="Epoch">The epoch with which to acknowledge the accepted losses of this report.</param>
+/// <param name="S3Catalog">
+/// "intact", "blocked", "unavailable", "possibly outdated" or "given up". The catalog lists the users, keys and buckets.
+/// </param>
 public sealed record LossReport(
     uint Epoch,
     IReadOnlyList<PgLoss> Pgs,
@@ -15,6 +17,15 @@ public sealed record LossReport(
 {
     /// <summary>The value of <see cref="S3Catalog"/> if no loss affects the catalog.</summary>
     public const string Intact = "intact";
+
+    /// <summary>The value of <see cref="S3Catalog"/> if the catalog is in one of the <see cref="BlockedPgs"/>.</summary>
+    public const string Blocked = "blocked";
+
+    /// <summary>The value of <see cref="S3Catalog"/> if only its latest changes may have been given up.</summary>
+    public const string Outdated = "possibly outdated";
+
+    /// <summary>The PGs that serve no I/O for lack of OSDs, although running OSDs have all of their data.</summary>
+    public IReadOnlyList<string> BlockedPgs { get; init; } = [];
 }
 
 /// <summary>A loss in one PG.</summary>

@@ -20,14 +20,21 @@ internal sealed class LossSurvey
     private readonly MonitorConnection _monitors;
     private readonly OsdMap _map;
     private readonly LossRecord[] _losses;
+
+    /// <summary>The PGs that have all of their data, but too few OSDs to serve it.</summary>
+    private readonly LossRecord[] _blockedPgs;
+
+    private readonly LossScope _blocked;
     private readonly LossScope _unavailable;
     private readonly LossScope _all;
 
-    private LossSurvey(MonitorConnection monitors, OsdMap map, List<LossRecord> pending)
+    private LossSurvey(MonitorConnection monitors, OsdMap map, List<LossRecord> pending, List<LossRecord> blockedPgs)
     {
         _monitors = monitors;
         _map = map;
         _losses = [.. map.Losses.Unacknowledged, .. pending];
+        _blockedPgs = [.. blockedPgs];
+        _blocked = new LossScope(blockedPgs);
         _unavailable = new LossScope(pending);
         _all = new LossScope(_losses);
     }
@@ -39,8 +46,15 @@ internal sealed class LossSurvey
         OsdMap map = await monitors.GetMapAsync(token);
 
         List<LossRecord> pending = [];
+        List<LossRecord> blockedPgs = [];
         foreach (PgStat report in reports.Where(report => map.Pools.ContainsKey(report.Pool)))
         {
+            if (IsOnlyBlocked(report))
+            {
+                blockedPgs.Add(LossRecord.CreatePending(map, new PgId(report.Pool, report.Seed), LossKind.AllObjects));
+                continue;
+            }
+
             LossRecord? loss = await FindPendingLossAsync(monitors, map, report, token);
             if (loss is not null)
             {
@@ -48,7 +62,14 @@ internal sealed class LossSurvey
             }
         }
 
-        return await new LossSurvey(monitors, map, pending).CreateReportAsync(token);
+        return await new LossSurvey(monitors, map, pending, blockedPgs).CreateReportAsync(token);
+    }
+
+    /// <summary>Whether a PG has finished peering and has found all of its objects, but is below min_size.</summary>
+    private static bool IsOnlyBlocked(PgStat report)
+    {
+        PgStates states = PgStateNames.Parse(report.State);
+        return states.HasFlag(PgStates.Peered) && !states.HasFlag(PgStates.Stale) && report.ObjectsUnfound == 0;
     }
 
     private static async Task<LossRecord?> FindPendingLossAsync(
@@ -86,7 +107,11 @@ internal sealed class LossSurvey
 
     private async Task<LossReport> CreateReportAsync(CancellationToken token)
     {
-        LossReport report = new(_map.Epoch.Value, [.. _losses.Select(Describe)], [], LossReport.Intact, []);
+        Epoch newestLoss = _map.Losses.Unacknowledged.LastOrDefault()?.Epoch ?? _map.Epoch;
+        LossReport report = new(newestLoss.Value, [.. _losses.Select(Describe)], [], LossReport.Intact, [])
+        {
+            BlockedPgs = [.. _blockedPgs.Select(static blocked => $"{blocked.Pg}")],
+        };
         if (_all.IsEmpty)
         {
             return report;
@@ -177,21 +202,37 @@ internal sealed class LossSurvey
 
         string catalog = scanner.CatalogFate switch
         {
+            ObjectFate.Blocked => LossReport.Blocked,
             ObjectFate.Unavailable => "unavailable",
-            ObjectFate.GivenUp => "given up",
+            ObjectFate.GivenUp => IsCatalogDeleted(indexPool) ? "given up" : LossReport.Outdated,
             _ => LossReport.Intact,
         };
         List<BucketLoss> buckets = await scanner.ScanAsync(token);
         return report with { S3Catalog = catalog, Buckets = [.. buckets.Select(S3BucketLoss.From)] };
     }
 
-    private bool IsAvailable(long pool) => !_unavailable.HasLossIn(pool);
+    private bool IsCatalogDeleted(Pool indexPool)
+    {
+        IEnumerable<LossRecord> deletions = _map.Losses.Unacknowledged.Where(static loss =>
+            loss.Kind is LossKind.AllObjects or LossKind.DeletedObjects
+        );
+        return new LossScope(deletions).Includes(indexPool.Id, "", BucketLossScanner.CatalogName);
+    }
+
+    private bool IsAvailable(long pool) => !_unavailable.HasLossIn(pool) && !_blocked.HasLossIn(pool);
 
     private ObjectFate GetFate(long pool, string nspace, string name)
     {
+        bool isBlocked = _blocked.Includes(pool, nspace, name);
         if (!_all.Includes(pool, nspace, name))
         {
-            return ObjectFate.Unaffected;
+            return isBlocked ? ObjectFate.Blocked : ObjectFate.Unaffected;
+        }
+
+        // Only a read shows whether an object that was given up has been written again.
+        if (isBlocked)
+        {
+            return ObjectFate.Unavailable;
         }
 
         return _unavailable.Includes(pool, nspace, name) ? ObjectFate.Unavailable : ObjectFate.GivenUp;

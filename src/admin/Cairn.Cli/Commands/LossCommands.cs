@@ -52,7 +52,7 @@ internal static class LossCommands
     {
         if (report.Pgs.Count == 0)
         {
-            return ["no data is unavailable, and no loss is waiting to be acknowledged"];
+            return [.. FormatBlockedPgs(report), "no data is missing, and no loss is waiting to be acknowledged"];
         }
 
         IEnumerable<string>[] sections =
@@ -61,7 +61,7 @@ internal static class LossCommands
             FormatVolumes(report.Volumes),
             FormatBuckets(report.Buckets),
             FormatObjects(report.Pgs),
-            FormatNotes(report),
+            [.. FormatBlockedPgs(report), .. FormatCatalog(report), .. FormatNotes(report)],
         ];
         IEnumerable<string> separated = sections.Where(static s => s.Any()).SelectMany(static s => s.Prepend(""));
         return separated.Skip(1);
@@ -118,23 +118,59 @@ internal static class LossCommands
 
     private static IEnumerable<string> FormatObjects(IReadOnlyList<PgLoss> pgs)
     {
-        List<object?[]> rows = [];
+        List<(string Pool, string Namespace, string Name)> rows = [];
         foreach (PgLoss pg in pgs)
         {
             foreach (LostObjectInfo lost in pg.Objects)
             {
-                rows.Add([pg.Pool, lost.Namespace, lost.Name]);
+                rows.Add((pg.Pool, lost.Namespace, lost.Name));
             }
         }
 
-        return rows.Count == 0 ? [] : TextTable.Format("POOL|NAMESPACE|OBJECT", rows, static cells => cells);
+        if (rows.Count == 0)
+        {
+            return [];
+        }
+
+        rows.Sort();
+        return TextTable.Format("POOL|NAMESPACE|OBJECT", rows, static row => [row.Pool, row.Namespace, row.Name]);
     }
+
+    private static IEnumerable<string> FormatBlockedPgs(LossReport report)
+    {
+        if (report.BlockedPgs.Count > 0)
+        {
+            yield return $"{report.BlockedPgs.Count} PG(s) have all of their data, but serve no I/O until they have "
+                + $"more OSDs: {Abbreviate(report.BlockedPgs)}";
+        }
+    }
+
+    private static IEnumerable<string> FormatCatalog(LossReport report) =>
+        report.S3Catalog switch
+        {
+            LossReport.Intact => [],
+            LossReport.Blocked => ["the S3 catalog is intact, but no bucket can be examined until its PG serves I/O"],
+            LossReport.Outdated =>
+            [
+                "the S3 catalog may lack the latest changes to S3 users, keys and buckets; "
+                    + "repeat any recent removal of a key or a user, which may be valid again",
+            ],
+            _ => [$"the S3 catalog is {report.S3Catalog}, which affects all S3 users and buckets"],
+        };
 
     private static IEnumerable<string> FormatNotes(LossReport report)
     {
-        if (report.S3Catalog != LossReport.Intact)
+        bool hasAcceptedLoss = report.Pgs.Any(static pg => pg.AcceptedAt is not null);
+        if (hasAcceptedLoss && report.Buckets.Any(static bucket => bucket.KeyRanges.Count > 0))
         {
-            yield return $"the S3 catalog is {report.S3Catalog}, which affects all S3 users and buckets";
+            yield return "a range of keys is either missing, in which case 'cairn s3 repair' lists it, "
+                + "or may lack its latest uploads and deletions";
+        }
+
+        if (hasAcceptedLoss && report.Buckets.Any(static bucket => bucket.Objects.Count > 0))
+        {
+            yield return "sync tools skip the listed S3 objects, because their size and ETag are unchanged; "
+                + "each leaves this list once it has been uploaded again or deleted";
         }
 
         string[] pools =
@@ -147,9 +183,10 @@ internal static class LossCommands
                 + "'cairn osd map POOL NAME' shows the PG of a name";
         }
 
-        if (report.Pgs.Any(static pg => pg.AcceptedAt is not null))
+        if (hasAcceptedLoss)
         {
-            yield return $"run 'cairn loss ack {report.Epoch}' once you have restored what you need";
+            yield return $"run 'cairn loss ack {report.Epoch}' once you have restored what you need; "
+                + "that deletes this list";
         }
     }
 

@@ -5,7 +5,10 @@ public enum ObjectFate
 {
     Unaffected,
 
-    /// <summary>Its PG is inactive, or it is unfound. A read would wait.</summary>
+    /// <summary>Running OSDs have it, but its PG has too few of them to serve I/O. A read would wait.</summary>
+    Blocked,
+
+    /// <summary>It is unfound, or its PG lacks data. A read would wait.</summary>
     Unavailable,
 
     /// <summary>If it existed when the loss was accepted, it is missing or outdated.</summary>
@@ -14,8 +17,8 @@ public enum ObjectFate
 
 /// <summary>What the cluster knows about its losses.</summary>
 /// <param name="GetFate">Takes the pool, the namespace and the name of an object.</param>
-/// <param name="HasLossIn">Whether any object of a pool can be affected.</param>
-/// <param name="IsAvailable">Whether no object of a pool is unavailable.</param>
+/// <param name="HasLossIn">Whether any object of a pool can be unavailable or given up.</param>
+/// <param name="IsAvailable">Whether no object of a pool is blocked or unavailable.</param>
 public sealed record LossOracle(
     Func<long, string, string, ObjectFate> GetFate,
     Func<long, bool> HasLossIn,

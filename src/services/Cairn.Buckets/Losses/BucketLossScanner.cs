@@ -9,12 +9,15 @@ namespace Cairn.Buckets.Losses;
 /// <remarks>It reads the whole index of each bucket that has its index or its data in an affected pool.</remarks>
 public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
 {
+    /// <summary>The name of the object that holds the catalog, in the default namespace of the index pool.</summary>
+    public const string CatalogName = S3Catalog.ObjectName;
+
     private static readonly Space[] VersionSpaces = [Space.Current, Space.Noncurrent];
 
     private readonly IndexDirectory _directory = new(store.Pool);
 
     /// <summary>The fate of the catalog, without which no bucket can be found.</summary>
-    public ObjectFate CatalogFate => GetIndexFate(S3Catalog.ObjectName);
+    public ObjectFate CatalogFate => GetIndexFate(CatalogName);
 
     /// <summary>Lists the affected buckets by name. There are none if the catalog is unavailable or missing.</summary>
     public async Task<List<BucketLoss>> ScanAsync(CancellationToken token)
@@ -39,7 +42,7 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
 
     private async Task<List<BucketRecord>> ListBucketsAsync(CancellationToken token)
     {
-        if (CatalogFate == ObjectFate.Unavailable)
+        if (!IsReadable(CatalogName))
         {
             return [];
         }
@@ -118,7 +121,8 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
 
     private async Task<bool> IsDamagedAsync(Bucket bucket, Content content, CancellationToken token)
     {
-        if (content.Manifest is not null && await IsDamagedAsync(bucket, content.Manifest, token))
+        // Without its manifest, nothing shows where the rest of the object is stored.
+        if (content.Manifest is not null && !await IsReadableAsync(bucket, content.Manifest, token))
         {
             return true;
         }
@@ -155,7 +159,20 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         return false;
     }
 
-    private bool IsReadable(string name) => GetIndexFate(name) != ObjectFate.Unavailable;
+    private async Task<bool> IsReadableAsync(Bucket bucket, Blob blob, CancellationToken token)
+    {
+        foreach ((string name, _) in bucket.Blobs.ListPieces(blob))
+        {
+            if (losses.GetFate(bucket.Record.DataPool, BucketStore.Name, name) == ObjectFate.Blocked)
+            {
+                return false;
+            }
+        }
+
+        return !await IsDamagedAsync(bucket, blob, token);
+    }
+
+    private bool IsReadable(string name) => GetIndexFate(name) is not (ObjectFate.Blocked or ObjectFate.Unavailable);
 
     private ObjectFate GetIndexFate(string name) => losses.GetFate(store.Pool.PoolId, "", name);
 }
