@@ -1,3 +1,4 @@
+using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
@@ -5,6 +6,7 @@ using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Redundancy;
+using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 
@@ -44,6 +46,36 @@ public sealed class RedundancyTests
         CreatePool("data");
 
         Assert.Equal(3, Data.Size);
+    }
+
+    [Fact]
+    public void A_pool_can_be_widened_from_a_large_host_to_small_ones_after_the_remedy_of_the_refusal()
+    {
+        AddDisks("aaa");
+        Assert.Equal(CommandStatus.Ok, CreatePool("data", new PoolCreate { PgNum = 64 }).Status);
+        AddDisks("bc");
+        foreach (int osd in (int[])[0, 1, 2])
+        {
+            Reweight($"osd.{osd}", "20");
+        }
+
+        Command widen = new() { PoolWiden = new() { Pools = { "data" } } };
+        HealthInput input = RemedyExamples.CreateInput(_world, "active+clean");
+        Remedy remedy = new RemedyCatalog(input).ForRefusal(widen, ErrorCode.PlacementImpossible)[0];
+        foreach (RemedyCommand command in remedy.Steps.Select(static step => step.Command))
+        {
+            Assert.Equal("osd crush reweight", command.Name);
+            Reweight(command.Arguments[0].Value, command.Arguments[1].Value);
+        }
+
+        Assert.Equal(CommandStatus.Ok, Widen("data").Status);
+        Assert.All(MapPgs(), osds => Assert.Equal(3, osds.DistinctBy(GetHost).Count()));
+
+        void Reweight(string osd, string weight)
+        {
+            CrushReweight reweight = new() { Item = osd, Weight = double.Parse(weight, CultureInfo.InvariantCulture) };
+            Assert.Equal(CommandStatus.Ok, _world.Command(new Command { CrushReweight = reweight }).Status);
+        }
     }
 
     [Theory]

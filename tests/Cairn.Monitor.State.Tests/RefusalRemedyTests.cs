@@ -5,6 +5,8 @@ using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Stats;
+using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Tests;
 
@@ -93,6 +95,39 @@ public sealed class RefusalRemedyTests
 
         Assert.Equal(isOffered, remedies.Any(static remedy => remedy.Risk == RemedyRisk.LosesData));
         Assert.Equal(RemedyRisk.None, remedies[0].Risk);
+    }
+
+    [Fact]
+    public void Linking_an_OSD_into_a_second_host_is_refused_because_it_would_get_two_shards_of_a_PG()
+    {
+        _world.CreateErasurePool("coded", k: 2, m: 1);
+        CrushLocation root = new() { Type = "root", Name = "default" };
+        CrushAddBucket addHost = new()
+        {
+            Name = "ghost",
+            Type = "host",
+            Location = { root },
+        };
+        _world.Command(new Command { CrushAddBucket = addHost });
+        CrushLink link = new()
+        {
+            Item = "osd.0",
+            Location =
+            {
+                new CrushLocation { Type = "host", Name = "ghost" },
+            },
+        };
+
+        PgView first = RemedyExamples.CreateInput(_world, "active+clean").Pgs[0];
+        PgView[] pgs =
+        [
+            .. _world.Map.EnumeratePgs().Select(pg => first with { Pg = pg, Mapping = _world.Map.MapPg(pg) }),
+        ];
+
+        Change change = _world.Change(new Command { CrushLink = link });
+        ChangeResult? refusal = SafetyPolicy.Check(_world.State, change, new ClusterObservation(pgs, [], []));
+
+        ErrorAssert.Mentions(refusal!.Message, "the same OSD twice");
     }
 
     private RemedyCatalog CreateCatalog(string pgState) => new(RemedyExamples.CreateInput(_world, pgState));

@@ -48,6 +48,7 @@ internal static class RemedyExamples
             Refusal(ErrorCode.UnsafeToStop, stop, Running()),
             Refusal(ErrorCode.UnsafeToDestroy, destroy, Down(Degraded)),
             Refusal(ErrorCode.InsufficientCapacity, replace, Running()),
+            Refusal(ErrorCode.PlacementImpossible, new Command { PoolWiden = new() }, WithOneLargeHost()),
             (ErrorCode.MonitorUnreachable.GetName(), QuorumRemedies.For(["host1"], ["host2", "host3"])),
             (ErrorCode.MonitorUnreachable.GetName(), QuorumRemedies.For([], [])),
         ];
@@ -76,6 +77,18 @@ internal static class RemedyExamples
         };
         PgView view = new(pg, stat, pgState, PgStateNames.Parse(pgState), mapping);
         return new HealthInput(world.State, world.Map, [view], new ClusterStats(), ["a"], ["a"], 3, 60_000);
+    }
+
+    private static HealthInput WithOneLargeHost()
+    {
+        World world = CreateWorld();
+        world.Command(
+            new Command
+            {
+                CrushReweight = new() { Item = "osd.0", Weight = 60 },
+            }
+        );
+        return CreateInput(world, "active+clean");
     }
 
     public static HealthInput WithOrphanedPgs()

@@ -100,6 +100,10 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
                     SkipDrain = line.Has("--now"),
                 },
             },
+            "osd crush reweight" => new()
+            {
+                CrushReweight = new() { Item = line[0], Weight = double.Parse(line[1], CultureInfo.InvariantCulture) },
+            },
             "osd set-ratios" => new() { SetFullRatios = new() { Full = line.GetNumber("--full") } },
             "loss accept" => new()
             {

@@ -95,7 +95,7 @@ public static class AutoOutPolicy
         // If an entire subtree, such as a rack, is down, the outage is probably temporary.
         if (IsInDownSubtree(map, osd, options, cacheByHost))
         {
-            return $"its entire {options.DownOutSubtreeLimit} is down (mon_osd_down_out_subtree_limit)";
+            return $"an entire {options.DownOutSubtreeLimit} or larger bucket is down (mon_osd_down_out_subtree_limit)";
         }
 
         return null;

@@ -26,12 +26,22 @@ internal static class LossRemedies
         {
             string[] pgs = [.. group.Take(HealthCheckCollector.MaxDetailLines).Select(static view => $"{view.Pg}")];
             string lost = group.Key == LossKind.AllObjects ? "all objects" : "the latest writes";
-            string subject = pgs.Length == 1 ? $"PG {pgs[0]}" : $"{pgs.Length} PGs";
+            string subject = DescribePgs(pgs, total: group.Count());
             RemedyArgument[] kind = group.Key == LossKind.AllObjects ? [Flag("--all-objects")] : [];
             RemedyStep accept = Run("loss accept", [.. pgs, .. kind, Confirmation]);
             yield return Risky(RemedyRisk.LosesData, $"Give up {lost} of {subject}", ListAffected(), accept)
                 .If(ConditionKind.DownOsdsLost, AllDownOsdsLost);
         }
+    }
+
+    private static string DescribePgs(string[] listed, int total)
+    {
+        if (total > listed.Length)
+        {
+            return $"the first {listed.Length} of {total} PGs";
+        }
+
+        return total == 1 ? $"PG {listed[0]}" : $"{total} PGs";
     }
 
     /// <summary>The command names an epoch, so that it cannot acknowledge a loss that nobody has seen.</summary>

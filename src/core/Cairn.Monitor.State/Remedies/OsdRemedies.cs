@@ -133,8 +133,17 @@ internal sealed class OsdRemedies(HealthInput input)
         DaemonSteps daemon = DaemonSteps.ForOsd(input.Map, osd);
         Remedy start = Safe($"Start {osd}", daemon.ReadLog(), daemon.Start());
 
-        // An OSD that is kept down was running when it last tried to boot, and a restart does not end its hold.
-        yield return state.IsKeptDown ? start.If(ConditionKind.DaemonStopped, "it is not running", $"{osd}") : start;
+        if (state.IsMarkedLost)
+        {
+            start = start.If(ConditionKind.DaemonStopped, "its disk works, although it was marked lost", $"{osd}");
+        }
+        else if (state.IsKeptDown)
+        {
+            // Such an OSD was running when it last tried to boot, and a restart does not end its hold.
+            start = start.If(ConditionKind.DaemonStopped, "it is not running", $"{osd}");
+        }
+
+        yield return start;
 
         if (input.Map.Flags.HasFlag(OsdMapFlags.NoUp))
         {
@@ -144,11 +153,11 @@ internal sealed class OsdRemedies(HealthInput input)
 
     /// <summary>
     /// Returns the ways to recover the data of a down OSD on others, which only active PGs can do. A destroyed
-    /// OSD will not return, so its PGs may need other OSDs to become active at all.
+    /// or lost OSD will not return, so its PGs may need other OSDs to become active at all.
     /// </summary>
     private IEnumerable<Remedy> RecoverElsewhere(OsdId osd, OsdState state)
     {
-        bool mayBeNeeded = !state.Destroyed && !Dependencies.AreAllActive;
+        bool mayBeNeeded = !state.Destroyed && !state.IsMarkedLost && !Dependencies.AreAllActive;
         if (!state.In || mayBeNeeded)
         {
             yield break;

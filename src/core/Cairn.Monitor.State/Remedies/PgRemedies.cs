@@ -69,7 +69,13 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         bool needsOsds = input.Pgs.Any(static view =>
             !view.States.HasFlag(PgStates.Active) || view.Stat?.ObjectsUnfound > 0
         );
-        return [.. ForBlockedRecovery(), .. needsOsds ? osds.ForAwaitedOsds() : [], .. AddOsdsIfUndersized()];
+        return
+        [
+            .. ForBlockedRecovery(),
+            .. needsOsds ? osds.ForAwaitedOsds() : [],
+            .. AddOsdsIfUndersized(),
+            .. LossRemedies.ForIncompletePgs(input),
+        ];
     }
 
     public IEnumerable<Remedy> ForDamaged(string[] pgs)
@@ -175,7 +181,8 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         OsdId[] outOsds = [.. acting.Where(osd => input.Map.GetOsd(osd) is { In: false }).Distinct().Order()];
         IEnumerable<Remedy> markIn = ForEach(outOsds, static osd => [OsdRemedies.MarkIn(osd)]);
         IEnumerable<long> poolIds = input.Pgs.Where(HasTooFewOsds).Select(static view => view.Pg.Pool).Distinct();
-        return [.. space.AddFailureDomains([.. poolIds.Select(id => input.Map.Pools[id])]), .. markIn];
+        Pool[] pools = [.. poolIds.Select(id => input.Map.Pools[id])];
+        return [.. WeightRemedies.ForUnevenHosts(input), .. space.AddFailureDomains(pools), .. markIn];
     }
 
     /// <summary>If no OSD that is in is down, a PG can have too few OSDs only because CRUSH finds no more.</summary>

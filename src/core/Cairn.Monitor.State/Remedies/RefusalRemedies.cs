@@ -35,7 +35,7 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, SpaceRe
             ],
             ErrorCode.OsdDown => [.. RestoreOsds(), .. ReplaceWithoutDrain(command)],
             ErrorCode.QuorumAtRisk => RestoreMonitors(),
-            ErrorCode.PlacementImpossible => [.. RestoreOsds(), .. AddSpace()],
+            ErrorCode.PlacementImpossible => [.. RestoreOsds(), .. WeightRemedies.ForUnevenHosts(input), .. AddSpace()],
             ErrorCode.InsufficientCapacity =>
             [
                 .. RestoreOsds(),

@@ -24,6 +24,11 @@ internal sealed class ServiceRemedies(HealthInput input)
                 Inspect("On the service's host, read its log", "journalctl -u cairn-s3 -u cairn-web")
             ),
             Safe("Restore the gateway's capabilities", Run("s3 setup")).If("client.s3 lacks one"),
+            Safe(
+                    "Wait for the warning to end",
+                    WaitFor(WaitEvent.Retry, "A failed request is reported for ten minutes")
+                )
+                .If("the cause has been corrected"),
         ];
 
     public static IEnumerable<Remedy> ForFailingBackups() =>

@@ -135,7 +135,13 @@ internal sealed class CommandEffectChecker
     private ChangeResult? CheckEventualPlacement(PgId pg)
     {
         int newMinSize = _after.Pools[pg.Pool].MinSize;
-        int placed = _getEventualOsdsAfter(pg).Length;
+        OsdId[] osds = _getEventualOsdsAfter(pg);
+        if (HasDuplicate(osds) && !HasDuplicate(_getEventualOsdsBefore(pg)))
+        {
+            return Refuse(ErrorCode.PlacementImpossible, $"pg {pg} would be mapped to the same OSD twice");
+        }
+
+        int placed = osds.Length;
         if (placed >= newMinSize)
         {
             return null;
@@ -153,6 +159,9 @@ internal sealed class CommandEffectChecker
             $"pg {pg} would be mapped to only {placed} OSD(s), which is below its pool's min_size of {newMinSize}"
         );
     }
+
+    /// <summary>An erasure rule chooses an OSD twice if it is linked into two failure domains.</summary>
+    private static bool HasDuplicate(OsdId[] osds) => osds.Where((osd, i) => Array.IndexOf(osds, osd) != i).Any();
 
     private static ChangeResult Refuse(ErrorCode code, string reason) =>
         ChangeResult.Refused(code, $"{reason}. Nothing was changed; use --force to proceed");

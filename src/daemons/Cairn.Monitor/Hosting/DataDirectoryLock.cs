@@ -22,7 +22,9 @@ internal sealed class DataDirectoryLock : IDisposable
         }
         catch (IOException e)
         {
-            throw new DataDirectoryInUseException($"{directory} is in use by another process: {e.Message}");
+            throw new DataDirectoryInUseException(
+                $"{directory} is in use by another process; if its monitor is running, stop that first ({e.Message})"
+            );
         }
     }
 

@@ -131,7 +131,7 @@ internal static class BlockStorageFactory
             throw new StoreFormatException(
                 ErrorCode.StoreNotFound,
                 $"no store found in {directory}; check that its disk is mounted, "
-                    + "or run 'cairn-osd mkfs' if this is a new OSD"
+                    + "or replace the OSD with 'cairn osd replace' if its data is permanently lost"
             );
         }
 

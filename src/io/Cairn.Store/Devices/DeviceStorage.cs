@@ -56,7 +56,7 @@ internal sealed class DeviceStorage : IBlockStorage
             ?? throw new StoreFormatException(
                 ErrorCode.StoreNotFound,
                 $"no store found on {device.Name}; check that this is the right device, "
-                    + "or run 'cairn-osd mkfs' if this is a new OSD"
+                    + "or replace the OSD with 'cairn osd replace' if its data is permanently lost"
             );
         _layout = _label.Layout;
         _directory = new DeviceDirectory(device, _layout);
