@@ -57,8 +57,21 @@ public sealed class DeviceLabelTests : IDisposable
         byte[] before = Read(0, 1 << 20);
 
         Assert.Null(DiskTool.Inspect(_device.Device).Owner);
+        Assert.Equal(change == "erased block", DiskTool.Inspect(_device.Device).HasZeroedLabel);
         await Assert.ThrowsAnyAsync<IOException>(StartAndStopAsync);
         Assert.Equal(before, Read(0, 1 << 20));
+    }
+
+    /// <summary>Provisioning advises this repair.</summary>
+    [Fact]
+    public async Task Copying_the_ninth_block_to_the_first_restores_a_zeroed_label()
+    {
+        Write(0, new byte[512]);
+        Assert.True(DiskTool.Inspect(_device.Device).HasZeroedLabel);
+
+        Write(0, Read(8 * 4096, 4096));
+
+        Assert.Empty(await StartAndStopAsync());
     }
 
     /// <summary>The unreadable block could be another system's.</summary>

@@ -207,7 +207,10 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         Safe(
             $"Find the data of PG {pg}",
             Run("pg query", $"{pg}").Noting("List the OSDs that had it"),
-            Manually("Start one of them, or export the PG from its disk and import it into a stopped OSD")
+            Manually(
+                $"Start one of them, or run 'cairn-osd store export --block DISK {pg} FILE' on its host and import the "
+                    + "file into a stopped OSD"
+            )
         );
 
     private static Remedy Repair(string title, string target) => Safe(title, Run("scrub", target, Flag("--repair")));

@@ -30,7 +30,7 @@ internal static class OsdCommandLine
         root.Subcommands.Add(DiskCommands.CreateSmartCommand(Daemon.RunToolAsync));
 
         Option[] osdOptions = [IdOption, ConfOption, SetOption];
-        root.Subcommands.Add(StoreCommands.Create(osdOptions, LoadConfig, Daemon.RunToolAsync));
+        root.Subcommands.Add(StoreCommands.Create(IdOption, [ConfOption, SetOption], LoadConfig, Daemon.RunToolAsync));
         foreach (Command command in LuksCommands.Create(osdOptions, LoadConfig, Daemon.RunToolAsync))
         {
             root.Subcommands.Add(command);

@@ -94,13 +94,16 @@ internal static class StoreCommands
     };
 
     /// <summary>Runs a subcommand and returns its exit code.</summary>
-    private delegate Task<int> Handler(CairnConfig config, ParseResult parsed, CancellationToken stopping);
+    /// <typeparam name="TTarget">The configuration of an OSD, or the location of a store.</typeparam>
+    private delegate Task<int> Handler<in TTarget>(TTarget target, ParseResult parsed, CancellationToken stopping);
 
     /// <summary>Creates the "store" command with its subcommands.</summary>
-    /// <param name="common">The options that select the OSD.</param>
+    /// <param name="id">The option that selects the OSD whose store is to be changed.</param>
+    /// <param name="common">The options that locate the configuration.</param>
     /// <param name="config">Returns the OSD's configuration for a parsed command line.</param>
     /// <param name="runWithErrorHandling">Runs a command, and turns exceptions into a message and an exit code.</param>
     public static Command Create(
+        Option id,
         IEnumerable<Option> common,
         Func<ParseResult, CairnConfig> config,
         Func<Func<Task<int>>, Task<int>> runWithErrorHandling
@@ -108,36 +111,53 @@ internal static class StoreCommands
     {
         var store = new Command("store", "Inspect and repair the store of a stopped OSD.");
 
-        foreach (Subcommand subcommand in CreateInspectionCommands().Concat(CreateMaintenanceCommands()))
+        foreach (Inspection inspection in CreateInspectionCommands())
         {
-            Command command = subcommand.Command;
-            foreach (Option option in common)
-            {
-                command.Options.Add(option);
-            }
+            Add(inspection.Command, StoreSelector.Options, (parsed, stopping) =>
+                InspectAsync(inspection, parsed, stopping)
+            );
+        }
 
-            command.SetAction((parsed, stopping) => runWithErrorHandling(() => RunAsync(subcommand, parsed, stopping)));
-            store.Subcommands.Add(command);
+        foreach (Subcommand subcommand in CreateMaintenanceCommands())
+        {
+            Add(subcommand.Command, [id], (parsed, stopping) => subcommand.Run(config(parsed), parsed, stopping));
         }
 
         return store;
 
-        // This inner layer converts cancellation and corrupt data to errors that runWithErrorHandling then reports.
-        Task<int> RunAsync(Subcommand selected, ParseResult parsed, CancellationToken stopping) =>
-            TranslateErrorsAsync(selected.Command, () => selected.Run(config(parsed), parsed, stopping));
+        void Add(Command command, IEnumerable<Option> selectors, Func<ParseResult, CancellationToken, Task<int>> run)
+        {
+            foreach (Option option in selectors.Concat(common))
+            {
+                command.Options.Add(option);
+            }
+
+            // The inner layer converts cancellation and corrupt data to errors that runWithErrorHandling then reports.
+            command.SetAction(
+                (parsed, stopping) =>
+                    runWithErrorHandling(() => TranslateErrorsAsync(command, () => run(parsed, stopping)))
+            );
+            store.Subcommands.Add(command);
+        }
+    }
+
+    private static async Task<int> InspectAsync(Inspection inspection, ParseResult parsed, CancellationToken stopping)
+    {
+        using StoreLocation store = StoreSelector.Select(parsed);
+        return await inspection.Run(store, parsed, stopping);
     }
 
     /// <summary>Creates the subcommands that check the store or copy data out of it.</summary>
-    private static IEnumerable<Subcommand> CreateInspectionCommands()
+    private static IEnumerable<Inspection> CreateInspectionCommands()
     {
         Command fsck = new(
             "fsck",
             "Check the store for errors. Makes no changes other than deleting orphaned files, as a normal startup does."
         );
-        yield return new Subcommand(fsck, static (osdConfig, _, _) => Task.FromResult(RunFsck(osdConfig)));
+        yield return new Inspection(fsck, static (store, _, _) => Task.FromResult(RunFsck(store)));
 
         Command listPgs = new("list-pgs", "List the PGs in the store.");
-        yield return new Subcommand(listPgs, static (osdConfig, _, stopping) => ListPgsAsync(osdConfig, stopping));
+        yield return new Inspection(listPgs, static (store, _, stopping) => ListPgsAsync(store, stopping));
 
         Command dump = new("dump", "Dump a PG and its log, an object, or the write-ahead log as JSON.")
         {
@@ -145,7 +165,7 @@ internal static class StoreCommands
             ObjectOption,
             WalOption,
         };
-        yield return new Subcommand(dump, DumpAsync);
+        yield return new Inspection(dump, DumpAsync);
 
         Command getOsdMap = new(
             "get-osdmap",
@@ -154,10 +174,10 @@ internal static class StoreCommands
         {
             FileArgument,
         };
-        yield return new Subcommand(getOsdMap, ExportMapsAsync);
+        yield return new Inspection(getOsdMap, ExportMapsAsync);
 
         Command export = new("export", "Export a PG to a file.") { PgArgument, FileArgument };
-        yield return new Subcommand(export, ExportAsync);
+        yield return new Inspection(export, ExportAsync);
     }
 
     /// <summary>Creates the subcommands that write to the store.</summary>
@@ -217,9 +237,9 @@ internal static class StoreCommands
         }
     }
 
-    private static int RunFsck(CairnConfig config)
+    private static int RunFsck(StoreLocation store)
     {
-        FsckReport report = StoreTool.Fsck(GetDataDirectory(config));
+        FsckReport report = StoreTool.Fsck(store.DataDirectory);
         foreach (string error in report.Errors)
         {
             Console.Error.WriteLine($"error: {error}");
@@ -237,9 +257,9 @@ internal static class StoreCommands
         return report.IsClean ? 0 : 1;
     }
 
-    private static async Task<int> ListPgsAsync(CairnConfig config, CancellationToken stopping)
+    private static async Task<int> ListPgsAsync(StoreLocation store, CancellationToken stopping)
     {
-        IReadOnlyList<PgId> collections = await StoreTool.ListPgsAsync(GetDataDirectory(config), stopping);
+        IReadOnlyList<PgId> collections = await StoreTool.ListPgsAsync(store.DataDirectory, stopping);
         foreach (PgId pg in collections)
         {
             if (pg != PersistentMapStore.MetaCollection)
@@ -252,9 +272,9 @@ internal static class StoreCommands
     }
 
     /// <summary>Writes the WAL, one object or one PG to standard output as JSON, depending on the options.</summary>
-    private static async Task<int> DumpAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
+    private static async Task<int> DumpAsync(StoreLocation store, ParseResult parsed, CancellationToken stopping)
     {
-        string directory = GetDataDirectory(config);
+        string directory = store.DataDirectory;
         string? pgText = parsed.GetValue(PgOption);
         string? objectName = parsed.GetValue(ObjectOption);
 
@@ -276,41 +296,41 @@ internal static class StoreCommands
         PgId pg = ParsePg(pgText);
         if (objectName is not null)
         {
-            DumpObject(directory, pg, objectName, output);
+            DumpObject(store, pg, objectName, output);
             return 0;
         }
 
         bool exists = await StoreTool.DumpPgAsync(directory, pg, output, PgJsonWriter.Write, stopping);
         if (!exists)
         {
-            throw CreatePgNotFoundError(pg, directory);
+            throw CreatePgNotFoundError(pg, store.Name);
         }
 
         return 0;
     }
 
-    private static void DumpObject(string directory, PgId pg, string objectName, Stream output)
+    private static void DumpObject(StoreLocation store, PgId pg, string objectName, Stream output)
     {
         ObjectId id = ParseObject(pg.Pool, objectName);
-        bool exists = StoreTool.DumpObject(directory, pg, id, output);
+        bool exists = StoreTool.DumpObject(store.DataDirectory, pg, id, output);
         if (!exists)
         {
             throw new OsdStartException(
                 ErrorCode.ObjectNotFound,
-                $"object {id} does not exist in pg {pg} in {directory}"
+                $"object {id} does not exist in pg {pg} in {store.Name}"
             );
         }
     }
 
-    private static async Task<int> ExportMapsAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
+    private static async Task<int> ExportMapsAsync(StoreLocation store, ParseResult parsed, CancellationToken stopping)
     {
-        string directory = GetDataDirectory(config);
+        string directory = store.DataDirectory;
         string file = GetFile(parsed);
 
         MapUpdate? maps = await StoreTool.ReadDaemonMetadataAsync(directory, PersistentMapStore.ReadAll, stopping);
         if (maps is null)
         {
-            throw new OsdStartException(ErrorCode.NotFound, $"the store in {directory} contains no OSD map");
+            throw new OsdStartException(ErrorCode.NotFound, $"the store in {store.Name} contains no OSD map");
         }
 
         await using Stream output = CreateOutput(file);
@@ -320,9 +340,9 @@ internal static class StoreCommands
     }
 
     /// <summary>Writes a PG to a file, unless the PG is left over from an interrupted split or import.</summary>
-    private static async Task<int> ExportAsync(CairnConfig config, ParseResult parsed, CancellationToken stopping)
+    private static async Task<int> ExportAsync(StoreLocation store, ParseResult parsed, CancellationToken stopping)
     {
-        string directory = GetDataDirectory(config);
+        string directory = store.DataDirectory;
         PgId pg = ParsePg(parsed.GetRequiredValue(PgArgument));
         string file = GetFile(parsed);
 
@@ -640,5 +660,7 @@ internal static class StoreCommands
         return new ObjectId(pool, text[..slash], text[(slash + 1)..]);
     }
 
-    private sealed record Subcommand(Command Command, Handler Run);
+    private sealed record Inspection(Command Command, Handler<StoreLocation> Run);
+
+    private sealed record Subcommand(Command Command, Handler<CairnConfig> Run);
 }

@@ -79,6 +79,14 @@ internal sealed record DeviceLabel(DeviceLayout Layout, IReadOnlyList<BadCopy> B
         return new DeviceLabel(layout, [badSecond]) { IsFromFirstRelease = isUnwritten };
     }
 
+    /// <summary>Whether the first block is entirely zeroed, although the second copy is valid.</summary>
+    public static bool IsOnlyFirstCopyZeroed(IBlockFile device)
+    {
+        RecordCopy first = RecordCopy.Read(device, 0, LabelBytes);
+        RecordCopy second = RecordCopy.Read(device, SecondCopyOffset, LabelBytes);
+        return first.ReadError is null && IsZeroed(first.Bytes) && IsValid(second.Bytes);
+    }
+
     /// <summary>Writes both copies durably. The first block comes last, because it makes the label valid.</summary>
     public static void Write(IBlockFile device, DeviceLayout layout)
     {

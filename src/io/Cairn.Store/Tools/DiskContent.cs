@@ -13,6 +13,9 @@ public sealed record DiskContent(DiskContentKind Kind, StoreIdentity? Owner = nu
     /// <summary>Whether the disk's first MiB is zeroed although it has other data. That is enough for mkfs.</summary>
     public bool HasZeroedStart { get; init; }
 
+    /// <summary>Whether the disk has the second copy of a store's label, but zeroes in place of the first.</summary>
+    public bool HasZeroedLabel { get; init; }
+
     /// <summary>Returns the owner's name, or else a description that can follow the disk's name in a message.</summary>
     public override string ToString() =>
         Kind switch
@@ -21,6 +24,7 @@ public sealed record DiskContent(DiskContentKind Kind, StoreIdentity? Owner = nu
             DiskContentKind.Store => $"osd.{Owner!.OsdId}",
             DiskContentKind.WalAndIndex => $"the WAL and index of osd.{Owner!.OsdId}",
             DiskContentKind.Incomplete => $"an incomplete store of osd.{Owner!.OsdId}",
+            DiskContentKind.Other when HasZeroedLabel => "contains a store whose label has been zeroed",
             DiskContentKind.Other => "contains a file system or other data",
             _ => $"cannot be read: {Problem}",
         };

@@ -1,5 +1,6 @@
 using Cairn.Store.Devices;
 using Cairn.Store.Layout;
+using Cairn.Store.Wal;
 
 namespace Cairn.Store.Tools;
 
@@ -16,6 +17,25 @@ public static class DiskTool
             using ReadOnlyDevice file = new(device);
             return IdentifyContent(file);
         });
+
+    /// <summary>Reads the number of the last transaction on a device, without modifying or locking it.</summary>
+    /// <returns>Null if the device has no readable WAL, as when it is encrypted or has a DB device.</returns>
+    public static ulong? TryReadLastSequence(string device)
+    {
+        try
+        {
+            using ReadOnlyDevice file = new(device);
+            DeviceStorage storage = new(file);
+            Manifest manifest = Manifest.Read(storage);
+            WalReader wal = new(storage, Superblock.Read(storage).Salt);
+            wal.ReadRaw(manifest.WalFile, manifest.WalSequence, static _ => { });
+            return wal.NextSequence - 1;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
 
     /// <summary>
     /// Locks a device, or the store in a directory, exclusively, so that it can be inspected and then wiped.
@@ -123,7 +143,10 @@ public static class DiskTool
         bool hasStoreLabel = DeviceLabel.Read(device) is not null;
         if (!hasStoreLabel)
         {
-            return new DiskContent(DiskContentKind.Other);
+            return new DiskContent(DiskContentKind.Other)
+            {
+                HasZeroedLabel = DeviceLabel.IsOnlyFirstCopyZeroed(device),
+            };
         }
 
         return IdentifyStore(new DeviceStorage(device));
