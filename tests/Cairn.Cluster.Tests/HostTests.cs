@@ -60,6 +60,9 @@ public sealed class HostTests
         await AssertFailsAsync(cluster, ErrorCode.InsufficientCapacity, "--now", "osd", "replace", "2");
         await cluster.CairnAsync("osd", "replace", "2", "--now");
         await AssertFailsAsync(cluster, ErrorCode.UnsafeToStop, "osd.1", "osd", "replace", "1", "--now");
+        await cluster.WaitForAsync("all PGs active without osd.2", static s =>
+            s.PgStates.All(static p => p.State.StartsWith("active", StringComparison.Ordinal))
+        );
         (await ZapAsync(cluster, 2)).EnsureSuccess();
 
         string uuid = Guid.NewGuid().ToString();

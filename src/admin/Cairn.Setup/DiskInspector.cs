@@ -78,7 +78,30 @@ internal sealed class DiskInspector(string configPath, ConfigText? config)
         }
 
         HashSet<string> free = [.. devices.Where(static d => d.Free).Select(static d => GetIdentity(d.Path))];
-        return [.. disks.Select(disk => disk with { IsFree = free.Contains(disk.Identity) })];
+        return
+        [
+            .. disks.Select(disk =>
+                disk with
+                {
+                    IsFree = free.Contains(disk.Identity),
+                    LastSequence = ReadSequenceIfCopied(disk, disks),
+                }
+            ),
+        ];
+    }
+
+    /// <summary>This reads the entire WAL, so it is done only if there is a copy to compare with.</summary>
+    private static ulong? ReadSequenceIfCopied(HostDisk disk, List<HostDisk> disks)
+    {
+        bool isCopied = disks.Any(other => other.Identity != disk.Identity && other.Contents == disk.Contents);
+        if (disk.Contents.Owner is null || !isCopied)
+        {
+            return null;
+        }
+
+        return DiskTool.TryReadLastSequence(
+            disk.Type == DiskType.Device ? disk.Path : Path.Combine(disk.Path, "block")
+        );
     }
 
     /// <summary>Wipes a disk, unless it has changed since it was observed.</summary>
@@ -154,7 +177,21 @@ internal sealed class DiskInspector(string configPath, ConfigText? config)
             StablePath = FindStableName(path),
             Bytes = ReadNumber($"{sysfs}/size") * SectorBytes,
             IsReadOnly = ReadNumber($"{sysfs}/ro") != 0,
+            Holders = ListHolders($"{sysfs}/holders"),
         };
+    }
+
+    private static ImmutableArray<string> ListHolders(string directory)
+    {
+        if (!Directory.Exists(directory))
+        {
+            return [];
+        }
+
+        return
+        [
+            .. Directory.GetDirectories(directory).Select(static holder => File.ReadAllText($"{holder}/dev").Trim()),
+        ];
     }
 
     private static async Task<HostDisk> InspectDirectoryAsync(string path, CancellationToken cancellationToken)
@@ -226,6 +263,7 @@ internal sealed class DiskInspector(string configPath, ConfigText? config)
             DiskContentKind.Store => ContentsKind.Store,
             DiskContentKind.WalAndIndex => ContentsKind.Db,
             DiskContentKind.Incomplete => ContentsKind.Incomplete,
+            DiskContentKind.Other when content.HasZeroedLabel => ContentsKind.ZeroedLabel,
             DiskContentKind.Other => content.HasZeroedStart ? ContentsKind.ZeroedStart : ContentsKind.Other,
             _ => ContentsKind.Unreadable,
         };

@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 
 namespace Cairn.Setup;
 
@@ -15,6 +16,9 @@ public interface IProvisionedHost
     /// <summary>Fetches a map that the leader has confirmed. An older one could lack a new OSD.</summary>
     /// <returns>Null if the host would rather wait for the monitors than fail.</returns>
     Task<OsdMap?> TryGetMapAsync(CancellationToken cancellationToken);
+
+    /// <summary>Fetches the states of all PGs.</summary>
+    Task<List<PgStat>> GetPgsAsync(CancellationToken cancellationToken);
 
     /// <summary>Applies a step durably.</summary>
     Task ApplyAsync(Step step, CancellationToken cancellationToken);

@@ -1,5 +1,7 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Stats;
+using Cairn.Messaging.Wire;
 using Cairn.Provisioning.Disks;
 using Cairn.Provisioning.Hosts;
 
@@ -8,6 +10,10 @@ namespace Cairn.Setup;
 /// <summary>The host on which this process runs. This class has the parts that do not depend on what starts the daemons.</summary>
 public abstract class LocalHost : IProvisionedHost, IAsyncDisposable
 {
+    private const int MaxPgPolls = 10;
+
+    private static readonly TimeSpan PgPollInterval = TimeSpan.FromSeconds(1);
+
     /// <param name="stateDirectory">The directory with the host's lock and intents.</param>
     private protected LocalHost(string configPath, string stateDirectory, SetupOptions options)
     {
@@ -31,6 +37,21 @@ public abstract class LocalHost : IProvisionedHost, IAsyncDisposable
 
     public virtual async Task<OsdMap?> TryGetMapAsync(CancellationToken cancellationToken) =>
         await Cluster.GetMapAsync(cancellationToken);
+
+    /// <summary>PGs peer after an OSD has been removed, so they get a few seconds to become active again.</summary>
+    public async Task<List<PgStat>> GetPgsAsync(CancellationToken cancellationToken)
+    {
+        for (int poll = 1; ; poll++)
+        {
+            List<PgStat> pgs = await Cluster.Admin.Connection.GetPgStatsAsync(new PgDumpRequest(), cancellationToken);
+            if (poll == MaxPgPolls || WipePlanner.FindPossibleNeed(pgs) is null)
+            {
+                return pgs;
+            }
+
+            await Task.Delay(PgPollInterval, Options.Time, cancellationToken);
+        }
+    }
 
     public async Task ApplyAsync(Step step, CancellationToken cancellationToken)
     {

@@ -96,7 +96,15 @@ public sealed class Provisioner : IDisposable
             return ProvisioningPlan.Do(new Step.Pause(KeepsLock: goal.HasLiveIntent)).Then(goal);
         }
 
-        return ProvisioningPlanner.Plan(goal, state with { Map = map });
+        state = state with { Map = map };
+        plan = ProvisioningPlanner.Plan(goal, state);
+        if (!plan.IsWaitingForPgs)
+        {
+            return plan;
+        }
+
+        state = state with { Pgs = await _host.GetPgsAsync(cancellationToken) };
+        return ProvisioningPlanner.Plan(goal, state);
     }
 
     private async Task ApplyAsync(ProvisioningPlan plan, CancellationToken cancellationToken)

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Provisioning.Disks;
 using Cairn.Provisioning.Hosts;
 
@@ -20,6 +21,9 @@ public sealed record HostState
 
     /// <summary>The cluster's newest map, which the leader has confirmed. It is null unless a plan asks for it.</summary>
     public OsdMap? Map { get; init; }
+
+    /// <summary>The states of all PGs. They are null unless a plan that has the map asks for them.</summary>
+    public IReadOnlyList<PgStat>? Pgs { get; init; }
 
     /// <summary>The names of the files in the key directory, or null if that does not exist.</summary>
     public ImmutableArray<string>? KeyFiles { get; init; }

@@ -8,7 +8,12 @@ public sealed record ProvisioningPlan
     /// <summary>Asks for another observation, which includes the map. Some goals must work without monitors.</summary>
     public static ProvisioningPlan NeedsMap { get; } = new() { IsWaitingForMap = true };
 
+    /// <summary>Asks for the states of the PGs in addition to the map.</summary>
+    public static ProvisioningPlan NeedsPgs { get; } = new() { IsWaitingForPgs = true };
+
     public bool IsWaitingForMap { get; private init; }
+
+    public bool IsWaitingForPgs { get; private init; }
 
     public ImmutableArray<Step> Steps { get; init; } = [];
 

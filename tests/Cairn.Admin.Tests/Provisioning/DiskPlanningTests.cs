@@ -1,3 +1,4 @@
+using Cairn.Maps.Stats;
 using Cairn.Provisioning;
 using Cairn.Provisioning.Disks;
 
@@ -8,6 +9,7 @@ public sealed class DiskPlanningTests
 {
     private const string Sdb = "/dev/sdb";
     private const string Sdc = "/dev/sdc";
+    private const string Sdd = "/dev/sdd";
     private const string Data = "/srv/disk 1";
 
     private static readonly OsdRequest Osd = new(SimulatedHost.Name);
@@ -422,6 +424,178 @@ public sealed class DiskPlanningTests
 
         Assert.Equal([0], _host.Osds);
         Assert.Single(_host.Intents);
+    }
+
+    [Fact]
+    public async Task Activation_keeps_the_configured_disks_although_copies_are_found_first()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb with { Db = Sdc }));
+        _host.Copy(Sdb, "/dev/sdx");
+        _host.Copy(Sdc, "/dev/sdy");
+
+        Goal[] goals = [new ActivateAllDisks(Osd), new PrepareFreeDisks(Osd) { AdoptsExisting = true }];
+        foreach (Goal goal in goals)
+        {
+            _host.Stop(0);
+            await _host.RunAsync(goal);
+            Assert.Equal([0], _host.RunningOsds);
+        }
+
+        ErrorAssert.Mentions(_host.Output, "/dev/sdx has a copy", "/dev/sdy has a copy");
+    }
+
+    [Theory]
+    [InlineData(Sdb, "--block")]
+    [InlineData(Sdc, "--db")]
+    public async Task Activation_does_not_choose_between_copies_of_which_none_is_configured(string disk, string option)
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb with { Db = Sdc }));
+        _host.Stop(0);
+        _host.Copy(disk, Sdd);
+        _host.Config = _host.Config!.WithoutSection("osd.0");
+
+        ErrorAssert.Mentions((await _host.TryAsync(new ActivateAllDisks(Osd)))!, $"{Sdd} and {disk}", option);
+
+        await _host.RunAsync(new ActivateDisk(OnSdb with { Db = Sdc }));
+        Assert.Equal([0], _host.RunningOsds);
+    }
+
+    [Theory]
+    [InlineData(Sdb, "--block")]
+    [InlineData(Sdc, "--db")]
+    public async Task An_older_copy_is_refused_even_if_it_has_the_configured_name(string disk, string option)
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb with { Db = Sdc }));
+        _host.Stop(0);
+        SimulatedDisk newer = _host.Copy(disk, Sdd);
+        newer.Facts = newer.Facts with { LastSequence = 8 };
+        _host.Disk(disk).Facts = _host.Disk(disk).Facts with { LastSequence = 7 };
+
+        await AssertRefusedAsync(new ActivateAllDisks(Osd), $"{option} {Sdd}");
+        await AssertRefusedAsync(new ActivateDisk(OnSdb), $"{disk} (last transaction 7) is an older copy");
+        await AssertRefusedAsync(new PrepareDisk(OnSdb), "is an older copy");
+    }
+
+    [Fact]
+    public async Task The_paths_of_a_multipath_device_are_not_copies()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        _host.Stop(0);
+        _host.Config = _host.Config!.WithoutSection("osd.0");
+        foreach (string name in new[] { "/dev/sdx", "/dev/sdy" })
+        {
+            SimulatedDisk path = _host.Copy(Sdb, name);
+            path.Facts = path.Facts with { Holders = [Sdb] };
+        }
+
+        await _host.RunAsync(new ActivateAllDisks(Osd));
+
+        Assert.Equal([0], _host.RunningOsds);
+        Assert.DoesNotContain("copy", _host.Output);
+    }
+
+    [Theory]
+    [InlineData(Data, "/srv/old")]
+    [InlineData("/dev/disk/by-id/wwn-1", Sdd)]
+    public async Task A_copy_takes_the_place_of_a_missing_disk_only_if_it_is_named(string original, string other)
+    {
+        static OsdRequest On(string path) =>
+            path.StartsWith("/dev/") ? Osd with { Block = path } : Osd with { Directory = path };
+
+        _host.AddEmptyDisks("/dev/disk/by-id/wwn-1");
+        await _host.RunAsync(new PrepareDisk(On(original)));
+        _host.Stop(0);
+        SimulatedDisk copy = _host.Copy(original, other);
+        _host.Disks.Remove(_host.Disk(original));
+
+        await AssertRefusedAsync(new ActivateAllDisks(Osd), $"{other} may be an older copy");
+
+        copy.IsUnusedCopy = false;
+        await _host.RunAsync(new ActivateDisk(On(other)));
+        Assert.Equal([0], _host.RunningOsds);
+    }
+
+    [Fact]
+    public async Task An_unused_copy_can_be_wiped_while_its_OSD_keeps_running()
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        _host.Copy(Sdb, Sdd);
+        await AssertRefusedAsync(new WipeDisk(Sdd, IsForced: false), "a copy of osd.0, which is running on another");
+        await AssertRefusedAsync(new WipeDisk(Sdb, IsForced: false), "still part of the cluster");
+
+        await _host.RunAsync(new WipeDisk(Sdd, IsForced: true));
+
+        Assert.Equal(DiskContents.Empty, _host.Disk(Sdd).Contents);
+        Assert.True(_host.Config!.HasSection("osd.0"));
+    }
+
+    [Theory]
+    [InlineData("incomplete", false, "pg 1.0 is incomplete")]
+    [InlineData("unknown", false, "pg 1.0 is unknown")]
+    [InlineData("stale+active+clean", false, "pg 1.0 is stale")]
+    [InlineData("active+degraded", true, "pg 1.0 has unfound objects")]
+    public async Task The_disk_of_a_former_OSD_is_kept_while_a_PG_may_need_it(
+        string state,
+        bool lacksObject,
+        string need
+    )
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        await _host.RunAsync(new PrepareDisk(OnSdc with { Id = 0 }) { Replaces = true });
+        _host.Pgs.Add(
+            new PgStat
+            {
+                Pool = 1,
+                State = state,
+                ObjectsUnfound = lacksObject ? 1u : 0u,
+            }
+        );
+
+        await AssertRefusedAsync(new WipeDisk(Sdb, IsForced: false), need);
+        await AssertRefusedAsync(new ActivateDisk(OnSdb), $"keep it, because {need}");
+        await AssertRefusedAsync(new PrepareDisk(OnSdb), $"keep it, because {need}");
+        await _host.RunAsync(new ActivateAllDisks(Osd));
+        Assert.Contains($"keep it, because {need}", _host.Output);
+
+        _host.Pgs[0] = new PgStat { Pool = 1, State = "active+degraded" };
+        await _host.RunAsync(new WipeDisk(Sdb, IsForced: false));
+    }
+
+    [Theory]
+    [InlineData("tmpfs")]
+    [InlineData("devtmpfs")]
+    [InlineData("ramfs")]
+    public async Task An_OSD_is_not_created_in_memory(string fileSystem)
+    {
+        await _host.RunAsync(new PrepareDisk(OnSdb));
+        _host.Disk(Data).Facts = _host.Disk(Data).Facts with { FileSystem = fileSystem };
+
+        await AssertRefusedAsync(new PrepareDisk(InDirectory), "is in memory");
+        await AssertRefusedAsync(new PrepareDisk(InDirectory with { Id = 0 }) { Replaces = true }, "is in memory");
+        await AssertRefusedAsync(new PrepareDisk(Osd with { Directory = "/dev/sdy" }), "a directory in /dev");
+    }
+
+    [Fact]
+    public async Task The_mount_point_of_an_existing_OSD_is_used_only_for_its_replacement()
+    {
+        await _host.RunAsync(new PrepareDisk(InDirectory));
+        _host.Stop(0);
+        _host.Disk(Data).Contents = DiskContents.Empty;
+
+        await AssertRefusedAsync(new PrepareDisk(InDirectory), "is the directory of osd.0; mount its disk");
+
+        await _host.RunAsync(new PrepareDisk(InDirectory with { Id = 0 }) { Replaces = true });
+        Assert.Equal([0], _host.RunningOsds);
+    }
+
+    [Fact]
+    public async Task The_advice_for_a_zeroed_label_is_to_restore_it()
+    {
+        _host.Disk(Sdb).Contents = new DiskContents(ContentsKind.ZeroedLabel, "has a zeroed label");
+
+        await AssertRefusedAsync(new PrepareDisk(OnSdb), "restore the label");
+        await AssertRefusedAsync(new ActivateDisk(OnSdb), "restore the label");
+        await AssertRefusedAsync(new WipeDisk(Sdb, IsForced: false), "--yes-i-really-mean-it");
     }
 
     private async Task AssertRefusedAsync(Goal goal, string error)

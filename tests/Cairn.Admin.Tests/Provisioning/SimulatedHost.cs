@@ -4,6 +4,7 @@ using Cairn.Control;
 using Cairn.Crush;
 using Cairn.Crush.Editing;
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Provisioning;
 using Cairn.Provisioning.Disks;
 using Cairn.Provisioning.Hosts;
@@ -25,6 +26,9 @@ internal sealed class SimulatedDisk(string path, DiskContents contents)
         };
 
     public string Path => Facts.Path;
+
+    /// <summary>Whether it is a copy of another disk, and its OSD must not use it.</summary>
+    public bool IsUnusedCopy { get; set; }
 
     public DiskContents Contents
     {
@@ -48,10 +52,22 @@ internal sealed class SimulatedHost : IProvisionedHost
     private int _chancesUntilKill = -1;
     private bool _isTokenUsed;
     private bool _hasPendingKeys;
+    private ConfigText? _config;
+    private ILookup<string?, int>? _osdsByPath;
 
     public List<SimulatedDisk> Disks { get; } = [];
 
-    public ConfigText? Config { get; set; }
+    public ConfigText? Config
+    {
+        get => _config;
+        set
+        {
+            _config = value;
+            _osdsByPath = null;
+        }
+    }
+
+    public List<PgStat> Pgs { get; } = [];
 
     public OsdMap Map { get; set; } = CreateMap(Guid.Empty);
 
@@ -118,6 +134,14 @@ internal sealed class SimulatedHost : IProvisionedHost
         Disks.AddRange(paths.Select(static path => new SimulatedDisk(path, DiskContents.Empty)));
 
     public SimulatedDisk Disk(string path) => Disks.Single(disk => disk.Path == path);
+
+    /// <summary>Adds a disk with the contents of another. The test decides which of the two an OSD may use.</summary>
+    public SimulatedDisk Copy(string from, string to)
+    {
+        SimulatedDisk copy = new(to, Disk(from).Contents) { IsUnusedCopy = true };
+        Disks.Insert(0, copy);
+        return copy;
+    }
 
     public Guid CreateUuid() => new(++_uuids, 0, 0, new byte[8]);
 
@@ -201,6 +225,7 @@ internal sealed class SimulatedHost : IProvisionedHost
         OsdState osd = Map.Osds[id]!;
         Assert.Equal((ContentsKind.Store, new DiskOwner(Map.Fsid, osd.Uuid, id)), (contents.Kind, contents.Owner));
         Assert.False(osd.Destroyed);
+        Assert.False(Disk(path).IsUnusedCopy, $"osd.{id} was started on the wrong copy, {path}");
 
         CrushEditor editor = new(Map.Crush);
         editor.CreateOrMoveDevice(id, 0x10000, [new("root", "default"), new("host", Name)]);
@@ -234,7 +259,7 @@ internal sealed class SimulatedHost : IProvisionedHost
             KeyFiles = KeyFiles?.ToImmutableArray(),
             Addresses = Addresses,
             AddressTowardMonitors = Route,
-            Disks = [.. paths.Select(path => Inspect(path, goal))],
+            Disks = [.. paths.Select(path => Inspect(path))],
             Intents = [.. Intents],
             RunningOsds = [.. RunningOsds],
             CanEncrypt = true,
@@ -255,6 +280,8 @@ internal sealed class SimulatedHost : IProvisionedHost
 
         return Task.FromResult(MissesMap() ? null : Map);
     }
+
+    public Task<List<PgStat>> GetPgsAsync(CancellationToken cancellationToken) => Task.FromResult(Pgs);
 
     public async Task ApplyAsync(Step step, CancellationToken cancellationToken)
     {
@@ -311,7 +338,7 @@ internal sealed class SimulatedHost : IProvisionedHost
         }
     }
 
-    private HostDisk Inspect(string path, Goal goal)
+    private HostDisk Inspect(string path)
     {
         SimulatedDisk? disk = Disks.SingleOrDefault(disk => disk.Path == path);
         if (disk is null)
@@ -319,18 +346,22 @@ internal sealed class SimulatedHost : IProvisionedHost
             return new HostDisk(path, DiskType.Missing, DiskContents.Empty) { FreeBytes = 1L << 40 };
         }
 
-        // Only a wipe needs to know which sections lead to a disk, and finding them is slow.
-        IEnumerable<int> osds = goal is WipeDisk && Config is not null ? Config.ListOsds() : [];
-        string[] options = ["osd_data", "osd_store_block", "osd_store_db", "osd_luks_block", "osd_luks_db"];
-        IEnumerable<int> configured = osds.Where(id =>
-            options.Any(option => Config!.GetOption($"osd.{id}", option) == path)
-        );
+        _osdsByPath ??= FindOsdsByPath();
+        bool isOpen = IsInMap(disk) && !disk.IsUnusedCopy && RunningOsds.Contains(disk.Contents.Owner!.Id);
         return disk.Facts with
         {
             IsFree = disk.Facts.Type == DiskType.Device && disk.Contents.Kind == ContentsKind.Empty,
-            IsInUse = disk.Facts.IsInUse || (IsInMap(disk) && RunningOsds.Contains(disk.Contents.Owner!.Id)),
-            ConfiguredOsds = [.. configured],
+            IsInUse = disk.Facts.IsInUse || isOpen,
+            ConfiguredOsds = [.. _osdsByPath[disk.Facts.StablePath]],
         };
+    }
+
+    private ILookup<string?, int> FindOsdsByPath()
+    {
+        string[] options = ["osd_data", "osd_store_block", "osd_store_db", "osd_luks_block", "osd_luks_db"];
+        IEnumerable<int> osds = Config?.ListOsds() ?? [];
+        return osds.SelectMany(id => options.Select(option => (Id: id, Path: Config!.GetOption($"osd.{id}", option))))
+            .ToLookup(static entry => entry.Path, static entry => entry.Id);
     }
 
     private bool IsInMap(SimulatedDisk disk) => Osds.Any(id => Map.Osds[id]!.Uuid == disk.Contents.Owner?.Uuid);
@@ -504,7 +535,7 @@ internal sealed class SimulatedHost : IProvisionedHost
         string option = osd.IsEncrypted ? "osd_luks_block" : "osd_store_block";
         string path = Config!.GetOption(section, option) ?? Config.GetOption(section, "osd_data")!;
         SimulatedDisk? db = Disks.SingleOrDefault(d =>
-            d.Contents.Kind == ContentsKind.Db && d.Contents.Owner!.Uuid == osd.Uuid
+            d.Contents.Kind == ContentsKind.Db && d.Contents.Owner!.Uuid == osd.Uuid && !d.IsUnusedCopy
         );
         Assert.Equal(db?.Path, osd.Request.Db);
         Assert.Equal(Disk(path).Contents.IsEncrypted, osd.IsEncrypted);
@@ -514,7 +545,8 @@ internal sealed class SimulatedHost : IProvisionedHost
     private void Erase(SimulatedDisk disk)
     {
         DiskOwner? owner = disk.Contents.Owner;
-        Assert.False(IsInMap(disk) && HasBeenUp(owner!.Id), $"{disk.Path} was erased although its OSD has been up");
+        bool isNeeded = IsInMap(disk) && HasBeenUp(owner!.Id) && !disk.IsUnusedCopy;
+        Assert.False(isNeeded, $"{disk.Path} was erased although its OSD has been up");
         if (owner is not null && disk.Facts.Type == DiskType.Device)
         {
             disk.Contents = new DiskContents(ContentsKind.Incomplete, "an incomplete store", owner);
@@ -526,7 +558,9 @@ internal sealed class SimulatedHost : IProvisionedHost
 
     private void CheckUuidsAreUnique()
     {
-        IEnumerable<SimulatedDisk> stores = Disks.Where(static disk => disk.Contents.Kind == ContentsKind.Store);
+        IEnumerable<SimulatedDisk> stores = Disks.Where(static disk =>
+            disk.Contents.Kind == ContentsKind.Store && !disk.IsUnusedCopy
+        );
         Assert.Distinct(stores.Select(static disk => disk.Contents.Owner!.Uuid));
     }
 

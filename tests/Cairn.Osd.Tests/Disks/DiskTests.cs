@@ -146,7 +146,8 @@ public sealed class DiskTests : IDisposable
                 Epoch = new Epoch(1),
                 Crush = CrushMap.CreateDefault(),
                 Osds = [null, osd1],
-            }
+            },
+            pgs: []
         );
 
     private static void WriteMarker(string disk, long at)

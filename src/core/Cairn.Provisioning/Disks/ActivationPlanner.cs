@@ -43,12 +43,12 @@ internal static class ActivationPlanner
             );
         }
 
-        OsdRequest request = goal.Osd with
-        {
-            Db = goal.Osd.Db ?? FindDb(owner, host),
-            Encrypt = disk.Contents.IsEncrypted,
-        };
-        return CheckDbIsFound(owner.Id, request, host) ?? PlanStart(owner, request, host);
+        HostDisk? db = goal.Osd.Db is null ? FindDb(owner, host) : host.GetDisk(goal.Osd.Db);
+        OsdRequest request = goal.Osd with { Db = db?.Path, Encrypt = disk.Contents.IsEncrypted };
+        return CheckDataCopies(goal, disk, host)
+            ?? CheckDbCopies(goal, db, host)
+            ?? CheckDbIsFound(owner.Id, request, host)
+            ?? PlanStart(owner, request, host);
     }
 
     public static ProvisioningPlan Plan(ActivateAllDisks goal, HostState host)
@@ -69,10 +69,16 @@ internal static class ActivationPlanner
             );
         }
 
-        IEnumerable<Step> notices = byUse[false].Select(static disk => new Step.Report(DescribeFormerOsd(disk)));
-        IEnumerable<Goal> activations = byUse[true]
+        if (byUse[false].Any() && host.Pgs is null)
+        {
+            return NeedsPgs;
+        }
+
+        IEnumerable<Step> notices = byUse[false].Select(disk => new Step.Report(DescribeFormerOsd(disk, host)));
+        IEnumerable<Goal> activations = DiskCopies
+            .SelectOnePerOsd(byUse[true], host)
             .Where(disk => !goal.IsPartOfJoin || !IsBeingCreated(disk, host, host.Map!))
-            .Select(disk => new ActivateDisk(WithDisk(goal.Osd, disk)));
+            .Select(disk => new ActivateDisk(WithDisk(goal.Osd, disk)) { WasFound = true });
         return Do(notices).Then(new IndependentGoals([.. activations]));
     }
 
@@ -97,13 +103,49 @@ internal static class ActivationPlanner
 
         // The certificate comes first, because it is the step that the monitors may refuse.
         OsdSetup osd = new(owner.Id, owner.Uuid, keepsAddress ? resolved with { Address = null } : resolved);
-        return Do(
+        List<Step> steps =
+        [
             CreationPlanner.IssueCertificate(osd, keepsOld: true),
             new Step.DisableOsd(osd.Id),
             new Step.WriteConfig(osd.UpdateIn(host.Config!)),
             new Step.StartOsd(osd),
-            new Step.Report(osd.DescribeRunning())
+            new Step.Report(osd.DescribeRunning()),
+        ];
+        foreach (HostDisk used in request.Paths.Select(host.GetDisk))
+        {
+            steps.AddRange(DiskCopies.FindOthers(used, host).Select(copy => ReportUnusedCopy(used, copy)));
+        }
+
+        return Do(steps);
+    }
+
+    private static Step.Report ReportUnusedCopy(HostDisk used, HostDisk copy) =>
+        new(
+            $"osd.{used.Contents.Owner!.Id} uses {used.Path}, but {copy.Path} has a copy of it. "
+                + $"Disconnect that, or run 'cairn-zap-disk {copy.Path}' to see how to wipe it."
         );
+
+    private static ProvisioningPlan? CheckDataCopies(ActivateDisk goal, HostDisk disk, HostState host)
+    {
+        if (!goal.WasFound)
+        {
+            return DiskCopies.CheckIsNewest(disk, host);
+        }
+
+        return DiskCopies.CheckIsUnambiguous(disk, host)
+            ?? DiskCopies.CheckIsNewest(disk, host)
+            ?? DiskCopies.CheckOriginalIsNotMissing(disk, host);
+    }
+
+    /// <summary>A DB device needs fewer checks, because the store refuses one that is older than its data disk.</summary>
+    private static ProvisioningPlan? CheckDbCopies(ActivateDisk goal, HostDisk? db, HostState host)
+    {
+        if (db is null || goal.Osd.Db is not null)
+        {
+            return null;
+        }
+
+        return DiskCopies.CheckIsUnambiguous(db, host) ?? DiskCopies.CheckIsNewest(db, host);
     }
 
     /// <summary>The store cannot be opened without its DB device, so the section must continue to name that.</summary>
@@ -133,8 +175,8 @@ internal static class ActivationPlanner
     private static OsdRequest WithDisk(OsdRequest osd, HostDisk disk) =>
         disk.Type == DiskType.Device ? osd with { Block = disk.Path } : osd with { Directory = disk.Path };
 
-    private static string? FindDb(DiskOwner owner, HostState host) =>
-        host.Disks.FirstOrDefault(disk => IsDbOf(owner, disk))?.Path;
+    private static HostDisk? FindDb(DiskOwner owner, HostState host) =>
+        DiskCopies.SelectOnePerOsd(host.Disks.Where(disk => IsDbOf(owner, disk)), host).SingleOrDefault();
 
     private static bool IsDbOf(DiskOwner owner, HostDisk disk) =>
         disk.Contents.Kind == ContentsKind.Db && disk.Contents.Owner == owner;
@@ -142,6 +184,14 @@ internal static class ActivationPlanner
     private static ProvisioningPlan? CheckContents(OsdRequest osd, HostState host)
     {
         HostDisk disk = host.GetDisk(osd.DataPath);
+        if (disk.Contents.Kind == ContentsKind.ZeroedLabel)
+        {
+            return Refuse(
+                ErrorCode.StoreNotFound,
+                $"{disk.Path} {disk.Contents.Phrase}; {DiskAdvice.ForZeroedLabel(disk)}"
+            );
+        }
+
         if (!HasData(disk, host))
         {
             string advice = osd.Directory is null ? "check 'cairn-osd disks'" : "check that its disk is mounted";
@@ -173,7 +223,9 @@ internal static class ActivationPlanner
         DiskOwner owner = disk.Contents.Owner!;
         if (!map.Contains(owner))
         {
-            return Refuse(ErrorCode.OsdNotFound, $"cannot activate osd.{owner.Id}: {DescribeFormerOsd(disk)}");
+            return host.Pgs is null
+                ? NeedsPgs
+                : Refuse(ErrorCode.OsdNotFound, $"cannot activate osd.{owner.Id}: {DescribeFormerOsd(disk, host)}");
         }
 
         if (IsBeingCreated(disk, host, map) || disk.Contents.Kind == ContentsKind.Incomplete)
@@ -188,7 +240,7 @@ internal static class ActivationPlanner
         return null;
     }
 
-    private static string DescribeFormerOsd(HostDisk disk) =>
+    private static string DescribeFormerOsd(HostDisk disk, HostState host) =>
         $"{disk.Path} contains an osd.{disk.Contents.Owner!.Id} that is no longer in the cluster; "
-        + $"to wipe it, run 'cairn-zap-disk {disk.Path}'";
+        + DiskAdvice.ForFormerOsd(disk, host.Pgs!);
 }

@@ -86,9 +86,12 @@ public sealed record UndoCreation(ImmutableArray<string> Disks) : Goal
 /// <summary>The existing OSD on a disk runs on this host.</summary>
 public sealed record ActivateDisk(OsdRequest Osd) : Goal
 {
+    /// <summary>Whether a search has found the data disk. Otherwise the administrator has named it.</summary>
+    public bool WasFound { get; init; }
+
     public override IEnumerable<string> NamedDisks => Osd.Paths;
 
-    /// <summary>The DB device is found by its UUID.</summary>
+    /// <summary>The DB device and any copies of the disk are found by their UUID.</summary>
     public override bool NeedsAllDisks => Osd.Db is null;
 }
 

@@ -26,6 +26,15 @@ public sealed record HostDisk(string Path, DiskType Type, DiskContents Contents)
     /// <summary>The OSDs whose sections of the configuration file lead to this disk.</summary>
     public ImmutableArray<int> ConfiguredOsds { get; init; } = [];
 
+    /// <summary>The identities of the devices that are built directly on this one.</summary>
+    public ImmutableArray<string> Holders { get; init; } = [];
+
+    /// <summary>
+    /// The number of the store's last transaction. It is observed only if another disk has the same OSD, and is unknown
+    /// for an encrypted disk, and for one whose WAL is on a DB device.
+    /// </summary>
+    public ulong? LastSequence { get; init; }
+
     public bool IsMountPoint { get; init; }
 
     /// <summary>The type of the directory's file system, such as "ext4".</summary>
@@ -33,6 +42,8 @@ public sealed record HostDisk(string Path, DiskType Type, DiskContents Contents)
 
     /// <summary>The free space of the directory's file system.</summary>
     public long FreeBytes { get; init; }
+
+    internal bool IsInMemory => FileSystem is "tmpfs" or "devtmpfs" or "ramfs";
 }
 
 public enum DiskType
@@ -70,6 +81,9 @@ public enum ContentsKind
 
     /// <summary>A device whose formatting or wiping was interrupted.</summary>
     Incomplete,
+
+    /// <summary>A store whose first block is zeroed, but which still has the second copy of its label.</summary>
+    ZeroedLabel,
 
     Other,
 

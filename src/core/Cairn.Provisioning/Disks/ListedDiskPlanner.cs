@@ -104,7 +104,7 @@ public static class ListedDiskPlanner
             );
         }
 
-        if (disk.FileSystem is "tmpfs" or "ramfs")
+        if (disk.IsInMemory)
         {
             return Refuse(ErrorCode.InvalidArgument, $"{disk.Path} is in memory, and would not survive a reboot");
         }

@@ -35,6 +35,7 @@ internal static class PreparationPlanner
         OsdRequest osd = CreationPlanner.WithSize(goal.Osd with { Encrypt = ShouldEncrypt(goal.Osd, host, map) }, host);
         OsdRequest resolved = OsdRequestChecker.Resolve(osd, host);
         refusal = CheckBlank(osd, host, map)
+            ?? CheckDirectory(goal, host, map)
             ?? CreationPlanner.CheckSize(osd)
             ?? OsdRequestChecker.CheckHost(resolved, host);
         if (refusal is not null)
@@ -71,9 +72,9 @@ internal static class PreparationPlanner
         [
             .. host.Disks.Where(static disk => disk.Type == DiskType.Device).DistinctBy(static disk => disk.Identity),
         ];
-        IEnumerable<Goal> activations = devices
-            .Where(disk => ShouldActivate(goal, disk, host, map))
-            .Select(disk => new ActivateDisk(osd with { Block = disk.Path, Encrypt = null }));
+        IEnumerable<Goal> activations = DiskCopies
+            .SelectOnePerOsd(devices.Where(disk => ShouldActivate(goal, disk, host, map)), host)
+            .Select(disk => new ActivateDisk(osd with { Block = disk.Path, Encrypt = null }) { WasFound = true });
         IEnumerable<Goal> creations = devices
             .Where(disk => disk.IsFree || CanCreateAgain(disk, host))
             .Select(disk => new PrepareDisk(osd with { Block = disk.Path }));
@@ -165,14 +166,68 @@ internal static class PreparationPlanner
             return null;
         }
 
+        bool isFormerOsd = host.GetOwner(disk) is DiskOwner owner && !map.Contains(owner);
+        if (isFormerOsd && host.Pgs is null)
+        {
+            return NeedsPgs;
+        }
+
         return Refuse(
             ErrorCode.NotEmpty,
             $"{disk.Path} is not empty: it {disk.Contents.Phrase}{AdviseOnUsedDisk(disk, host, map)}. Nothing was changed"
         );
     }
 
+    /// <summary>Checks that an empty directory is on a disk, and is not the mount point of another OSD's disk.</summary>
+    private static ProvisioningPlan? CheckDirectory(PrepareDisk goal, HostState host, OsdMap map)
+    {
+        if (goal.Osd.Directory is null)
+        {
+            return null;
+        }
+
+        HostDisk directory = host.GetDisk(goal.Osd.Directory);
+        if (directory.Path.StartsWith("/dev/", StringComparison.Ordinal))
+        {
+            return Refuse(
+                ErrorCode.WrongFileType,
+                $"--data {directory.Path} would create a directory in /dev; for a device, check its name with "
+                    + "'cairn-osd disks', and use --block"
+            );
+        }
+
+        if (directory.IsInMemory)
+        {
+            return Refuse(
+                ErrorCode.InvalidArgument,
+                $"{directory.Path} is in memory, and would not survive a reboot; check that its disk is mounted"
+            );
+        }
+
+        foreach (int id in directory.ConfiguredOsds)
+        {
+            // The new disk of a replacement may be mounted where the old one was.
+            bool isReplaced = goal.Replaces && goal.Osd.Id == id;
+            if (map.FindOsd(id) is { Destroyed: false } && !isReplaced)
+            {
+                return Refuse(
+                    ErrorCode.AlreadyExists,
+                    $"{directory.Path} is the directory of osd.{id}; mount its disk, or if that has failed, add "
+                        + $"--replace {id}. If [osd.{id}] in {host.ConfigPath} describes an earlier OSD, delete that section"
+                );
+            }
+        }
+
+        return null;
+    }
+
     private static string AdviseOnUsedDisk(HostDisk disk, HostState host, OsdMap map)
     {
+        if (disk.Contents.Kind == ContentsKind.ZeroedLabel)
+        {
+            return $"; {DiskAdvice.ForZeroedLabel(disk)}";
+        }
+
         DiskOwner? owner = host.GetOwner(disk);
         if (owner is null)
         {
@@ -184,7 +239,7 @@ internal static class PreparationPlanner
 
         if (!map.Contains(owner))
         {
-            return $", which is no longer in the cluster; to wipe it, run 'cairn-zap-disk {disk.Path}'";
+            return $", which is no longer in the cluster; {DiskAdvice.ForFormerOsd(disk, host.Pgs!)}";
         }
 
         if (host.RunningOsds.Contains(owner.Id))

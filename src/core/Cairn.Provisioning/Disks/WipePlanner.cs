@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using static Cairn.Provisioning.ProvisioningPlan;
 
 namespace Cairn.Provisioning.Disks;
@@ -9,12 +10,22 @@ namespace Cairn.Provisioning.Disks;
 /// </summary>
 public static class WipePlanner
 {
-    /// <summary>Allows an empty disk to be wiped, as well as the store of an OSD that has left this cluster.</summary>
+    /// <summary>
+    /// Allows an empty disk to be wiped, as well as the store of an OSD that has left this cluster, if no PG may need it.
+    /// </summary>
     /// <param name="description">What the disk contains, as in <see cref="DiskContents.Description"/>.</param>
     /// <param name="owner">The OSD that the disk belongs to, if any.</param>
     /// <param name="map">The cluster's newest map. It is needed only for a store of this cluster.</param>
+    /// <param name="pgs">The states of all PGs. They are needed only for an OSD that has left this cluster.</param>
     /// <returns>The reason not to wipe the disk, or null if there is none.</returns>
-    public static string? GetRefusalReason(bool isEmpty, string description, DiskOwner? owner, Guid fsid, OsdMap? map)
+    public static string? GetRefusalReason(
+        bool isEmpty,
+        string description,
+        DiskOwner? owner,
+        Guid fsid,
+        OsdMap? map,
+        IEnumerable<PgStat>? pgs
+    )
     {
         if (isEmpty)
         {
@@ -37,6 +48,38 @@ public static class WipePlanner
         {
             return $"contains {description}, which is still part of the cluster; "
                 + $"run 'cairn osd replace {owner.Id}' or 'cairn osd retire {owner.Id}' first";
+        }
+
+        ArgumentNullException.ThrowIfNull(pgs);
+        string? need = FindPossibleNeed(pgs);
+        if (need is not null)
+        {
+            return $"contains {description}, which is no longer in the cluster but may have the last copy of some data, "
+                + $"because {need}; see 'cairn health detail'";
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Returns why the disk of a former OSD may still be needed, or null. All PGs count, because the map no longer shows
+    /// which of them it had.
+    /// </summary>
+    public static string? FindPossibleNeed(IEnumerable<PgStat> pgs)
+    {
+        foreach (PgStat stat in pgs)
+        {
+            PgId pg = new(stat.Pool, stat.Seed);
+            PgStates states = PgStateNames.Parse(stat.State);
+            if (!states.HasFlag(PgStates.Active) || states.HasFlag(PgStates.Stale))
+            {
+                return $"pg {pg} is {stat.State}";
+            }
+
+            if (stat.ObjectsUnfound > 0)
+            {
+                return $"pg {pg} has unfound objects";
+            }
         }
 
         return null;
@@ -70,8 +113,16 @@ public static class WipePlanner
             return PlanAbandonment(goal, disk, undo);
         }
 
-        bool isEmpty = disk.Contents.Kind == ContentsKind.Empty;
-        string? reason = GetRefusalReason(isEmpty, disk.Contents.Description, disk.Contents.Owner, host.Fsid, host.Map);
+        bool isFormerOsd = host.GetOwner(disk) is DiskOwner owner && !host.Map!.Contains(owner);
+        if (isFormerOsd && host.Pgs is null)
+        {
+            return NeedsPgs;
+        }
+
+        DiskContents contents = disk.Contents;
+        bool isEmpty = contents.Kind == ContentsKind.Empty;
+        string? reason = DescribeUnusedCopy(disk, host)
+            ?? GetRefusalReason(isEmpty, contents.Description, contents.Owner, host.Fsid, host.Map, host.Pgs);
         if (reason is not null)
         {
             return Refuse(
@@ -81,6 +132,27 @@ public static class WipePlanner
         }
 
         return PlanWipe(disk, host);
+    }
+
+    /// <summary>
+    /// Describes a disk whose OSD runs on another, or returns null. Wiping it still needs confirmation, because a second
+    /// path to the OSD's own disk looks the same.
+    /// </summary>
+    private static string? DescribeUnusedCopy(HostDisk disk, HostState host)
+    {
+        DiskOwner? owner = host.GetOwner(disk);
+        if (owner is null || !host.Map!.Contains(owner) || !host.Map!.FindOsd(owner.Id)!.Up)
+        {
+            return null;
+        }
+
+        if (disk.IsInUse || DiskCopies.IsConfigured(disk))
+        {
+            return null;
+        }
+
+        return $"contains a copy of {disk.Contents.Description}, which is running on another disk; "
+            + "before you wipe it, make sure that it is the older copy, and not a second path to that disk";
     }
 
     /// <summary>Finds the creations that have written to a disk, or that were about to if it is still empty.</summary>

@@ -5,6 +5,7 @@ using Cairn.Hosting.Options;
 using Cairn.Hosting.Wire;
 using Cairn.Linux;
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Osd.Disks;
@@ -268,15 +269,17 @@ internal static class DiskCommands
         CancellationToken stopping
     )
     {
-        // The map is needed only to check whether a store of this cluster is still in use.
+        // The monitors are needed only to check whether a store of this cluster is still needed.
         OsdMap? map = null;
+        List<PgStat>? pgs = null;
         bool isStoreOfThisCluster = content.Owner?.Fsid == config.Fsid;
         if (isStoreOfThisCluster)
         {
             map = await FetchMapAsync(config, stopping);
+            pgs = await FetchPgsAsync(config, stopping);
         }
 
-        string? reason = ZapPolicy.GetRefusalReason(content, config.Fsid, map);
+        string? reason = ZapPolicy.GetRefusalReason(content, config.Fsid, map, pgs);
         if (reason is not null)
         {
             throw new OsdStartException(
@@ -302,6 +305,16 @@ internal static class DiskCommands
         using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
         await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
         return await FetchMapAsync(monitors, stopping);
+    }
+
+    private static async Task<List<PgStat>> FetchPgsAsync(CairnConfig config, CancellationToken stopping)
+    {
+        using EntityIdentity identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
+        await using MonitorSession monitors = new(config, identity, NullLogger.Instance);
+        return await monitors.ReadStreamAsync(
+            static (client, call) => client.PgDump(new PgDumpRequest(), call),
+            stopping
+        );
     }
 
     /// <summary>Fetches a map that the leader has confirmed. An older map could lack a new OSD.</summary>

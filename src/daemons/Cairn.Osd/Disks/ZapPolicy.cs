@@ -1,4 +1,5 @@
 using Cairn.Maps;
+using Cairn.Maps.Stats;
 using Cairn.Provisioning.Disks;
 using Cairn.Store;
 using Cairn.Store.Tools;
@@ -9,10 +10,11 @@ namespace Cairn.Osd.Disks;
 internal static class ZapPolicy
 {
     /// <inheritdoc cref="WipePlanner.GetRefusalReason"/>
-    public static string? GetRefusalReason(DiskContent content, Guid fsid, OsdMap? map)
+    public static string? GetRefusalReason(DiskContent content, Guid fsid, OsdMap? map, IEnumerable<PgStat>? pgs)
     {
         StoreIdentity? store = content.Owner;
         DiskOwner? owner = store is null ? null : new DiskOwner(store.Fsid, store.OsdUuid, store.OsdId);
-        return WipePlanner.GetRefusalReason(content.Kind == DiskContentKind.Empty, $"{content}", owner, fsid, map);
+        bool isEmpty = content.Kind == DiskContentKind.Empty;
+        return WipePlanner.GetRefusalReason(isEmpty, $"{content}", owner, fsid, map, pgs);
     }
 }
