@@ -141,7 +141,12 @@ public sealed class StoreToolTests
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 1);
         await cluster.CreatePoolAsync("data", size: 1, pgs: 1);
+        await cluster.DevAsync("stop", "osd.0");
+        string outdated = Path.Combine(cluster.DataDirectory, "outdated");
+        (await StoreAsync(cluster, "export", "1.0", outdated)).EnsureSuccess();
+        await cluster.DevAsync("start", "osd.0");
         await cluster.CairnAsync("volume", "create", "data/disk", "8MiB");
+        await cluster.CairnAsync("put", "-p", "data", outdated, "later");
         await cluster.DevAsync("stop", "osd.0");
         string export = Path.Combine(cluster.DataDirectory, "export");
         (await StoreAsync(cluster, "export", "1.0", export)).EnsureSuccess();
@@ -155,6 +160,7 @@ public sealed class StoreToolTests
         Assert.Matches(@"data/disk +8(\.0)? MiB", losses);
 
         await cluster.DevAsync("stop", "osd.0");
+        ErrorAssert.Printed(ErrorCode.AlreadyExists, (await StoreAsync(cluster, "import", outdated)).Error);
         (await StoreAsync(cluster, "import", export)).EnsureSuccess();
         await cluster.DevAsync("start", "osd.0");
         await cluster.WaitForCleanAsync();

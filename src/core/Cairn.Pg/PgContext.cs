@@ -111,6 +111,8 @@ internal abstract class PgContext
 
     public PeerTable Peers { get; } = new();
 
+    public CopySearch CopySearch => field ??= new CopySearch(this);
+
     /// <summary>The last updates of lost copies that <see cref="VerifyLostCopies"/> has found in the PG's log.</summary>
     public IReadOnlyList<Eversion> VerifiedLastUpdates { get; set; } = [];
 
@@ -521,6 +523,7 @@ internal abstract class PgContext
     protected void ClearPeers()
     {
         Peers.Clear();
+        CopySearch.Clear();
         VerifiedLastUpdates = [];
         _backfillTargets = [];
         Replicas = [];

@@ -3,6 +3,7 @@ using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Messages;
+using Cairn.Pg.Peering;
 using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Pg.Tests.Cluster;
@@ -126,6 +127,34 @@ public sealed class LossTests
         cluster.RunFor(SettleMs);
         Assert.Empty(cluster.Primary.LastStats!.BlockedBy);
         Assert.Equal(LossKind.RecentWrites, cluster.Primary.LastStats.PendingLoss);
+    }
+
+    [Fact]
+    public void A_large_cluster_is_searched_in_batches_and_each_OSD_is_asked_only_once()
+    {
+        const int Osds = 3 * CopySearch.MaxQueriesAtOnce;
+        var cluster = new TestCluster(Osds, 0, 1, 2) { OldestEpoch = new Epoch(1) };
+        cluster.Run();
+        cluster.Write("a", "old");
+        List<OsdId> asked = [];
+        cluster.MessageFilter = (_, to, message) =>
+        {
+            if (message is PgQuery && to.Value > 5)
+            {
+                asked.Add(to);
+            }
+
+            return true;
+        };
+
+        cluster.Down([0, 1, 2], [3, 4, 5]);
+        cluster.Osds[3].CreateFromMaps(cluster.Pg);
+        MarkLost(cluster, 0, 1, 2);
+        cluster.AdvanceMap();
+        cluster.RunFor(SettleMs);
+
+        Assert.Empty(cluster.Primary.LastStats!.BlockedBy);
+        Assert.Equal(Enumerable.Range(6, Osds - 6), asked.Select(static osd => osd.Value));
     }
 
     [Fact]

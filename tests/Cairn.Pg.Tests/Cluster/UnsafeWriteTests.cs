@@ -88,6 +88,23 @@ public sealed class UnsafeWriteTests
     }
 
     [Fact]
+    public void A_PG_that_waits_for_a_shard_of_a_write_does_not_peer_again_for_each_map_or_notify()
+    {
+        InterruptWriteAndActivation();
+        int queries = 0;
+        _cluster.MessageFilter = (_, _, message) =>
+        {
+            queries += message is PgQuery ? 1 : 0;
+            return true;
+        };
+
+        _cluster.AdvanceMap();
+        _cluster.RunFor(SettleMs);
+
+        Assert.Equal(0, queries);
+    }
+
+    [Fact]
     public void A_write_that_cannot_be_decoded_is_discarded_when_its_loss_is_accepted()
     {
         InterruptWriteAndActivation();

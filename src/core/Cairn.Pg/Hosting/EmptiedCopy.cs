@@ -33,6 +33,7 @@ public static class EmptiedCopy
 
         PgInfo emptied = stored.Info with
         {
+            History = RecordActivation(stored.Info),
             LastComplete = stored.Info.LastUpdate,
             LogTail = stored.Info.LastUpdate,
             LastBackfill = BackfillCursor.Start,
@@ -53,5 +54,32 @@ public static class EmptiedCopy
 
         PgInfo info = PgStorage.Read(catalog, pg).Info;
         return info.IsEmpty || info.LastBackfill.IsAtStart;
+    }
+
+    /// <summary>Whether a PG's placeholder is the only record on this OSD of writes that an export lacks.</summary>
+    /// <param name="exported">The metadata and the log of the export.</param>
+    public static bool IsNewerThan(IObjectCatalog catalog, PgId pg, StoreTransaction exported)
+    {
+        if (PgStorage.ReadStoredEpoch(catalog, pg) is null)
+        {
+            return false;
+        }
+
+        return PgStorage.Read(catalog, pg).Info.LastUpdate > PgStorage.ReadLogHead(exported);
+    }
+
+    /// <summary>Peering ignores the activation of an incomplete copy, unless its history has that activation too.</summary>
+    private static PgHistory RecordActivation(PgInfo info)
+    {
+        if (info.IsIncomplete || info.LastEpochStarted <= info.History.LastEpochStarted)
+        {
+            return info.History;
+        }
+
+        return info.History with
+        {
+            LastEpochStarted = info.LastEpochStarted,
+            LastIntervalStarted = info.LastIntervalStarted,
+        };
     }
 }

@@ -89,6 +89,9 @@ internal sealed class MessageRouter(PgCore pg)
             case PgQuery query:
                 pg.State.OnQuery(from, query);
                 break;
+            case PgNotify notify when pg.CopySearch.TryRecordAbsent(from, notify):
+                pg.State.OnCopyAbsent();
+                break;
             case PgNotify notify when pg.IsPrimary:
                 pg.State.OnNotify(from, notify);
                 break;

@@ -128,7 +128,7 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
     {
         if (writes.MayBeAcknowledged && !LossDetector.MayRollBack(Pg, Pg.ListCopies()))
         {
-            Pg.TransitionTo(new Incomplete(Pg, Prior, LossKind.RecentWrites));
+            Pg.TransitionTo(new Incomplete(Pg, Prior, LossKind.RecentWrites, hasUnsafeWrites: true));
             return;
         }
 

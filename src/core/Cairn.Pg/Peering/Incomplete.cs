@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Maps;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Intervals;
@@ -14,27 +15,21 @@ namespace Cairn.Pg.Peering;
 /// Any OSD may have an outdated or imported copy, which accepting the loss would delete. The PG therefore queries every
 /// OSD that is up, and is blocked by it until it has replied since its last start.
 /// </remarks>
-internal sealed class Incomplete(PgCore pg, PriorSet prior, LossKind loss) : PrimaryPeeringState(pg, prior)
+/// <param name="hasUnsafeWrites">Whether the copies are complete, except for <see cref="UnsafeWrites"/>.</param>
+internal sealed class Incomplete(PgCore pg, PriorSet prior, LossKind loss, bool hasUnsafeWrites = false)
+    : PrimaryPeeringState(pg, prior)
 {
-    /// <summary>
-    /// The copies that do not exist, each with the epoch of that reply. They are not added to the table of peers, which
-    /// must stay small.
-    /// </summary>
-    private readonly Dictionary<PeerId, Epoch> _absentCopies = [];
+    private readonly ImmutableSortedSet<PeerId> _awaitedAtStart = LossDetector.ListAwaitedHolders(pg);
 
     /// <summary>What the PG would lose. It is nothing if a new PG merely has too few OSDs.</summary>
     public LossKind Loss => loss;
 
     public override IEnumerable<PeerId> BlockedBy =>
-        loss == LossKind.None ? [] : LossDetector.ListAwaitedHolders(Pg).Concat(ListSilentCopies());
+        loss == LossKind.None ? [] : LossDetector.ListAwaitedHolders(Pg).Concat(Pg.CopySearch.ListSilentCopies());
 
     public override void Enter()
     {
-        string reason = LossDetector.IsLossOnlyPossible(Pg)
-            ? "no writes are known to be missing, but OSDs that have been lost since may have accepted some "
-                + "in epochs whose maps have been trimmed"
-            : "no responding OSD has a complete, up-to-date replica";
-        Pg.LogEvent(PgEventLevel.Warning, $"is incomplete: {reason}");
+        Pg.LogEvent(PgEventLevel.Warning, $"is incomplete: {DescribeReason()}");
         SendRequests();
     }
 
@@ -43,11 +38,11 @@ internal sealed class Incomplete(PgCore pg, PriorSet prior, LossKind loss) : Pri
         bool isKnown = Pg.Peers.TryGet(from, out Peer? peer);
         if (!isKnown && message.Info.IsAbsent)
         {
-            RecordAbsent(from, message.Epoch);
+            // This is a second reply to a query that was repeated.
             return;
         }
 
-        // A stray repeats its notify every few seconds, which must not restart the queries.
+        // A stray repeats its notify every few seconds, which must not restart peering.
         bool isUnchanged = peer?.Info == message.Info;
         Pg.ProcessNotify(from, message);
         if (isUnchanged)
@@ -59,9 +54,18 @@ internal sealed class Incomplete(PgCore pg, PriorSet prior, LossKind loss) : Pri
         RestartPeering();
     }
 
+    public override void OnCopyAbsent()
+    {
+        if (Pg.CopySearch.IsIdle)
+        {
+            SendRequests();
+            Pg.MarkStatsDirty();
+        }
+    }
+
     protected override void OnPriorSetUnchanged()
     {
-        if (LossDetector.Detect(Pg, Pg.ChooseActing()) != loss)
+        if (HasReasonChanged())
         {
             RestartPeering();
             return;
@@ -73,47 +77,37 @@ internal sealed class Incomplete(PgCore pg, PriorSet prior, LossKind loss) : Pri
 
     protected override void SendPendingRequests()
     {
-        if (loss == LossKind.None)
+        if (loss != LossKind.None)
         {
-            return;
-        }
-
-        foreach (PeerId copy in ListSilentCopies())
-        {
-            Pg.Send(copy, new PgQuery(QueryKind.Info, Since: default) { Pg = Pg.Id, Epoch = Pg.Map.Epoch });
+            Pg.CopySearch.SendQueries();
         }
     }
 
-    private void RecordAbsent(PeerId copy, Epoch repliedIn)
+    private bool HasReasonChanged()
     {
-        _absentCopies[copy] = repliedIn;
-        if (!ListSilentCopies().Any())
+        LossKind detected = LossDetector.Detect(Pg, Pg.ChooseActing());
+        if (!hasUnsafeWrites)
         {
-            Pg.MarkStatsDirty();
+            return detected != loss;
         }
+
+        bool hasOtherHolders = !LossDetector.ListAwaitedHolders(Pg).SetEquals(_awaitedAtStart);
+        return detected != LossKind.None || hasOtherHolders || LossDetector.MayRollBack(Pg, Pg.ListCopies());
     }
 
-    /// <summary>Lists the possible copies on the OSDs that are up, about which the running process has not replied.</summary>
-    private IEnumerable<PeerId> ListSilentCopies()
+    private string DescribeReason()
     {
-        Pool? erasurePool = Pg.Id.Shard.IsValid ? Pg.Pool : null;
-        for (int id = 0; id < Pg.Map.Osds.Length; id++)
+        if (hasUnsafeWrites)
         {
-            if (Pg.Map.Osds[id] is not { Up: true } osd)
-            {
-                continue;
-            }
-
-            foreach (PeerId copy in PriorSet.ListPossibleCopies(new OsdId(id), erasurePool))
-            {
-                if (copy != Pg.Whoami && GetReplyEpoch(copy) < osd.UpFrom)
-                {
-                    yield return copy;
-                }
-            }
+            return "its latest writes are on too few of the responding shards to be decoded";
         }
-    }
 
-    private Epoch GetReplyEpoch(PeerId copy) =>
-        Pg.Peers.TryGet(copy, out Peer? peer) ? peer.InfoEpoch : _absentCopies.GetValueOrDefault(copy);
+        if (LossDetector.IsLossOnlyPossible(Pg))
+        {
+            return "no writes are known to be missing, but OSDs that have been lost since may have accepted some "
+                + "in epochs whose maps have been trimmed";
+        }
+
+        return "no responding OSD has a complete, up-to-date replica";
+    }
 }

@@ -29,6 +29,9 @@ internal abstract class PeeringState(PgCore pg)
 
     public virtual void OnNotify(PeerId from, PgNotify message) { }
 
+    /// <summary>Called when the <see cref="CopySearch"/> has learned that an OSD does not have a copy.</summary>
+    public virtual void OnCopyAbsent() { }
+
     public virtual void OnQuery(PeerId from, PgQuery message) { }
 
     public virtual void OnLogReply(PeerId from, PgLogReply message) { }

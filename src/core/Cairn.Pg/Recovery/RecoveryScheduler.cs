@@ -32,7 +32,8 @@ internal sealed class RecoveryScheduler(
 
     /// <summary>
     /// Whether the PG will move away from its primary once it has been backfilled. Backfill needs a primary that has
-    /// every object, so that primary recovers them even if it is full, in the space above the full ratio.
+    /// every object, so that primary recovers them even if it is full, in the space above the full ratio. The OSD drops
+    /// the data that does not fit there.
     /// </summary>
     private bool IsLeavingAfterBackfill => !pg.BackfillTargets.IsEmpty && !pg.Interval.Up.Contains(pg.Whoami);
 

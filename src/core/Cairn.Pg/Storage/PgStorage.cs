@@ -262,6 +262,19 @@ internal static class PgStorage
         return reader.ReadVarUInt32();
     }
 
+    /// <summary>Reads the head of the log from a transaction that stores all of a PG's metadata.</summary>
+    public static Eversion ReadLogHead(StoreTransaction metadata)
+    {
+        List<Eversion> versions = [Eversion.Zero, .. metadata.Ops.OfType<SetLog>().Select(static op => op.Version)];
+        foreach (SetMeta fastInfo in metadata.Ops.OfType<SetMeta>().Where(static op => op.Key == MetaKeys.FastInfo))
+        {
+            var reader = new ByteReader(fastInfo.Value.Span);
+            versions.Add(PgCodec.ReadEversion(ref reader));
+        }
+
+        return versions.Max();
+    }
+
     private static Epoch ReadEpoch(byte[] info)
     {
         var reader = new ByteReader(info);

@@ -378,7 +378,7 @@ internal static class StoreCommands
         string file = GetFile(parsed);
 
         await using Stream input = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
-        Task<PgId> importing = StoreTool.ImportPgAsync(directory, input, stopping, ThrowIfOverlaps, GetPlaceholder);
+        Task<PgId> importing = StoreTool.ImportPgAsync(directory, input, stopping, CheckImport, GetPlaceholder);
         PgId pg = await TranslatePgErrorAsync(importing, ErrorCode.AlreadyExists);
         Console.WriteLine($"imported pg {pg}");
         return 0;
@@ -386,6 +386,23 @@ internal static class StoreCommands
 
     private static StoreTransaction? GetPlaceholder(IObjectCatalog store, PgId pg) =>
         EmptiedCopy.IsPlaceholder(store, pg) ? EmptiedCopy.CreateMetadata(store, pg) : null;
+
+    private static void CheckImport(IObjectCatalog store, PgId pg, StoreTransaction metadata)
+    {
+        foreach (SetMeta meta in metadata.Ops.OfType<SetMeta>())
+        {
+            ThrowIfOverlaps(store, pg, meta);
+        }
+
+        if (EmptiedCopy.IsNewerThan(store, pg, metadata))
+        {
+            throw new OsdStartException(
+                ErrorCode.AlreadyExists,
+                $"this OSD has had later writes to pg {pg} than the export, which would hide their loss; "
+                    + "import it into another OSD, for example a new one with weight 0"
+            );
+        }
+    }
 
     private static void ThrowIfOverlaps(IObjectCatalog store, PgId pg, SetMeta meta)
     {

@@ -66,7 +66,7 @@ internal static class PgArchive
         ObjectStore store,
         Stream input,
         CancellationToken cancellationToken,
-        Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null,
+        Action<IObjectCatalog, PgId, StoreTransaction>? checkMeta = null,
         Func<IObjectCatalog, PgId, StoreTransaction?>? getPlaceholder = null
     )
     {
@@ -146,13 +146,14 @@ internal static class PgArchive
         ObjectStore store,
         PgId pg,
         ArchiveFrameStream frames,
-        Action<IObjectCatalog, PgId, SetMeta>? checkMeta,
+        Action<IObjectCatalog, PgId, StoreTransaction>? checkMeta,
         CancellationToken cancellationToken
     )
     {
         // Write the PG's metadata and log last. Otherwise an incomplete copy would look like a PG whose missing objects
         // had been deleted.
         var metadata = new StoreTransaction().Add(new RemoveMetaRange("", "\uffff"));
+        bool hasObjects = false;
         while (true)
         {
             StoreTransaction? frame = await frames.ReadAsync(cancellationToken);
@@ -165,9 +166,12 @@ internal static class PgArchive
             foreach (StoreOp op in frame.Ops)
             {
                 ValidateOp(pg, op);
-                if (op is SetMeta meta)
+
+                // An export begins with the metadata, so a PG is refused before its objects are copied.
+                if (op is PerObjectStoreOp && !hasObjects)
                 {
-                    checkMeta?.Invoke(store, pg, meta);
+                    hasObjects = true;
+                    checkMeta?.Invoke(store, pg, metadata);
                 }
 
                 StoreTransaction target = op is SetMeta or SetLog ? metadata : content;
@@ -180,6 +184,7 @@ internal static class PgArchive
             }
         }
 
+        checkMeta?.Invoke(store, pg, metadata);
         await store.SubmitAsync(pg, metadata, cancellationToken);
     }
 

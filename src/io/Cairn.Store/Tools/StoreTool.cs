@@ -98,7 +98,7 @@ public static class StoreTool
 
     /// <summary>Imports a PG that <see cref="ExportPgAsync"/> wrote.</summary>
     /// <param name="checkMeta">
-    /// Sees each entry of the PG's metadata, which is opaque to the store, and throws to refuse the PG.
+    /// Sees the PG's metadata and log, which are opaque to the store, and throws to refuse the PG.
     /// </param>
     /// <param name="getPlaceholder">
     /// Is asked if the store has the PG. It returns the metadata that the PG keeps until the import is complete, or null
@@ -108,7 +108,7 @@ public static class StoreTool
         string directory,
         Stream input,
         CancellationToken cancellationToken,
-        Action<IObjectCatalog, PgId, SetMeta>? checkMeta = null,
+        Action<IObjectCatalog, PgId, StoreTransaction>? checkMeta = null,
         Func<IObjectCatalog, PgId, StoreTransaction?>? getPlaceholder = null
     )
     {

@@ -76,8 +76,7 @@ internal sealed class ErasureBackend : PoolBackend
     /// </remarks>
     public override bool IsActivationBinding => _pg.HasMinSize || !_pg.BackfillTargets.IsEmpty || Locator.Missing.Any();
 
-    public override IEnumerable<MissingItem> Unfound =>
-        Locator.Missing.Where(m => Locator.FindRecoverySources(m.Object, m.Need).Count == 0);
+    public override IEnumerable<MissingItem> Unfound => Locator.Missing.Where(Locator.IsUnfound);
 
     public override ActingChoice? ChooseActing(IReadOnlyList<(PeerId Osd, PgInfo Info)> copies)
     {

@@ -117,6 +117,16 @@ internal sealed class ShardLocator(PgCore pg)
         return HasEnoughShards(copies) && !IsRebuildDelayed(id, version) ? copies : [];
     }
 
+    /// <summary>
+    /// Whether an object cannot be rebuilt. One that lacks a block stays unfound while its rebuild is retried, or an
+    /// administrator could give it up only between two attempts.
+    /// </summary>
+    public bool IsUnfound(MissingItem item)
+    {
+        bool isBeingRetried = pg.Damage.Find(item.Object, item.Need) is { Delay.FailedAttempts: > 0 };
+        return isBeingRetried || FindRecoverySources(item.Object, item.Need).Count == 0;
+    }
+
     private bool IsRebuildDelayed(ObjectId id, Eversion version)
     {
         RebuildDelay? delay = pg.Damage.Find(id, version)?.Delay;

@@ -118,7 +118,7 @@ internal sealed class UnsafeWriteFinder(PgContext pg)
     {
         if (missing is null)
         {
-            return info.LastUpdate >= version;
+            return info.LastUpdate >= version && info.LastBackfill.Covers(id);
         }
 
         if (missing.TryGet(id, out MissingItem item))
