@@ -75,7 +75,14 @@ internal sealed class SimAdministrator(
         _timesTaken[GetName(chosen)] = _timesTaken.GetValueOrDefault(GetName(chosen)) + 1;
         simCluster.Coverage.Count("remedy", GetName(chosen));
         Take(chosen);
-        if (scenario.AcceptsLossHastily && chosen.Steps.Any(StartsOsds))
+        if (!chosen.Steps.Any(StartsOsds))
+        {
+            return chosen;
+        }
+
+        // A remedy may have failed only because these OSDs had stopped before health showed it.
+        _tried.RemoveWhere(tried => tried.Situation != situation);
+        if (scenario.AcceptsLossHastily)
         {
             AcceptLossHastily(offered);
         }
