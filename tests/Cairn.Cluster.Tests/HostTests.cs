@@ -51,7 +51,7 @@ public sealed class HostTests
         Assert.Equal(drained, await GetUpSetsAsync(cluster));
         Assert.DoesNotContain("host3", await cluster.CairnAsync("osd", "tree"), StringComparison.Ordinal);
         await cluster.CairnAsync("wait", "health-ok", "--timeout", $"{Hang.Limit.TotalSeconds}s");
-        Assert.Contains("osd_id=3", (await ZapAsync(cluster, 3)).EnsureSuccess().Output, StringComparison.Ordinal);
+        Assert.Contains("osd.3\n", (await ZapAsync(cluster, 3)).EnsureSuccess().Output, StringComparison.Ordinal);
         await AssertFailsAsync(cluster, ErrorCode.InsufficientCapacity, "CRUSH", "host", "rm", "host2");
     }
 
