@@ -1,4 +1,5 @@
 using Cairn.Crush;
+using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
@@ -50,6 +51,33 @@ public sealed class FaultToleranceTests
         HealthCheck check = FindCheck(input with { Pgs = [input.Pgs[0] with { Mapping = moving }] })!;
 
         Assert.Equal("Wait until the data has moved", Assert.Single(check.Remedies).Title);
+    }
+
+    [Fact]
+    public void A_new_rule_keeps_the_root_and_the_device_class()
+    {
+        HealthInput input = RemedyExamples.WithTwoCopiesOnOneHost(static pool => pool);
+        CrushEditor editor = new(input.Map.Crush);
+        editor.Classes.Set(0, "ssd");
+        editor.Rules.CreateReplicated("fast", "default", "host", "ssd");
+        CrushMap crush = editor.ToMap();
+        input = input with { Map = input.Map with { Crush = crush } };
+        input = RemedyExamples.WithPool(input, pool => pool with { CrushRule = crush.FindRule("fast")!.Id });
+
+        RemedyCommand create = FindCheck(input)!.Remedies[0].Steps[0].Command;
+
+        Assert.Equal(["RULE", "default", "host", "ssd"], create.Arguments.Select(static argument => argument.Value));
+    }
+
+    [Fact]
+    public void A_PG_whose_upmap_entry_overrides_the_rule_is_named()
+    {
+        HealthInput input = RemedyExamples.WithTwoCopiesOnOneHost(static pool => pool);
+        OsdMap map = input.Map with { PgUpmap = input.Map.PgUpmap.Add(input.Pgs[0].Pg, input.Pgs[0].Mapping.Up) };
+
+        HealthCheck check = FindCheck(input with { Map = map })!;
+
+        Assert.Equal("Remove the pg_upmap entry of PG 1.0", Assert.Single(check.Remedies).Title);
     }
 
     [Theory]

@@ -33,6 +33,17 @@ public sealed class LossTests
     }
 
     [Fact]
+    public void A_waiting_operation_advises_a_search_for_the_data_before_it_offers_to_give_it_up()
+    {
+        Remedies.RemedyCatalog catalog = new(RemedyExamples.WithPendingLoss());
+
+        string[] titles = [.. catalog.For(new HealthCheck { Code = "OPERATION_STALLED" }).Select(r => r.Title)];
+
+        Assert.Contains("Find the data of PG 1.0", titles);
+        Assert.StartsWith("Give up", titles[^1], StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_loss_is_not_accepted_without_confirmation()
     {
         ResultAssert.Is(ErrorCode.ConfirmationRequired, Accept(Observe(), confirm: false));

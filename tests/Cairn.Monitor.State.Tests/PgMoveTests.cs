@@ -57,6 +57,45 @@ public sealed class PgMoveTests
         Assert.Empty(PgMoveFinder.Find(input));
     }
 
+    [Fact]
+    public void Redirected_backfills_do_not_fill_their_target_together()
+    {
+        HealthInput input = RemedyExamples.WithBlockedBackfill();
+        PgView view = input.Pgs[0];
+        view.Stat!.Bytes = 25;
+
+        PgMove[] moves = PgMoveFinder.Find(input with { Pgs = [view, view, view] });
+
+        Assert.Equal(2, moves.Length);
+        Assert.NotEqual(moves[0].To, moves[1].To);
+    }
+
+    [Fact]
+    public void Nothing_moves_in_a_pool_whose_rule_does_not_exist()
+    {
+        HealthInput input = RemedyExamples.WithBlockedBackfill();
+        input = RemedyExamples.WithPool(input, static pool => pool with { CrushRule = 99 });
+
+        Assert.Empty(PgMoveFinder.Find(input));
+        Assert.NotNull(new PgMover(input.Map, Pg).GetRefusalReason(new OsdId(0), new OsdId(1)));
+    }
+
+    [Fact]
+    public void A_move_is_logged_with_its_PG_and_its_OSDs()
+    {
+        UpmapItemsSet change = new()
+        {
+            Pg = "1.0",
+            Items =
+            {
+                new UpmapItem { From = 3, To = 5 },
+            },
+        };
+        Command move = new() { UpmapPlan = new() { Changes = { change } } };
+
+        Assert.Equal("osd pg-upmap-items 1.0 3>5", Records.CommandFormatter.Format(move, MonitorState.Empty));
+    }
+
     [Theory]
     [InlineData(10, 50, true)]
     [InlineData(10, 75, false)] // The target would become the fullest OSD.

@@ -78,6 +78,64 @@ public sealed class RedundancyTests
         }
     }
 
+    [Fact]
+    public void Health_reduces_the_weight_of_a_host_because_of_which_CRUSH_finds_too_few()
+    {
+        AddDisks("abc");
+        CreatePool("data", new PoolCreate { PgNum = 64 });
+        _world.Command(
+            new Command
+            {
+                CrushReweight = new CrushReweight { Item = "osd.0", Weight = 60 },
+            }
+        );
+        HealthInput input = RemedyExamples.CreateInput(_world, "active+undersized");
+        PgId pg = _world.Map.EnumeratePgs().First(pg => _world.Map.MapPg(pg).Up.Length < 3);
+        input = input with { Pgs = [input.Pgs[0] with { Pg = pg, Mapping = _world.Map.MapPg(pg) }] };
+
+        Remedy first = new RemedyCatalog(input).For(new HealthCheck { Code = "TOO_FEW_OSDS" })[0];
+
+        Assert.Equal(["osd.0", "1"], Assert.Single(first.Steps).Command.Arguments.Select(static a => a.Value));
+        Assert.Null(first.Condition);
+    }
+
+    [Theory]
+    [InlineData(2, "host", false)]
+    [InlineData(3, "osd", false)]
+    [InlineData(4, "host", false)]
+    [InlineData(3, "host", true)]
+    public void Weights_are_reduced_only_for_a_pool_that_cannot_use_them(int size, string domain, bool isAdvised)
+    {
+        AddDisks("abc");
+        CreatePool("data", new PoolCreate { Size = 2 });
+        foreach (string osd in (string[])["osd.0", "osd.1"])
+        {
+            _world.Command(
+                new Command
+                {
+                    CrushReweight = new CrushReweight { Item = osd, Weight = 100 },
+                }
+            );
+        }
+
+        PoolCreate create = new()
+        {
+            Name = "new",
+            Size = size,
+            FailureDomain = domain,
+        };
+        RemedyCatalog catalog = new(RemedyExamples.CreateInput(_world, "active+clean"));
+        Remedy first = catalog.ForRefusal(new Command { PoolCreate = create }, ErrorCode.PlacementImpossible)[0];
+
+        Assert.Equal(isAdvised, first.Title.Contains("weight", StringComparison.Ordinal));
+        Assert.DoesNotContain("weight", catalog.For(new HealthCheck { Code = "TOO_FEW_OSDS" })[0].Title);
+        if (isAdvised)
+        {
+            ErrorAssert.Mentions(first.Condition.Text, "(data)");
+            ErrorAssert.Mentions(first.Steps[0].Description, "100");
+        }
+    }
+
     [Theory]
     [InlineData("aa")]
     [InlineData("aab")]

@@ -38,6 +38,7 @@ internal static class RemedyExamples
     {
         Command stop = new() { OsdDown = new() };
         Command destroy = new() { OsdDestroy = new() };
+        Command create = new() { PoolCreate = new() { Name = "vms" } };
         Command replace = new()
         {
             OperationStart = new() { Kind = OperationKind.Replace, Osds = { 1 } },
@@ -48,7 +49,7 @@ internal static class RemedyExamples
             Refusal(ErrorCode.UnsafeToStop, stop, Running()),
             Refusal(ErrorCode.UnsafeToDestroy, destroy, Down(Degraded)),
             Refusal(ErrorCode.InsufficientCapacity, replace, Running()),
-            Refusal(ErrorCode.PlacementImpossible, new Command { PoolWiden = new() }, WithOneLargeHost()),
+            Refusal(ErrorCode.PlacementImpossible, create, WithOneLargeHost()),
             (ErrorCode.MonitorUnreachable.GetName(), QuorumRemedies.For(["host1"], ["host2", "host3"])),
             (ErrorCode.MonitorUnreachable.GetName(), QuorumRemedies.For([], [])),
         ];
@@ -238,7 +239,7 @@ internal static class RemedyExamples
         return CreateInput(world, pgState) with { MarkOutForecasts = [new(new OsdId(1), 60_000, Blocker: null)] };
     }
 
-    private static HealthInput WithPendingLoss()
+    public static HealthInput WithPendingLoss()
     {
         HealthInput input = Running("incomplete");
         input.Pgs[0].Stat!.PendingLoss = LossKind.AllObjects;

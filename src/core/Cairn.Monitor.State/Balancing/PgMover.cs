@@ -16,7 +16,7 @@ public sealed class PgMover
     /// <param name="map">The map, which must have the PG's pool.</param>
     /// <param name="pg">The PG.</param>
     public PgMover(OsdMap map, PgId pg)
-        : this(map, pg, new RuleTopology(map.Crush, map.Crush.Rules[map.Pools[pg.Pool].CrushRule], map)) { }
+        : this(map, pg, RuleTopology.ForPool(map, map.Pools[pg.Pool])) { }
 
     internal PgMover(OsdMap map, PgId pg, RuleTopology topology)
     {

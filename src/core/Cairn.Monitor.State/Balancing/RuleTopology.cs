@@ -44,6 +44,15 @@ internal sealed class RuleTopology
         }
     }
 
+    private RuleTopology() { }
+
+    /// <summary>Returns the topology of a pool's rule. It has no OSDs if that rule does not exist.</summary>
+    public static RuleTopology ForPool(OsdMap map, Pool pool)
+    {
+        CrushRule? rule = map.Crush.Rules.GetValueOrDefault(pool.CrushRule);
+        return rule is null ? new RuleTopology() : new RuleTopology(map.Crush, rule, map);
+    }
+
     /// <summary>
     /// Returns the OSDs that store data under the rule, in ascending order, with their weights: the CRUSH weight times
     /// the reweight.

@@ -32,7 +32,7 @@ internal static class OsdCommandFormatter
             Action.UpmapRemove => $"osd rm-pg-upmap {command.UpmapRemove.Pg}",
             Action.UpmapItemsSet => FormatUpmapItems(command.UpmapItemsSet),
             Action.UpmapItemsRemove => $"osd rm-pg-upmap-items {command.UpmapItemsRemove.Pg}",
-            Action.UpmapPlan => $"osd balance --apply ({command.UpmapPlan.Changes.Count} PG(s))",
+            Action.UpmapPlan => FormatUpmapPlan(command.UpmapPlan),
 
             Action.ChangeFlags => FormatFlags(command.ChangeFlags),
             Action.SetFullRatios => FormatRatios(command.SetFullRatios),
@@ -89,6 +89,18 @@ internal static class OsdCommandFormatter
             OperationCommand.ActionOneofCase.Resume => $"operation resume {command.Resume}",
             _ => "",
         };
+
+    /// <summary>A plan for one PG can come from the balancer or from <c>pg move</c>, so its effect is shown.</summary>
+    private static string FormatUpmapPlan(UpmapPlan plan)
+    {
+        if (plan.Changes.Count != 1)
+        {
+            return $"osd balance --apply ({plan.Changes.Count} PG(s))";
+        }
+
+        UpmapItemsSet change = plan.Changes[0];
+        return change.Items.Count == 0 ? $"osd rm-pg-upmap-items {change.Pg}" : FormatUpmapItems(change);
+    }
 
     private static string FormatUpmapItems(UpmapItemsSet set)
     {

@@ -15,6 +15,9 @@ internal sealed class PgMoveFinder
     /// <summary>Each PG that is examined is mapped with CRUSH, under the lock of the statistics.</summary>
     private const int MaxBlockedPgs = 50;
 
+    /// <summary>Each move changes which others are best, so only a few are listed at a time.</summary>
+    private const int MaxMoves = 3;
+
     /// <summary>The number of OSDs, fullest first, from which a move is sought if no PG is blocked.</summary>
     private const int MaxSources = 3;
 
@@ -24,6 +27,7 @@ internal sealed class PgMoveFinder
     private readonly HealthInput _input;
     private readonly OsdMap _map;
     private readonly Dictionary<int, RuleTopology> _topologyByRule = [];
+    private readonly Dictionary<long, Dictionary<OsdId, double>> _excessPgsByPool = [];
 
     /// <summary>The OSDs that are up and in, and have reported their capacity.</summary>
     private readonly Dictionary<OsdId, OsdSpace> _osds = [];
@@ -56,7 +60,7 @@ internal sealed class PgMoveFinder
 
         // The usage of the OSDs is final only when no data is moving.
         bool isSettled = input.Pgs.All(static view => view.States.HasFlag(PgStates.Clean));
-        return isSettled ? [.. finder.RelieveFullestOsds().Take(1)] : [.. finder.RedirectBlockedPgs()];
+        return isSettled ? [.. finder.RelieveFullestOsds().Take(1)] : [.. finder.RedirectBlockedPgs().Take(MaxMoves)];
     }
 
     /// <summary>Finds other OSDs for the PGs that are waiting for a full one.</summary>
@@ -71,7 +75,11 @@ internal sealed class PgMoveFinder
                 OsdSpace? target = ListTargets(view, source).FirstOrDefault();
                 if (target is not null)
                 {
+                    // All moves may be carried out, so the next ones must allow for this one. A second move of the same
+                    // PG could choose the same failure domain.
+                    target.IncomingBytes += GetReplicaBytes(view);
                     yield return new PgMove(view.Pg, source.Id, target.Id);
+                    break;
                 }
             }
         }
@@ -109,15 +117,8 @@ internal sealed class PgMoveFinder
     /// <summary>The balancer would undo a move that leaves either OSD more than one PG away from its share.</summary>
     private OsdSpace? FindEmptierTarget(PgView view, OsdSpace source)
     {
-        Pool pool = _map.Pools[view.Pg.Pool];
-        SortedDictionary<int, double> weights = GetTopology(pool).GetWeights();
-        double pgsPerWeight = pool.PgNum * pool.Size / weights.Values.Sum();
-        Dictionary<OsdId, int> pgCounts = _input
-            .Pgs.Where(other => other.Pg.Pool == pool.Id)
-            .SelectMany(static other => other.Mapping.Up)
-            .CountBy(static osd => osd)
-            .ToDictionary();
-        if (GetExcessPgs(source.Id) < 0)
+        Dictionary<OsdId, double> excessPgs = GetExcessPgs(_map.Pools[view.Pg.Pool]);
+        if (excessPgs.GetValueOrDefault(source.Id) < 0)
         {
             return null;
         }
@@ -125,10 +126,34 @@ internal sealed class PgMoveFinder
         double limit = source.Utilization - MinGain;
         return ListTargets(view, source)
             .TakeWhile(target => target.EstimateUtilization(GetReplicaBytes(view)) <= limit)
-            .FirstOrDefault(target => GetExcessPgs(target.Id) <= 0);
+            .FirstOrDefault(target => excessPgs.GetValueOrDefault(target.Id) <= 0);
+    }
 
-        double GetExcessPgs(OsdId osd) =>
-            pgCounts.GetValueOrDefault(osd) - (pgsPerWeight * weights.GetValueOrDefault(osd.Value));
+    /// <summary>Returns by how many PGs each OSD exceeds its share of a pool.</summary>
+    private Dictionary<OsdId, double> GetExcessPgs(Pool pool)
+    {
+        if (_excessPgsByPool.TryGetValue(pool.Id, out Dictionary<OsdId, double>? cached))
+        {
+            return cached;
+        }
+
+        Dictionary<OsdId, double> excessPgs = _input
+            .Pgs.Where(view => view.Pg.Pool == pool.Id)
+            .SelectMany(static view => view.Mapping.Up)
+            .CountBy(static osd => osd)
+            .ToDictionary(static count => count.Key, static count => (double)count.Value);
+
+        SortedDictionary<int, double> weights = GetTopology(pool).GetWeights();
+        double totalWeight = weights.Values.Sum();
+        foreach ((int id, double weight) in weights)
+        {
+            OsdId osd = new(id);
+            double share = pool.PgNum * pool.Size * weight / totalWeight;
+            excessPgs[osd] = excessPgs.GetValueOrDefault(osd) - share;
+        }
+
+        _excessPgsByPool.Add(pool.Id, excessPgs);
+        return excessPgs;
     }
 
     /// <summary>Lists the OSDs that may take a replica and have room for it, emptiest first.</summary>
@@ -167,7 +192,7 @@ internal sealed class PgMoveFinder
     {
         if (!_topologyByRule.TryGetValue(pool.CrushRule, out RuleTopology? topology))
         {
-            topology = new RuleTopology(_map.Crush, _map.Crush.Rules[pool.CrushRule], _map);
+            topology = RuleTopology.ForPool(_map, pool);
             _topologyByRule.Add(pool.CrushRule, topology);
         }
 

@@ -21,20 +21,16 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
     {
         List<Remedy> remedies = [];
         Remedy[] forOsds = [.. osds.ForAwaitedOsds()];
-        PgView? stuck = input.Pgs.FirstOrDefault(static view => (view.States & StuckStates) != PgStates.None);
+        Remedy[] forStuckPgs = FindFormerOsdsIfStuck();
         bool isPeering = input.Pgs.Any(static view => view.States.HasFlag(PgStates.Peering));
-        bool hasOtherCause = forOsds.Length > 0 || stuck is not null;
+        bool hasOtherCause = forOsds.Length > 0 || forStuckPgs.Length > 0;
         if (isPeering || !hasOtherCause)
         {
             remedies.Add(Safe("Wait for peering", WaitFor(WaitEvent.Peering, "This normally takes a few seconds")));
         }
 
         remedies.AddRange(forOsds);
-        if (stuck is not null)
-        {
-            remedies.Add(FindFormerOsds(stuck.Pg));
-        }
-
+        remedies.AddRange(forStuckPgs);
         remedies.AddRange(AddOsdsIfUndersized());
         remedies.AddRange(LossRemedies.ForIncompletePgs(input));
         return remedies;
@@ -73,6 +69,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         [
             .. ForBlockedRecovery(),
             .. needsOsds ? osds.ForAwaitedOsds() : [],
+            .. FindFormerOsdsIfStuck(),
             .. AddOsdsIfUndersized(),
             .. LossRemedies.ForIncompletePgs(input),
         ];
@@ -180,9 +177,10 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         IEnumerable<OsdId> acting = input.Pgs.SelectMany(static view => view.Mapping.Acting);
         OsdId[] outOsds = [.. acting.Where(osd => input.Map.GetOsd(osd) is { In: false }).Distinct().Order()];
         IEnumerable<Remedy> markIn = ForEach(outOsds, static osd => [OsdRemedies.MarkIn(osd)]);
-        IEnumerable<long> poolIds = input.Pgs.Where(HasTooFewOsds).Select(static view => view.Pg.Pool).Distinct();
-        Pool[] pools = [.. poolIds.Select(id => input.Map.Pools[id])];
-        return [.. WeightRemedies.ForUnevenHosts(input), .. space.AddFailureDomains(pools), .. markIn];
+        PgId[] undersized = [.. input.Pgs.Where(HasTooFewOsds).Select(static view => view.Pg)];
+        Pool[] pools = [.. undersized.Select(static pg => pg.Pool).Distinct().Select(id => input.Map.Pools[id])];
+        IEnumerable<Remedy> reweight = WeightRemedies.ForUndersizedPgs(input.Map, undersized);
+        return [.. reweight, .. space.AddFailureDomains(pools), .. markIn];
     }
 
     /// <summary>If no OSD that is in is down, a PG can have too few OSDs only because CRUSH finds no more.</summary>
@@ -201,6 +199,12 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
 
     private IEnumerable<Remedy> UnsetFlags(OsdMapFlags flags) =>
         OsdMapFlagNames.GetNames(input.Map.Flags & flags).Select(Unset);
+
+    private Remedy[] FindFormerOsdsIfStuck()
+    {
+        PgView? stuck = input.Pgs.FirstOrDefault(static view => (view.States & StuckStates) != PgStates.None);
+        return stuck is null ? [] : [FindFormerOsds(stuck.Pg)];
+    }
 
     /// <summary>The OSDs that have a PG's data may have been removed from the map, so no other remedy names them.</summary>
     private static Remedy FindFormerOsds(PgId pg) =>

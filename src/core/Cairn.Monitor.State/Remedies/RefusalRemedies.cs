@@ -35,7 +35,12 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, SpaceRe
             ],
             ErrorCode.OsdDown => [.. RestoreOsds(), .. ReplaceWithoutDrain(command)],
             ErrorCode.QuorumAtRisk => RestoreMonitors(),
-            ErrorCode.PlacementImpossible => [.. RestoreOsds(), .. WeightRemedies.ForUnevenHosts(input), .. AddSpace()],
+            ErrorCode.PlacementImpossible =>
+            [
+                .. RestoreOsds(),
+                .. WeightRemedies.ForRefusal(input, command),
+                .. AddSpace(),
+            ],
             ErrorCode.InsufficientCapacity =>
             [
                 .. RestoreOsds(),

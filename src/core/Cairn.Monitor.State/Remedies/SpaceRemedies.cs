@@ -18,9 +18,6 @@ internal sealed class SpaceRemedies(HealthInput input)
     /// <summary>The highest full ratio that is advised. An OSD needs the rest to process deletions.</summary>
     private const double EmergencyFullRatio = 0.97;
 
-    /// <summary>Each move changes which others are best, so only a few are listed at a time.</summary>
-    private const int MaxMoves = 3;
-
     /// <summary>The PGs are counted at most once for each report, however many checks need them.</summary>
     private ILookup<long, PgView>? _pgsOnFullestOsd;
     private PgMove[]? _moves;
@@ -237,7 +234,7 @@ internal sealed class SpaceRemedies(HealthInput input)
     private IEnumerable<Remedy> MovePgs()
     {
         _moves ??= PgMoveFinder.Find(input);
-        return _moves.Take(MaxMoves).Select(MovePg);
+        return _moves.Select(MovePg);
     }
 
     private static Remedy MovePg(PgMove move) =>
