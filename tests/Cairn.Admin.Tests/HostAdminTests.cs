@@ -92,7 +92,7 @@ public sealed class HostAdminTests(ClusterFixture fixture)
         await cluster.AssertRefusedAsync(ErrorCode.ConfirmationRequired, "host", "add", "host1");
         string token = GetToken(await cluster.CairnAsync("host", "add", "host1", "--monitor"));
 
-        // Another machine of that name cannot use the token, and the host itself keeps its key.
+        // Joining as that host is refused on another machine, and the host itself keeps its key.
         string otherConf = Path.Combine(cluster.DataDirectory, "other", "cairn.conf");
         AdminException refusal = await Assert.ThrowsAsync<AdminException>(() =>
             AuthAdmin.JoinAsync(token, otherConf, "client.host1")
@@ -107,6 +107,29 @@ public sealed class HostAdminTests(ClusterFixture fixture)
 
         string confirmed = await cluster.CairnAsync("host", "add", "host1", "--monitor", "--yes-i-really-mean-it");
         await AuthAdmin.JoinAsync(GetToken(confirmed), otherConf, "client.host1");
+    }
+
+    [Fact]
+    public async Task A_monitor_token_is_revoked_under_its_name_and_a_host_with_a_revoked_key_gets_a_new_one()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync(osds: 2);
+        await cluster.CairnAsync("osd", "crush", "rename-bucket", "host0", "a");
+        await cluster.CairnAsync("host", "add", "host1");
+        await cluster.CairnAsync("auth", "issue", "client.host1");
+        string token = GetToken(await cluster.CairnAsync("host", "add", "host1", "--monitor"));
+        string otherConf = Path.Combine(cluster.DataDirectory, "other", "cairn.conf");
+
+        string[] words = (await cluster.CairnAsync("auth", "get", "mon.host1")).Split([' ', '\n', ',', ':']);
+        string id = words.Single(static word => word.Length == 16 && word.All(char.IsAsciiHexDigit));
+        await cluster.CairnAsync("auth", "revoke", "mon.host1", "--token", id);
+
+        Exception refusal = await Assert.ThrowsAnyAsync<Exception>(() => AuthAdmin.JoinAsync(token, otherConf));
+        ErrorAssert.Mentions(refusal.Message, "was revoked");
+
+        await cluster.CairnAsync("auth", "revoke", "client.host1");
+        token = GetToken(await cluster.CairnAsync("host", "add", "host1", "--monitor"));
+        JoinResult joined = await AuthAdmin.JoinAsync(token, otherConf, "client.host1");
+        Assert.True(File.Exists(Path.Combine(joined.TlsDirectory, "client.host1.key")));
     }
 
     /// <summary>Creates a pool that has a replica on each of the three hosts, and needs two of them.</summary>

@@ -103,6 +103,7 @@ internal static class JoinTokens
     }
 
     /// <summary>Refuses the token of a running host's monitor on another machine of the same name.</summary>
+    /// <remarks>This only catches a mistake. The monitors accept the token from anyone who has it.</remarks>
     private static void ThrowIfHostLacksKey(EntityName client, string configFile, string? directory)
     {
         if (File.Exists(configFile))
@@ -149,8 +150,8 @@ internal static class JoinTokens
 
     /// <summary>
     /// Exchanges each claim (a secret that is good for one certificate) of a join token, and writes the keys,
-    /// certificates and ca.crt to the directory. A token has a claim for its own entity and, if that is a host, one for
-    /// each daemon that needs a key.
+    /// certificates and ca.crt to the directory. A token has a claim for its own entity. That of a host belongs to
+    /// the host's client or monitor, and also has a claim for each other daemon that needs a key.
     /// </summary>
     /// <returns>The entities that have new keys. The token's own is the last.</returns>
     private static async Task<List<EntityName>> RedeemClaimsAsync(
@@ -163,7 +164,7 @@ internal static class JoinTokens
         List<EntityName> redeemed = [];
         Directory.CreateDirectory(directory);
 
-        // The claims of a host's daemons are valid only until the host's own claim is redeemed, so that one is last.
+        // The claims of a host's daemons are valid only until the token's own claim is redeemed, so that one is last.
         foreach (ByteString daemonClaim in token.DaemonClaims)
         {
             try

@@ -97,12 +97,44 @@ internal static class HostEnrollment
         // monitor's. A confirmation means that the host's key is to be replaced, for example on another machine.
         EntityName monitor = EntityName.Monitor(host);
         bool isRunning = map.Auth.ContainsKey($"{client}") && GetOsdsOnHost(map, host).Any(map.IsUp);
-        bool keepsOwnKey = isRunning && daemons.Contains(monitor) && !options.Confirm;
+        bool onlyGainsMonitor = isRunning && daemons.Contains(monitor) && !options.Confirm;
+        bool keepsOwnKey = onlyGainsMonitor && !await IsLockedOutAsync(monitors, client, cancellationToken);
         IssuanceRequest request = keepsOwnKey
             ? CreateDaemonRequest(monitor)
             : new IssuanceRequest(client, Hosts: [], Confirm: options.Confirm);
         Token token = await JoinTokenFactory.CreateAsync(monitors, request, options.Lifetime, cancellationToken);
+        if (keepsOwnKey)
+        {
+            monitors.Notify(
+                $"{host} is running, and keeps the key of {client}, so its token is for {monitor}; "
+                    + "to replace that key too, pass --yes-i-really-mean-it"
+            );
+        }
+
         return new Enrollment(host, token, request.Entity, daemons);
+    }
+
+    /// <summary>Whether a client is known to have certificates, none of which is still valid.</summary>
+    private static async Task<bool> IsLockedOutAsync(
+        MonitorConnection monitors,
+        EntityName client,
+        CancellationToken cancellationToken
+    )
+    {
+        IReadOnlyList<ClientInfo> clients = await ClientListing.ListAsync(monitors, $"{client}", cancellationToken);
+        CertificateInfo[] certificates =
+        [
+            .. clients.Where(c => c.Entity == $"{client}").SelectMany(c => c.Certificates),
+        ];
+
+        // An empty list proves nothing, because recovered monitors have no record of the certificates that are in use.
+        long nowMs = monitors.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        return certificates.Length > 0 && !certificates.Any(IsValid);
+
+        bool IsValid(CertificateInfo certificate) =>
+            !certificate.Revoked
+            && certificate.Trust != CertificateTrust.Untrusted
+            && certificate.ExpiresUnixMs > nowMs;
     }
 
     /// <summary>Returns the name of a host's client.</summary>
@@ -165,8 +197,8 @@ internal static class HostEnrollment
     }
 
     /// <summary>
-    /// Lets a host's join token also obtain the certificates of the host's daemons, by adding a claim for each daemon.
-    /// A claim is a secret that the monitors exchange for one certificate.
+    /// Lets a host's join token also obtain the certificates of the host's daemons, by adding a claim for each daemon
+    /// other than the token's owner. A claim is a secret that the monitors exchange for one certificate.
     /// </summary>
     private static async Task AddDaemonClaimsAsync(
         MonitorConnection monitors,
