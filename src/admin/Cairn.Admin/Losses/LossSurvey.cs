@@ -112,13 +112,15 @@ internal sealed class LossSurvey
         {
             BlockedPgs = [.. _blockedPgs.Select(static blocked => $"{blocked.Pg}")],
         };
+        Pool? indexPool = _map.FindPool(BucketStore.Name);
         if (_all.IsEmpty)
         {
-            return report;
+            bool isBlocked =
+                indexPool is not null && _blocked.Includes(indexPool.Id, "", BucketLossScanner.CatalogName);
+            return isBlocked ? report with { S3Catalog = LossReport.Blocked } : report;
         }
 
         report = report with { Volumes = await FindVolumesAsync(token) };
-        Pool? indexPool = _map.FindPool(BucketStore.Name);
         return indexPool is null ? report : await AddBucketsAsync(report, indexPool, token);
     }
 

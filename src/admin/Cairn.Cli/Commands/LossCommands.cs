@@ -52,7 +52,12 @@ internal static class LossCommands
     {
         if (report.Pgs.Count == 0)
         {
-            return [.. FormatBlockedPgs(report), "no data is missing, and no loss is waiting to be acknowledged"];
+            return
+            [
+                .. FormatBlockedPgs(report),
+                .. FormatCatalog(report),
+                "no data is missing, and no loss is waiting to be acknowledged",
+            ];
         }
 
         IEnumerable<string>[] sections =
