@@ -1,3 +1,4 @@
+using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using LossKind = Cairn.Maps.Wire.LossKind;
@@ -70,6 +71,25 @@ public sealed class LostDataTests
             AssertBytes([0, 1], [.. damaged.Distinct().Order()]);
             AssertBytes(damaged, await ReadAsync(remote));
             Assert.Equal(0, (await world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr")).Bytes);
+        });
+
+    [Fact]
+    public void The_changes_of_an_open_volume_follow_a_loss_and_the_removal_of_their_snapshot() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(1, Objects);
+            VolumeSnapshot snapshot = await world.Pool.Snapshots.CreateAsync("v", "s");
+            await using Volume volume = await world.Pool.OpenAsync("v");
+            Assert.False(await HasChangesAsync());
+
+            await LosePgAsync(world);
+            Assert.True(await HasChangesAsync());
+
+            await world.Pool.Snapshots.RemoveAsync("v", ["s"]);
+            await world.DelayAsync(2);
+            await Assert.ThrowsAsync<SnapshotNotFoundException>(HasChangesAsync);
+
+            Task<bool> HasChangesAsync() => volume.MapChangesAsync(snapshot.Id, 0, volume.Size).AnyAsync().AsTask();
         });
 
     private static async Task CopyAsync(SimulatedVolumes world, string name)

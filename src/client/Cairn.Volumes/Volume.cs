@@ -1,5 +1,6 @@
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Maps;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Clones;
@@ -287,8 +288,18 @@ public sealed class Volume : IAsyncDisposable
         }
 
         // A loss changes the volume and its snapshots alike, so comparing them would not reveal it.
-        if (_metadata.IsAffectedBy(_catalog.Client.Map.Losses.ListSince((ulong)since.Value)))
+        OsdMap map = _catalog.Client.Map;
+        ulong snapshot = (ulong)since.Value;
+        if (_metadata.IsAffectedSince(map.Losses, snapshot))
         {
+            // The map has a loss that followed the snapshot, so it is recent enough to have the snapshot.
+            if (!map.GetSnapshots(Info.PoolId, _metadata.Objects.Namespace).All.Any(s => s.Id == snapshot))
+            {
+                throw new SnapshotNotFoundException(
+                    $"snapshot not found: {Info} has no snapshot with the ID {snapshot}"
+                );
+            }
+
             return MapAsync(offset, length, cancellationToken);
         }
 

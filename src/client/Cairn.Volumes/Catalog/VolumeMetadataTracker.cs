@@ -21,6 +21,9 @@ internal sealed class VolumeMetadataTracker
     private volatile PoolContext _pool;
     private volatile PoolContext _objects;
 
+    /// <summary>The latest check for losses, which can hash the name of every object.</summary>
+    private volatile LossCheck? _lossCheck;
+
     /// <summary>
     /// Sets up where the reads of a volume or its snapshot (0 for the live volume) find their data: in its own objects
     /// and, for a clone, in its parent, unless the mode excludes that.
@@ -73,6 +76,20 @@ internal sealed class VolumeMetadataTracker
 
         VolumeInfo info = Info;
         return new VolumeLossMapper(scope, info.PoolId, _record, _ancestors).IsAffected((ulong)info.SnapshotId);
+    }
+
+    /// <summary>Whether a loss since one of the volume's snapshots can have affected this content.</summary>
+    public bool IsAffectedSince(LossTable losses, ulong snapshot)
+    {
+        VolumeInfo info = Info;
+        LossCheck? check = _lossCheck;
+        if (check is null || !check.IsFor(losses, snapshot, info))
+        {
+            check = new LossCheck(losses, snapshot, info, IsAffectedBy(losses.ListSince(snapshot)));
+            _lossCheck = check;
+        }
+
+        return check.IsAffected;
     }
 
     /// <summary>Opens one of the volume's snapshots without a handle of its own.</summary>
@@ -143,5 +160,12 @@ internal sealed class VolumeMetadataTracker
         VolumeRecord[] parentAncestors = [.. _ancestors.Skip(1)];
         Volume parent = new(_catalog, parentPool, _ancestors[0], link.Snapshot, parentAncestors, _retryPolicy);
         return new ParentLayer(parent, overlap);
+    }
+
+    private sealed record LossCheck(LossTable Losses, ulong Since, VolumeInfo Info, bool IsAffected)
+    {
+        /// <summary>The table and the metadata are immutable, and are replaced when they change.</summary>
+        public bool IsFor(LossTable losses, ulong since, VolumeInfo info) =>
+            ReferenceEquals(Losses, losses) && Since == since && ReferenceEquals(Info, info);
     }
 }
