@@ -214,6 +214,9 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     internal Task<OsdMap> WaitForMapAsync(Epoch epoch, CancellationToken cancellationToken = default) =>
         _objecter.WaitForMapAsync(epoch, cancellationToken);
 
+    /// <summary>Whether the latest map records a loss of data in a pool, acknowledged or not.</summary>
+    internal bool HasLostData(long pool) => Map.Losses.Records.Any(loss => loss.Pg.Pool == pool);
+
     /// <inheritdoc cref="IMonitorCommandClient.RefreshAsync"/>
     internal async Task RefreshAsync(CancellationToken cancellationToken)
     {

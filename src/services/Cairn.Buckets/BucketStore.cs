@@ -74,6 +74,9 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         return new Bucket(this, record, owner, GetMap(record), blobs);
     }
 
+    /// <summary>Whether a loss of data has ever been accepted for a pool.</summary>
+    internal bool HasLostData(long dataPool) => options.HasLostData?.Invoke(dataPool) ?? client.HasLostData(dataPool);
+
     /// <summary>Creates a bucket.</summary>
     /// <remarks>
     /// The index is recorded as a pending orphan before it is created, so maintenance removes it if this process dies.

@@ -347,6 +347,12 @@ public readonly struct MultipartUploads(Bucket bucket)
     /// </summary>
     private async Task<Blob?> FindLostPartAsync(List<Blob> parts, CancellationToken token)
     {
+        // The check takes one request for each piece, and an upload of 1 TiB has 262,144 of them.
+        if (!bucket.Store.HasLostData(bucket.Record.DataPool))
+        {
+            return null;
+        }
+
         BlobStore blobs = bucket.Blobs;
         var pieces = parts.SelectMany(part => blobs.ListPieces(part).Select(piece => (Part: part, Piece: piece)));
         foreach (var batch in pieces.Chunk(CheckBatch))

@@ -134,7 +134,8 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
 
     private async Task<(BucketStore, Bucket)> OpenAsync(CairnClient cluster)
     {
-        Bucket bucket = await OpenBucketAsync(cluster, new BucketOptions { ShardWeight = 4096 });
+        BucketOptions options = new() { ShardWeight = 4096, HasLostData = static _ => true };
+        Bucket bucket = await OpenBucketAsync(cluster, options);
         return (bucket.Store, bucket);
     }
 
