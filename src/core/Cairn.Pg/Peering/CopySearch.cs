@@ -7,7 +7,7 @@ namespace Cairn.Pg.Peering;
 /// <summary>Asks every OSD that is up whether it has a copy of a PG that is about to lose data.</summary>
 /// <remarks>
 /// The replies last for the interval, so each running process is asked once, however often peering restarts. Copies
-/// that do not exist are kept out of the table of peers, which must stay small.
+/// that do not exist are omitted from the table of peers, which must stay small.
 /// </remarks>
 internal sealed class CopySearch(PgContext pg)
 {
