@@ -385,6 +385,24 @@ public sealed class ScrubTests
     }
 
     [Fact]
+    public void The_errors_of_an_OSD_that_was_marked_out_while_it_was_down_are_reported_again_when_it_returns()
+    {
+        TestCluster cluster = new(4, 0, 1, 2);
+        cluster.Run();
+        cluster.Write("a", "text");
+        Assert.True(cluster.Osds[2].Store.Corrupt(cluster.Pg, cluster.GetObjectId("a")));
+        Scrub(cluster, deep: true, repair: false);
+        cluster.Down(2, 0, 1, 3);
+        cluster.RunFor(30_000);
+        Assert.Equal(("active+clean", 0), (cluster.Primary.LastStats!.State, cluster.Primary.LastStats.ScrubErrors));
+
+        cluster.Up(2, 0, 1, 2);
+        cluster.RunFor(30_000);
+
+        Assert.Equal(1, cluster.Primary.LastStats.ScrubErrors);
+    }
+
+    [Fact]
     public void A_primary_that_was_replaced_in_the_meantime_does_not_list_its_old_findings()
     {
         TestCluster cluster = CreateClusterWithObjects(3, copies: 3);

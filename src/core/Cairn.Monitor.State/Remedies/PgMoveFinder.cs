@@ -59,8 +59,15 @@ internal sealed class PgMoveFinder
         PgMoveFinder finder = new(input);
 
         // The usage of the OSDs is final only when no data is moving.
-        bool isSettled = input.Pgs.All(static view => view.States.HasFlag(PgStates.Clean));
+        bool isSettled = input.Pgs.All(IsAtRest);
         return isSettled ? [.. finder.RelieveFullestOsds().Take(1)] : [.. finder.RedirectBlockedPgs().Take(MaxMoves)];
+    }
+
+    /// <summary>A PG whose OSD is down but not out is at rest too. That mark-out may be waiting for space.</summary>
+    private static bool IsAtRest(PgView view)
+    {
+        const PgStates LacksOsd = PgStates.Active | PgStates.Undersized | PgStates.Degraded;
+        return view.States.HasFlag(PgStates.Clean) || (view.States | PgStates.Degraded) == LacksOsd;
     }
 
     /// <summary>Finds other OSDs for the PGs that are waiting for a full one.</summary>

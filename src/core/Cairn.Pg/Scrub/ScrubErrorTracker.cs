@@ -41,6 +41,9 @@ internal sealed class ScrubErrorTracker(
     /// </summary>
     private readonly HashSet<ObjectId> _unwritten = [];
 
+    /// <summary>The discarded errors of strays that were down, and so could not be removed.</summary>
+    private readonly List<OsdScrubErrors> _errorsOfDownStrays = [];
+
     /// <summary>The serial number of the input in which the latest scrub began.</summary>
     private ulong _scrubBeganAtInput;
 
@@ -126,7 +129,16 @@ internal sealed class ScrubErrorTracker(
         // Errors are discarded when their shards move, so the findings cover the object only while none is moving.
         bool isListed = Inconsistencies.Any(item => item.Object.Equals(id));
         bool isCovered = isListed && pg.HasBeenClean;
-        if (isCovered || HasUntracedErrors)
+        if (!isCovered)
+        {
+            EnsureUntracedError();
+        }
+    }
+
+    /// <summary>Stores an error without an OSD, unless there is one. A deep scrub then finds out what is damaged.</summary>
+    private void EnsureUntracedError()
+    {
+        if (HasUntracedErrors)
         {
             return;
         }
@@ -257,6 +269,14 @@ internal sealed class ScrubErrorTracker(
     /// </summary>
     public void DiscardObsoleteErrors()
     {
+        // A stray that has rejoined the PG has caught up from the log, which has left its damaged objects as they were.
+        if (_errorsOfDownStrays.RemoveAll(errors => !IsObsolete(errors)) > 0)
+        {
+            EnsureUntracedError();
+        }
+
+        _errorsOfDownStrays.AddRange(findings.ByOsd.Where(errors => IsObsolete(errors) && !pg.Map.IsUp(errors.Osd)));
+
         ScrubFindings remaining = findings.WithoutObsoleteErrors(IsObsolete);
         if (remaining.HasSameCounts(findings))
         {
