@@ -52,6 +52,33 @@ public sealed class UnsafeWriteTests
     }
 
     [Fact]
+    public void A_late_reply_about_the_discarded_end_of_the_log_is_ignored()
+    {
+        _cluster.MessageFilter = static (_, to, message) => message is not RepOp || to.Value != 2;
+        _cluster.Submit("a", new WriteFullOp(Encoding.UTF8.GetBytes(Interrupted)));
+        _cluster.Run();
+        bool hasSentLateReply = false;
+        _cluster.MessageFilter = (from, to, message) =>
+        {
+            if (hasSentLateReply || message is not PgLogReply reply)
+            {
+                return true;
+            }
+
+            hasSentLateReply = true;
+            _cluster.Send(from, to, reply with { Log = reply.Log with { Tail = reply.Log.Head, Entries = [] } });
+            _cluster.Send(from, to, reply);
+            return false;
+        };
+
+        _cluster.Down(2, 0, 1, Vacant, Vacant);
+        _cluster.RunFor(SettleMs);
+
+        Assert.True(hasSentLateReply);
+        Assert.Contains("peered", Stats.State, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void The_log_does_not_end_before_the_commit_point_if_a_split_has_moved_that_write()
     {
         const uint PgNum = 2;

@@ -51,7 +51,8 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
             return false;
         }
 
-        if (!message.Info.IsContiguousWith(pg.Log.Tail))
+        // A reply to a query from before our log was shortened may begin after its head.
+        if (!message.Info.IsContiguousWith(pg.Log.Tail) || message.Log.Tail > pg.Log.Head)
         {
             return false;
         }

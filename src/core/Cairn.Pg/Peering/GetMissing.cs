@@ -50,6 +50,12 @@ internal sealed class GetMissing(PgCore pg, PriorSet prior, ActingChoice choice)
             return;
         }
 
+        if (message.Log.Tail > Pg.Log.Head)
+        {
+            // This answers a query from before our log was shortened. The current query reaches further back.
+            return;
+        }
+
         Pg.ComputePeerMissing(Pg.Peers[from], message);
         AdvanceIfAllMissingKnown();
     }
