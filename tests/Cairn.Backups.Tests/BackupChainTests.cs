@@ -44,15 +44,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
     {
         await WriteAsync();
         BackupResult first = Assert.Single(await BackUpAsync());
-        LostObject lost = new(VolumeNamespace.GetName(_volume.Id), VolumeNamespace.GetObjectName(0));
-        LossRecordUnfound record = new()
-        {
-            Pg = $"{_volume.PoolId}.0",
-            Count = 1,
-            Objects = { lost.ToWire() },
-        };
-        await using CairnClient client = await cluster.Cluster.ConnectAsync();
-        await client.SendCommandAsync(new Command { LossRecordUnfound = record }.ToByteArray());
+        await RecordLossAsync();
 
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => BackUpAsync());
         ErrorAssert.Is(ErrorCode.DataCorrupt, refusal, "cairn loss ack");
@@ -61,6 +53,27 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         Assert.Equal(first.ReadBytes, Assert.Single(await BackUpAsync()).ReadBytes);
         Assert.Equal(0, Assert.Single(await BackUpAsync()).ReadBytes);
         await CheckAsync();
+    }
+
+    [Fact]
+    public async Task A_backup_that_began_before_an_acknowledged_loss_is_neither_completed_nor_resumed()
+    {
+        await WriteAsync();
+        Lazy<Task> loss = new(LoseAndAcknowledgeAsync);
+
+        VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() =>
+            BackUpAsync(_ => _objects.IsEmpty ? Task.CompletedTask : loss.Value)
+        );
+
+        ErrorAssert.Is(ErrorCode.DataCorrupt, refusal, "start it again");
+        Assert.False(Assert.Single(await BackUpAsync()).IsResumed);
+        await CheckAsync();
+
+        async Task LoseAndAcknowledgeAsync()
+        {
+            await RecordLossAsync();
+            await cluster.Cluster.CairnAsync("loss", "ack", $"{uint.MaxValue}");
+        }
     }
 
     [Fact]
@@ -487,6 +500,19 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
                 _ = value == 0 && _content.Remove(at);
             }
         }
+    }
+
+    private async Task RecordLossAsync()
+    {
+        LostObject lost = new(VolumeNamespace.GetName(_volume.Id), VolumeNamespace.GetObjectName(0));
+        LossRecordUnfound record = new()
+        {
+            Pg = $"{_volume.PoolId}.0",
+            Count = 1,
+            Objects = { lost.ToWire() },
+        };
+        await using CairnClient client = await cluster.Cluster.ConnectAsync();
+        await client.SendCommandAsync(new Command { LossRecordUnfound = record }.ToByteArray());
     }
 
     private async Task<IReadOnlyList<BackupResult>> BackUpAsync(Func<int, Task>? before = null, bool isFull = false)

@@ -92,18 +92,130 @@ public sealed class LostDataTests
             Task<bool> HasChangesAsync() => volume.MapChangesAsync(snapshot.Id, 0, volume.Size).AnyAsync().AsTask();
         });
 
+    [Theory]
+    [InlineData("move")]
+    [InlineData("copy")]
+    [InlineData("import")]
+    public void A_copy_whose_destination_loses_data_is_refused_and_can_be_started_again(string operation) =>
+        Simulate(async world =>
+        {
+            VolumePool other = await world.AddPoolAsync("other");
+            await world.CreateFilledAsync(1, Objects);
+            byte[] content = await world.ReadAsync();
+            await using Volume? source =
+                operation == "copy" ? await world.Pool.Snapshots.OpenTemporaryAsync("v") : null;
+            world.BlockOsds(world.Process);
+            Task first = StartAsync();
+            await world.DelayAsync(2);
+
+            await LosePgAsync(world, "other");
+            await AcknowledgeAsync(world);
+            world.UnblockAll();
+
+            await FailsAsync(ErrorCode.DataCorrupt, first, "pool 'other'", "start it again");
+            AssertBytes(content, await world.ReadAsync());
+            await StartAsync();
+            AssertBytes(content, await ReadAsync(other));
+
+            async Task StartAsync()
+            {
+                if (operation == "move")
+                {
+                    await world.Pool.MoveAsync("v", other);
+                }
+                else if (operation == "import")
+                {
+                    await other.Transfer.ImportAsync("v", new MemoryStream(content));
+                }
+                else
+                {
+                    await other.Transfer.CopyAsync("v", source!);
+                }
+            }
+        });
+
+    [Theory]
+    [InlineData("data")]
+    [InlineData("other")]
+    public void An_interrupted_move_is_not_resumed_after_an_acknowledged_loss_in_either_pool(string pool) =>
+        Simulate(async world =>
+        {
+            VolumePool other = await world.AddPoolAsync("other");
+            await world.CreateFilledAsync(1, Objects);
+            VolumeProcess mover = await world.AddHostAsync("mover");
+            VolumePool into = VolumePool.Open(mover.Pool.Catalog.Client, other.Context.PoolId);
+            _ = mover.Pool.MoveAsync("v", into, new() { Progress = world.KillOnProgress(mover.Process) });
+            await world.DelayAsync(2);
+            ulong move = world.Cluster.Monitor.State.Operations.Active.Single().Id;
+
+            await LosePgAsync(world, pool);
+            await AcknowledgeAsync(world);
+
+            Task resumed = other.Operations.SeeThroughAsync(move, progress: null, CancellationToken.None);
+            await FailsAsync(ErrorCode.DataCorrupt, resumed, $"pool '{pool}'", $"cairn operation cancel {move}");
+            await world.RunAsync(new Command { OperationCancel = new() { Id = move } });
+            byte[] content = await world.ReadAsync();
+            await world.Pool.MoveAsync("v", other);
+            AssertBytes(content, await ReadAsync(other));
+        });
+
+    [Fact]
+    public void A_standby_that_has_lost_data_receives_the_whole_volume_once() =>
+        Simulate(async world =>
+        {
+            VolumePool remote = await world.AddPoolAsync("remote");
+            await world.CreateFilledAsync(1, Objects);
+            await SynchronizeAsync();
+            await using (Volume volume = await world.Pool.OpenAsync("v"))
+            {
+                await volume.WriteZeroesAsync(0, volume.Size / 2, allocate: false);
+            }
+
+            await LosePgAsync(world, "remote");
+            await FailsAsync(ErrorCode.DataCorrupt, SynchronizeAsync(), "remote/v in the other cluster");
+            await AcknowledgeAsync(world);
+            await SynchronizeAsync();
+
+            AssertBytes(await world.ReadAsync(), await ReadAsync(remote));
+            Assert.Equal(0, (await SynchronizeAsync()).Bytes);
+
+            Task<MirrorResult> SynchronizeAsync() => world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr");
+        });
+
+    [Fact]
+    public void A_ready_copy_that_has_lost_data_is_not_promoted_and_does_not_overwrite_the_intact_one() =>
+        Simulate(async world =>
+        {
+            VolumePool remote = await world.AddPoolAsync("remote");
+            await world.CreateFilledAsync(1, Objects);
+            await SynchronizeAsync();
+            await world.Pool.Mirrors.DemoteAsync("v");
+            await SynchronizeAsync();
+            await LosePgAsync(world, "remote");
+            await AcknowledgeAsync(world);
+
+            await FailsAsync(ErrorCode.DataCorrupt, remote.Mirrors.PromoteAsync("v"), "--force");
+            await FailsAsync(ErrorCode.DataCorrupt, SynchronizeAsync(), "--force");
+            await world.Pool.Mirrors.PromoteAsync("v", force: true);
+            await SynchronizeAsync();
+
+            AssertBytes(Bytes(1, Objects * ObjectSize), await ReadAsync(remote));
+
+            Task SynchronizeAsync() => world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr");
+        });
+
     private static async Task CopyAsync(SimulatedVolumes world, string name)
     {
         await using Volume source = await world.Pool.Snapshots.OpenTemporaryAsync(name);
         await world.Pool.Transfer.CopyAsync("copy", source);
     }
 
-    private static Task LosePgAsync(SimulatedVolumes world)
+    private static Task LosePgAsync(SimulatedVolumes world, string pool = "data")
     {
         OsdMap map = world.Cluster.Monitor.Map;
         LossAccept accept = new()
         {
-            Pgs = { $"{new PgId(map.FindPool("data")!.Id, 0)}" },
+            Pgs = { $"{new PgId(map.FindPool(pool)!.Id, 0)}" },
             Kinds = { LossKind.AllObjects },
             ReportedEpoch = map.Epoch.Value,
             Confirm = true,

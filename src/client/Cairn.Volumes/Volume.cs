@@ -327,6 +327,22 @@ public sealed class Volume : IAsyncDisposable
         }
     }
 
+    /// <summary>
+    /// Throws if a loss since this snapshot was created, acknowledged or not, can have affected it. A backup bears the
+    /// time of its snapshot, and would pass for one from before the loss.
+    /// </summary>
+    internal async Task RequireNoLossSinceSnapshotAsync(CancellationToken cancellationToken)
+    {
+        await RequireNoLostDataAsync(cancellationToken).NoContext();
+        if (_metadata.IsAffectedBy(_catalog.Client.Map.Losses.ListSince((ulong)Info.SnapshotId)))
+        {
+            throw new VolumeException(
+                ErrorCode.DataCorrupt,
+                $"the copy cannot be completed: {Info} may have lost data since it began; start it again"
+            );
+        }
+    }
+
     /// <summary>Checks the handle with the monitors now, and applies any change, such as a new size.</summary>
     /// <exception cref="VolumeException">The handle is invalid, or the monitors cannot be reached.</exception>
     public Task RefreshAsync(CancellationToken cancellationToken = default)

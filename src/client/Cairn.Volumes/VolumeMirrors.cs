@@ -126,6 +126,11 @@ public sealed class VolumeMirrors
             );
         }
 
+        if (!force)
+        {
+            await copy.RequireIntactIfReadyAsync().NoContext();
+        }
+
         await copy.SetRoleAsync(VolumeMirrorRole.Primary).NoContext();
 
         // Partly received changes are rolled back. With force, that happens even if the receiver has the volume open.

@@ -56,7 +56,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         }
 
         CopyTotals read = await WriteChangedSegmentsAsync(name, adopted, token);
-        await source.RequireNoLostDataAsync(token);
+        await source.RequireNoLossSinceSnapshotAsync(token);
         await FinishAsync(name, token);
 
         // The two records are the start record and the manifest, which both exist now.

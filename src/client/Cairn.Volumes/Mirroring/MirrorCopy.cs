@@ -55,6 +55,29 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
         }
     }
 
+    /// <summary>
+    /// Throws if this copy has received the right to write, and may have lost data since. The other copy still has that
+    /// data, and must not be overwritten.
+    /// </summary>
+    public async Task RequireIntactIfReadyAsync()
+    {
+        if (Role != VolumeMirrorRole.Ready || Snapshots.Length == 0)
+        {
+            return;
+        }
+
+        bool hasLostData = await pool.Snapshots.HasLostDataAsync(Info, Snapshots[^1].Id, token).NoContext();
+        if (hasLostData)
+        {
+            throw new VolumeException(
+                ErrorCode.DataCorrupt,
+                $"volume {Info}, the copy that is ready, may have lost data since it was synchronized; "
+                    + "run 'cairn volume promote --force' on the other copy, whose next backup repairs this one, "
+                    + "or on this copy if the other is lost"
+            );
+        }
+    }
+
     public VolumeException CreateOvertakenError() =>
         new(
             ErrorCode.ConcurrentChange,

@@ -33,6 +33,9 @@ internal sealed class MirrorSynchronizer(
     {
         // The remote copy does not exist before the first transfer, which is therefore a full one.
         (MirrorCopy local, MirrorCopy? remote) = await GetCopiesOrEnableAsync(pool, volume).NoContext();
+        RequireLossesAcknowledged(local);
+        RequireLossesAcknowledged(remote);
+
         MirrorCopy source = await ChooseSourceAsync(local, remote).NoContext();
         bool isSourceLocal = source == local;
         MirrorCopy? standby = isSourceLocal ? remote : local;
@@ -74,6 +77,20 @@ internal sealed class MirrorSynchronizer(
     {
         string cluster = IsLocal(copy) ? "this" : "the other";
         return $"{copy.Info} in {cluster} cluster";
+    }
+
+    /// <summary>The transfer would fail too, but could not say in which cluster the loss is.</summary>
+    private static void RequireLossesAcknowledged(MirrorCopy? copy)
+    {
+        if (copy is not null && copy.Info.MayHaveLostData)
+        {
+            throw new VolumeException(
+                ErrorCode.DataCorrupt,
+                $"cannot synchronize: {Describe(copy)} may have lost data; run 'cairn loss ls' in that cluster, "
+                    + "and then the 'cairn loss ack' command that it prints. "
+                    + "The next backup then overwrites the whole standby, so first copy that if it has the intact data"
+            );
+        }
     }
 
     /// <summary>
@@ -437,6 +454,7 @@ internal sealed class MirrorSynchronizer(
         SnapshotDescription? commonBase = null;
         if (destination is not null)
         {
+            await source.RequireIntactIfReadyAsync().NoContext();
             commonBase = FindBase(source, destination);
             await destination.UndoInterruptedAsync(force: false).NoContext();
         }
@@ -483,10 +501,39 @@ internal sealed class MirrorSynchronizer(
         ulong baseId = transfer.CommonBase?.Id ?? 0;
         await source.RemoveSnapshotsAsync(source.Snapshots.Where(s => s.Id > baseId)).NoContext();
 
-        long? since = (long?)transfer.CommonBase?.Id;
+        long? since = await KeepBaseOrEraseStandbyAsync(transfer, import, stopping).NoContext();
         transfer.CopiedBytes = await CopyAsync(source, since, until: transfer.Snapshot.Id, import, stopping)
             .NoContext();
         transfer.IsDataCopied = true;
+    }
+
+    /// <summary>
+    /// Erases a standby that may have lost data since it received the common base, because the changes would not repair
+    /// it. The import has begun, so the monitors refuse to complete it after any later loss.
+    /// </summary>
+    /// <returns>The source's snapshot whose changes are to be sent, or null to send everything.</returns>
+    private static async Task<long?> KeepBaseOrEraseStandbyAsync(
+        SnapshotTransfer transfer,
+        RunningJob import,
+        CancellationToken stopping
+    )
+    {
+        MirrorCopy? standby = transfer.Standby;
+        if (standby is null)
+        {
+            return null;
+        }
+
+        bool hasLostData = await standby
+            .Pool.Snapshots.HasLostDataAsync(standby.Info, import.Job.Snapshot, stopping)
+            .NoContext();
+        if (!hasLostData)
+        {
+            return (long?)transfer.CommonBase?.Id;
+        }
+
+        await import.Volume.WriteZeroesAsync(0, import.Volume.Size, allocate: false, stopping).NoContext();
+        return null;
     }
 
     /// <summary>Copies the changes between two snapshots, and returns the number of bytes of data.</summary>

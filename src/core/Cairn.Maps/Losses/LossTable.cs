@@ -16,14 +16,19 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
 
     public IEnumerable<LossRecord> Unacknowledged => Records.Where(static record => !record.IsAcknowledged);
 
+    /// <summary>The epoch of the newest record, if any. Every future record has a later one.</summary>
+    public Epoch LastEpoch => Records.IsEmpty ? Epoch.None : Records[^1].Epoch;
+
     /// <summary>
     /// Lists the losses since a snapshot was created, whether they have been acknowledged or not. Each counts for its
     /// whole PG, because its record may have replaced one that named other objects.
     /// </summary>
     public IEnumerable<LossRecord> ListSince(ulong snapshot) =>
-        Records
-            .Where(record => record.NewestSnapshot >= snapshot)
-            .Select(static record => record with { Objects = [], HasUnlistedObjects = true });
+        Records.Where(record => record.NewestSnapshot >= snapshot).Select(WidenToPg);
+
+    /// <summary>Lists the losses that were accepted after an epoch, in the same way as <see cref="ListSince"/>.</summary>
+    public IEnumerable<LossRecord> ListAfter(Epoch epoch) =>
+        Records.Where(record => record.Epoch > epoch).Select(WidenToPg);
 
     /// <summary>Returns the last epoch in which such a loss was accepted for a PG or its ancestors, if any.</summary>
     public Epoch GetAcceptedIn(PgId pg, LossKind kind)
@@ -50,4 +55,6 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
         wire is null ? Empty : new LossTable([.. wire.Entries.Select(LossRecord.FromWire)]);
 
     internal LossList ToWire() => new() { Entries = { Records.Select(static record => record.ToWire()) } };
+
+    private static LossRecord WidenToPg(LossRecord record) => record with { Objects = [], HasUnlistedObjects = true };
 }

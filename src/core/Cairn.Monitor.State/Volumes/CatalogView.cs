@@ -436,8 +436,9 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return description;
     }
 
-    /// <summary>Whether some losses can have affected the current content of a volume.</summary>
-    public bool IsAffected(CatalogVolume volume, LossScope losses)
+    /// <summary>Whether some losses can have affected the content of a volume.</summary>
+    /// <param name="snapshot">A snapshot, or 0 for the current content.</param>
+    public bool IsAffected(CatalogVolume volume, LossScope losses, ulong snapshot = 0)
     {
         if (losses.IsEmpty)
         {
@@ -445,7 +446,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         }
 
         VolumeRecord[] ancestors = [.. ListUsableAncestors(volume).Select(static ancestor => ancestor.Record)];
-        return new VolumeLossMapper(losses, volume.Pool, volume.Record, ancestors).IsAffected(snapshot: 0);
+        return new VolumeLossMapper(losses, volume.Pool, volume.Record, ancestors).IsAffected(snapshot);
     }
 
     /// <summary>Requires that the volumes of all pools are known, apart from those of the given pool.</summary>

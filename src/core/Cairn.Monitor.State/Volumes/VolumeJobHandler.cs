@@ -1,5 +1,8 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
@@ -12,8 +15,8 @@ namespace Cairn.Monitor.State.Volumes;
 /// <summary>
 /// Begins and completes the jobs that a client performs on a volume's objects. When a job begins, a single step
 /// checks every limit, records the job and invalidates all other handles. Completion can fail only if the job has been
-/// superseded. A client can therefore be killed at any point, and the job can be run again from the start.
-/// <see cref="JobOperations"/> records who runs it.
+/// superseded, or if data has been lost meanwhile. A client can therefore be killed at any point, and the job can be
+/// run again from the start. <see cref="JobOperations"/> records who runs it.
 /// </summary>
 internal static class VolumeJobHandler
 {
@@ -101,6 +104,7 @@ internal static class VolumeJobHandler
 
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         editor.RequireKnownUsers(volume.Pool);
+        RequireNoLossDuringImport(editor, volume);
         if (volume.Record.Job.Kind == VolumeJobKind.Flatten)
         {
             editor.RequireReadable(volume, CurrentContent);
@@ -170,6 +174,7 @@ internal static class VolumeJobHandler
     {
         CatalogVolume volume = FindVolumeToFinish(editor, command);
         NamespaceWriter caller = RequireUninterruptedWriter(editor, command, volume);
+        RequireNoLossDuringImport(editor, volume);
 
         VolumeJobKind kind = command.FinishJob.Kind;
         VolumeJob? job = HasJobToFinish(volume.Record, kind) ? volume.Record.Job : null;
@@ -186,6 +191,33 @@ internal static class VolumeJobHandler
 
         editor.Reply.Id = volume.Record.Id;
         return $"completed the operation on volume '{editor.GetPath(volume)}'";
+    }
+
+    /// <summary>
+    /// Refuses to continue or complete an import, which includes copies and moves, if a loss since it began can have
+    /// affected its destination or its source. An acknowledgment does not bring back what had been written.
+    /// </summary>
+    public static void RequireNoLossDuringImport(CatalogEditor editor, CatalogVolume destination)
+    {
+        VolumeJob? job = destination.Record.Job;
+        if (job?.Kind is not (VolumeJobKind.Import or VolumeJobKind.ImportDiff))
+        {
+            return;
+        }
+
+        LossScope losses = new(editor.Map.Losses.ListAfter(new Epoch(job.LastLossEpoch)));
+        OperationRecord? operation = editor.Operations.FindByJob(destination.Key);
+        if (editor.IsAffected(destination, losses))
+        {
+            throw CreateLossRefusal(editor, destination.Pool, operation);
+        }
+
+        OperationVolume? from = operation?.Request.Source;
+        CatalogVolume? source = from is null ? null : editor.Catalog.Find(OperationTable.GetKey(from));
+        if (source is not null && editor.IsAffected(source, losses, from!.Snapshot))
+        {
+            throw CreateLossRefusal(editor, source.Pool, operation);
+        }
     }
 
     /// <summary>Requires that no job is unfinished, except for a flatten, which can simply be dropped.</summary>
@@ -206,6 +238,18 @@ internal static class VolumeJobHandler
         editor.RequireUnpublished(volume, command.Force, action);
         editor.RequireClosed(volume, static h => h.Snapshot == CurrentContent, command.Force, action);
         return editor.RevokeAll(volume);
+    }
+
+    private static VolumeRefusedException CreateLossRefusal(CatalogView view, long pool, OperationRecord? operation)
+    {
+        string advice = operation is null
+            ? "start it again"
+            : $"run 'cairn operation cancel {operation.Id}' unless it has ended, and start it again";
+        return new VolumeRefusedException(
+            ErrorCode.DataCorrupt,
+            $"the copy cannot be completed: its volume in pool '{view.GetPoolName(pool)}' may have lost data "
+                + $"since it began. The copy has not changed its source; {advice}"
+        );
     }
 
     private static CatalogVolume RecordFlatten(CatalogEditor editor, CatalogVolume volume)
@@ -403,6 +447,7 @@ internal static class VolumeJobHandler
     /// <summary>Records the job, and opens the handle that runs it.</summary>
     private static void Start(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job)
     {
+        job.LastLossEpoch = editor.Map.Losses.LastEpoch.Value;
         volume = editor.Update(volume, record => record.Job = job);
         AttachHandler.Register(editor, command, volume, new Attachment { Writable = true, RunsJob = true });
         editor.BegunJob = volume.Key;

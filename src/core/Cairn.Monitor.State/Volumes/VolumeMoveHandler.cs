@@ -190,6 +190,7 @@ internal static class VolumeMoveHandler
     public static string Commit(CatalogEditor editor, VolumeCommand command)
     {
         (CatalogVolume copy, CatalogVolume source) = FindMove(editor, command);
+        VolumeJobHandler.RequireNoLossDuringImport(editor, copy);
         SnapshotCopy[] snapshots = MatchSnapshots(editor, source, copy);
         RequireCanCommit(editor, command, source, copy, snapshots);
 
