@@ -48,7 +48,9 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
 
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => BackUpAsync());
         ErrorAssert.Is(ErrorCode.DataCorrupt, refusal, "cairn loss ack");
-        await cluster.Cluster.CairnAsync("loss", "ack", $"{uint.MaxValue}");
+        string advice = (await cluster.Cluster.CairnAsync("loss", "ls")).Split("'cairn loss ack ")[^1];
+        string epoch = advice.Split('\'')[0];
+        await cluster.Cluster.CairnAsync("loss", "ack", epoch);
 
         Assert.Equal(first.ReadBytes, Assert.Single(await BackUpAsync()).ReadBytes);
         Assert.Equal(0, Assert.Single(await BackUpAsync()).ReadBytes);

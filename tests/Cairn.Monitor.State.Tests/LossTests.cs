@@ -33,6 +33,18 @@ public sealed class LossTests
     }
 
     [Fact]
+    public void A_loss_cannot_be_acknowledged_with_a_future_epoch()
+    {
+        Accept(Observe());
+        LossAcknowledge acknowledge = new() { ThroughEpoch = _world.Map.Epoch.Value + 1 };
+
+        ChangeResult result = _world.Command(new Command { LossAcknowledge = acknowledge });
+
+        ResultAssert.Is(ErrorCode.InvalidArgument, result);
+        Assert.Single(_world.Map.Losses.Unacknowledged);
+    }
+
+    [Fact]
     public void A_waiting_operation_advises_a_search_for_the_data_before_it_offers_to_give_it_up()
     {
         Remedies.RemedyCatalog catalog = new(RemedyExamples.WithPendingLoss());

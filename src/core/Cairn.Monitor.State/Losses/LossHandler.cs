@@ -103,6 +103,14 @@ internal static class LossHandler
 
     public static ChangeResult Acknowledge(Draft draft, LossAcknowledge command)
     {
+        // An epoch that has not been reached would cover losses that the administrator has never seen.
+        if (command.ThroughEpoch > draft.Map.Epoch.Value)
+        {
+            return ChangeResult.Invalid(
+                $"epoch {command.ThroughEpoch} is in the future; run 'cairn loss ls', and use the epoch that it prints"
+            );
+        }
+
         var records = ImmutableArray.CreateBuilder<LossRecord>();
         int acknowledged = 0;
         foreach (LossRecord record in draft.Map.Losses.Records)
