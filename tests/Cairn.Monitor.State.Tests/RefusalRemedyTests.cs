@@ -32,6 +32,20 @@ public sealed class RefusalRemedyTests
         Assert.Null(Check(stop, "active+clean"));
     }
 
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(2, true)]
+    public void Marking_a_down_OSD_out_is_offered_unless_that_is_what_was_refused(int refusedOsd, bool isOffered)
+    {
+        _world.MarkDown(1);
+        Command markOut = new() { OsdOut = new() { Osds = { refusedOsd } } };
+
+        Remedy[] remedies = CreateCatalog(Degraded).ForRefusal(markOut, ErrorCode.InsufficientCapacity);
+
+        Assert.Equal("Start osd.1", remedies[0].Title);
+        Assert.Equal(isOffered, remedies.Any(static remedy => remedy.Title == "Mark osd.1 out"));
+    }
+
     [Fact]
     public void Skipping_the_check_for_destroying_an_OSD_is_labeled_as_losing_data()
     {

@@ -172,7 +172,7 @@ internal sealed class OsdRemedies(HealthInput input)
         yield return MarkOut(osd);
     }
 
-    private static Remedy MarkOut(OsdId osd) =>
+    public static Remedy MarkOut(OsdId osd) =>
         Safe($"Mark {osd} out", Run("osd out", $"{osd}")).If("other OSDs can take its data");
 
     private Remedy ReplaceLostDisk(OsdId osd, OsdState state)

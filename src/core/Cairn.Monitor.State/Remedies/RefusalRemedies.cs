@@ -25,6 +25,13 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, SpaceRe
                 or ErrorCode.InsufficientCapacity;
 
     public IEnumerable<Remedy> For(Command command, ErrorCode code) =>
+        ListCandidates(command, code).Where(remedy => !RepeatsMarkOut(remedy, command));
+
+    /// <summary>The remedies of a down OSD include marking it out, which may be the command that was refused.</summary>
+    private static bool RepeatsMarkOut(Remedy remedy, Command command) =>
+        command.OsdOut is { } refused && refused.Osds.Any(id => remedy.Equals(OsdRemedies.MarkOut(new OsdId(id))));
+
+    private IEnumerable<Remedy> ListCandidates(Command command, ErrorCode code) =>
         code switch
         {
             ErrorCode.PgUnavailable when command.LossAccept is not null => RestoreOsds(),
