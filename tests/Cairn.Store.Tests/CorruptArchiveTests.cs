@@ -40,6 +40,21 @@ public sealed class CorruptArchiveTests
     }
 
     [Fact]
+    public async Task An_archive_with_data_after_its_end_is_rejected()
+    {
+        byte[] archive = [.. await ExportAsync(), 0];
+        using var directory = new TemporaryStore();
+        await using ObjectStore store = await directory.OpenAsync();
+
+        MalformedDataException refused = await Assert.ThrowsAsync<MalformedDataException>(() =>
+            PgArchive.ImportAsync(store, new MemoryStream(archive), default)
+        );
+
+        Assert.Contains("data after its end", refused.Message, StringComparison.Ordinal);
+        Assert.Empty(store.ListCollections());
+    }
+
+    [Fact]
     public async Task An_archive_of_an_unsupported_version_is_rejected()
     {
         byte[] archive = await ExportAsync();

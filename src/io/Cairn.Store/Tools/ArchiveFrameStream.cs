@@ -78,6 +78,7 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         {
             // In the end marker, the checksum covers the preambles of all earlier frames, as _archiveChecksum does.
             ThrowIfFramesAreMissing(checksum);
+            await ThrowIfDataFollowsAsync(cancellationToken);
             return null;
         }
 
@@ -104,6 +105,16 @@ internal sealed class ArchiveFrameStream(Stream stream, ReadOnlySpan<byte> archi
         if (checksum != _archiveChecksum)
         {
             throw new MalformedDataException("PG export is corrupt: some frames are missing");
+        }
+    }
+
+    /// <summary>Refuses anything after the end marker, such as a second export, which would be ignored.</summary>
+    private async Task ThrowIfDataFollowsAsync(CancellationToken cancellationToken)
+    {
+        int extraBytes = await stream.ReadAsync(new byte[1], cancellationToken);
+        if (extraBytes > 0)
+        {
+            throw new MalformedDataException("PG export is corrupt: there is data after its end");
         }
     }
 
