@@ -195,6 +195,20 @@ public class FrameCodecTests
     }
 
     [Fact]
+    public void Heartbeats_and_their_replies_do_not_fit_in_a_standard_Ethernet_packet()
+    {
+        const int EthernetMtu = 1500;
+        Frame[] frames = [new PingFrame(default, default, 0), new PingReplyFrame(default, default, 0, 0)];
+        foreach (Frame frame in frames)
+        {
+            (byte[] header, byte[] payload) = Encode(frame);
+
+            Assert.InRange(header.Length, EthernetMtu + 1, 2 * EthernetMtu);
+            Assert.Empty(payload);
+        }
+    }
+
+    [Fact]
     public void OSD_frames_round_trip()
     {
         PingReplyFrame ping = Assert.IsType<PingReplyFrame>(

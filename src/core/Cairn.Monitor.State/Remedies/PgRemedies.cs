@@ -158,7 +158,8 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
             Safe(
                 $"Find what the requests on {osd} are waiting for",
                 Run("osd ops", osd, Flag("--slow")),
-                Manually("Follow the remedies of the check that reports that PG or disk")
+                Manually("Follow the remedies of the check that reports that PG or disk"),
+                Manually("If no check does, test the network between the PG's hosts, and compare their MTU settings")
             ),
         ];
 

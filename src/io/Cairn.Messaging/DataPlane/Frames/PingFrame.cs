@@ -11,6 +11,13 @@ namespace Cairn.Messaging.DataPlane.Frames;
 /// </param>
 public sealed class PingFrame(OsdId from, Epoch epoch, ulong stamp, bool dialBack = false) : Frame
 {
+    /// <summary>
+    /// Makes a ping or its reply larger than a standard Ethernet packet of 1,500 bytes. Otherwise a link with an MTU
+    /// mismatch would pass heartbeats while it drops all data. The size is Ceph's <c>osd_heartbeat_min_size</c>.
+    /// </summary>
+    /// <remarks>It is a field of the header, which older peers skip, whereas they would refuse a payload.</remarks>
+    internal static readonly ReadOnlyMemory<byte> Padding = new byte[2000];
+
     public OsdId From { get; } = from;
 
     public Epoch Epoch { get; } = epoch;
@@ -28,6 +35,7 @@ public sealed class PingFrame(OsdId from, Epoch epoch, ulong stamp, bool dialBac
         header.WriteVarint(Ping.EpochFieldNumber, Epoch.Value);
         header.WriteVarint(Ping.StampFieldNumber, Stamp);
         header.WriteBool(Ping.DialBackFieldNumber, DialBack);
+        header.WriteBytes(Ping.PaddingFieldNumber, Padding.Span);
         header.EndMessage(mark);
     }
 }

@@ -36,6 +36,7 @@ public sealed class PingReplyFrame(
         header.WriteVarint(PingReply.StampFieldNumber, Stamp);
         header.WriteVarint(PingReply.ReplyStampFieldNumber, ReplyStamp);
         header.WriteVarint(PingReply.DialBackResultFieldNumber, (ulong)Reach);
+        header.WriteBytes(PingReply.PaddingFieldNumber, PingFrame.Padding.Span);
         header.EndMessage(mark);
     }
 }
