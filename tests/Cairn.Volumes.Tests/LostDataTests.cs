@@ -1,6 +1,7 @@
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Volumes.Tests;
@@ -153,6 +154,14 @@ public sealed class LostDataTests
 
             Task resumed = other.Operations.SeeThroughAsync(move, progress: null, CancellationToken.None);
             await FailsAsync(ErrorCode.DataCorrupt, resumed, $"pool '{pool}'", $"cairn operation cancel {move}");
+            HealthCheck failed = new()
+            {
+                Code = "OPERATION_FAILED",
+                Subjects = { new HealthSubject { Name = $"{move}" } },
+            };
+            Remedy remedy = Assert.Single(world.Cluster.Monitor.CreateRemedyCatalog().For(failed));
+            Assert.StartsWith("Cancel", remedy.Title, StringComparison.Ordinal);
+
             await world.RunAsync(new Command { OperationCancel = new() { Id = move } });
             byte[] content = await world.ReadAsync();
             await world.Pool.MoveAsync("v", other);

@@ -3,6 +3,8 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Volumes;
 using static Cairn.Monitor.State.Remedies.RemedyFactory;
 
 namespace Cairn.Monitor.State.Remedies;
@@ -16,6 +18,12 @@ internal sealed class OperationRemedies(HealthInput input)
     public IEnumerable<Remedy> ForFailed(string id)
     {
         OperationRecord operation = Find(id);
+        if (operation.IsHalted && IsSpoiledByLoss(operation))
+        {
+            RemedyStep cancel = Run("operation cancel", id);
+            return [Safe($"Cancel operation {id}, and start it again", cancel, Manually("Repeat its command"))];
+        }
+
         if (operation.IsHalted && LacksSpace(operation))
         {
             RemedyStep makeRoom = Manually("Follow the remedies of POOL_FULL or OSD_FULL");
@@ -40,6 +48,19 @@ internal sealed class OperationRemedies(HealthInput input)
             Run("operation wait", id)
         );
         return [unblock, .. Cancel(Find(id))];
+    }
+
+    /// <summary>Whether the monitors would refuse to resume an operation, because data was lost since it began.</summary>
+    private bool IsSpoiledByLoss(OperationRecord operation)
+    {
+        if (!operation.HasJob)
+        {
+            return false;
+        }
+
+        CatalogView view = new(input.Map, input.State.Volumes);
+        CatalogVolume? volume = view.Catalog.Find(OperationTable.GetKey(operation.Request.Volume));
+        return volume is not null && VolumeJobHandler.FindLossDuringImport(view, volume, operation) is not null;
     }
 
     /// <summary>Whether an operation writes a volume in a pool that has reached its quota, or while an OSD is full.</summary>

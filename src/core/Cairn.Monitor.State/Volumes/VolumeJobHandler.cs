@@ -199,25 +199,32 @@ internal static class VolumeJobHandler
     /// </summary>
     public static void RequireNoLossDuringImport(CatalogEditor editor, CatalogVolume destination)
     {
+        OperationRecord? operation = editor.Operations.FindByJob(destination.Key);
+        long? pool = FindLossDuringImport(editor, destination, operation);
+        if (pool is not null)
+        {
+            throw CreateLossRefusal(editor, pool.Value, operation);
+        }
+    }
+
+    /// <summary>Returns the pool of an import's destination or source if that may have lost data since it began.</summary>
+    public static long? FindLossDuringImport(CatalogView view, CatalogVolume destination, OperationRecord? operation)
+    {
         VolumeJob? job = destination.Record.Job;
         if (job?.Kind is not (VolumeJobKind.Import or VolumeJobKind.ImportDiff))
         {
-            return;
+            return null;
         }
 
-        LossScope losses = new(editor.Map.Losses.ListAfter(new Epoch(job.LastLossEpoch)));
-        OperationRecord? operation = editor.Operations.FindByJob(destination.Key);
-        if (editor.IsAffected(destination, losses))
+        LossScope losses = new(view.Map.Losses.ListAfter(new Epoch(job.LastLossEpoch)));
+        if (view.IsAffected(destination, losses))
         {
-            throw CreateLossRefusal(editor, destination.Pool, operation);
+            return destination.Pool;
         }
 
         OperationVolume? from = operation?.Request.Source;
-        CatalogVolume? source = from is null ? null : editor.Catalog.Find(OperationTable.GetKey(from));
-        if (source is not null && editor.IsAffected(source, losses, from!.Snapshot))
-        {
-            throw CreateLossRefusal(editor, source.Pool, operation);
-        }
+        CatalogVolume? source = from is null ? null : view.Catalog.Find(OperationTable.GetKey(from));
+        return source is not null && view.IsAffected(source, losses, from!.Snapshot) ? source.Pool : null;
     }
 
     /// <summary>Requires that no job is unfinished, except for a flatten, which can simply be dropped.</summary>
