@@ -38,6 +38,10 @@ public sealed class RemedyChecker : IChecker
     private string _lastRemedy = "none";
     private long _lastRemedyUs;
 
+    /// <summary>The number of OSDs that were running at the last health report, and when that number last fell.</summary>
+    private int _runningCount;
+    private long _lastStopUs;
+
     /// <summary>The last time at which an incident or a mistake may have destroyed data.</summary>
     private long _lastDamageUs;
 
@@ -174,7 +178,16 @@ public sealed class RemedyChecker : IChecker
             }
         }
 
-        bool haveReportsArrived = _simCluster.Events.NowUs > _hardware.LastFailureUs + ReportDelayUs;
+        // A replacement stops its OSD a moment before the map shows that.
+        int runningCount = RunningOsds.Length;
+        if (runningCount < _runningCount)
+        {
+            _lastStopUs = _simCluster.Events.NowUs;
+        }
+
+        _runningCount = runningCount;
+        long lastFailureUs = Math.Max(_hardware.LastFailureUs, _lastStopUs);
+        bool haveReportsArrived = _simCluster.Events.NowUs > lastFailureUs + ReportDelayUs;
         if (report.Status == HealthSeverity.HealthOk && haveReportsArrived)
         {
             CheckRedundancy(static (disks, target) => disks.SeemsRecoverable(target));

@@ -559,6 +559,9 @@ internal sealed class MirrorSynchronizer(
                 CopyEngine engine = new(new OperationProgress(import.Run, options.Progress), pacer);
                 ExtentSource changes = SnapshotSource.InBatches(content, since);
                 CopyTotals copied = await engine.RunAsync(changes, new VolumeSink(import.Volume), stopping).NoContext();
+
+                // The standby's monitors do not see the losses of the source's cluster.
+                await content.RequireNoLossSinceSnapshotAsync(stopping).NoContext();
                 return copied.DataBytes;
             }
         }

@@ -99,7 +99,9 @@ internal sealed class PgMoveFinder
             return osd.Stat.Full || osd.Utilization >= _map.BackfillfullRatio;
         }
 
-        return osd.Stat.Full && !view.CompleteReplicas.Contains(osd.Id);
+        // An OSD with two shards counts as complete if either of them is.
+        bool hasSeveralShards = view.Mapping.Acting.Count(member => member == osd.Id) > 1;
+        return osd.Stat.Full && (hasSeveralShards || !view.CompleteReplicas.Contains(osd.Id));
     }
 
     /// <summary>Finds the moves after which both OSDs are emptier than the source is now.</summary>

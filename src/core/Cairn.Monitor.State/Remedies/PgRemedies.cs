@@ -246,7 +246,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         return
         [
             revert.If(ConditionKind.DownOsdsLost, LossRemedies.AllDownOsdsLost),
-            delete.If(ConditionKind.LastResort, "the revert fails"),
+            delete.If(ConditionKind.DownOsdsLost, $"the revert fails, and {LossRemedies.AllDownOsdsLost}"),
         ];
     }
 

@@ -217,15 +217,20 @@ internal static class VolumeJobHandler
         }
 
         LossScope losses = new(view.Map.Losses.ListAfter(new Epoch(job.LastLossEpoch)));
-        if (view.IsAffected(destination, losses))
+        if (IsAffectedAtAnySize(view, destination, losses))
         {
             return destination.Pool;
         }
 
         OperationVolume? from = operation?.Request.Source;
         CatalogVolume? source = from is null ? null : view.Catalog.Find(OperationTable.GetKey(from));
-        return source is not null && view.IsAffected(source, losses, from!.Snapshot) ? source.Pool : null;
+        return source is not null && IsAffectedAtAnySize(view, source, losses) ? source.Pool : null;
     }
+
+    /// <summary>A move also copies the snapshots, which can be larger than the volume is now.</summary>
+    private static bool IsAffectedAtAnySize(CatalogView view, CatalogVolume volume, LossScope losses) =>
+        view.IsAffected(volume, losses)
+        || volume.Record.SizeHistory.Any(entry => view.IsAffected(volume, losses, snapshot: entry.UpTo));
 
     /// <summary>Requires that no job is unfinished, except for a flatten, which can simply be dropped.</summary>
     public static void RequireSettled(CatalogEditor editor, CatalogVolume volume)
