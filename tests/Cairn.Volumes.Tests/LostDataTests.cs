@@ -169,6 +169,43 @@ public sealed class LostDataTests
         });
 
     [Fact]
+    public void A_move_is_refused_if_a_loss_affects_only_a_snapshot_that_is_larger_than_the_volume() =>
+        Simulate(async world =>
+        {
+            VolumePool other = await world.AddPoolAsync("other");
+            await world.CreateFilledAsync(1, Objects);
+            await world.Pool.Snapshots.CreateAsync("v", "s");
+            await world.Pool.ResizeAsync("v", ObjectSize, allowShrink: true);
+            world.BlockOsds(world.Process);
+            Task move = world.Pool.MoveAsync("v", other);
+            await world.DelayAsync(2);
+
+            await LosePgAsync(world, "other");
+            await AcknowledgeAsync(world);
+            world.UnblockAll();
+
+            await FailsAsync(ErrorCode.DataCorrupt, move, "pool 'other'");
+        });
+
+    [Fact]
+    public void A_synchronization_fails_if_its_source_loses_data_although_that_is_acknowledged_in_time() =>
+        Simulate(async world =>
+        {
+            VolumePool remote = await world.AddPoolAsync("remote");
+            await world.CreateFilledAsync(1, Objects);
+            world.BlockOsds(world.Process);
+            Task synchronization = world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr");
+            await world.DelayAsync(2);
+
+            await LosePgAsync(world);
+            await AcknowledgeAsync(world);
+            world.UnblockAll();
+
+            await FailsAsync(ErrorCode.DataCorrupt, synchronization, "start it again");
+            await world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr");
+        });
+
+    [Fact]
     public void A_standby_that_has_lost_data_receives_the_whole_volume_once() =>
         Simulate(async world =>
         {
