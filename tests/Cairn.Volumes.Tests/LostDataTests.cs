@@ -168,8 +168,11 @@ public sealed class LostDataTests
             AssertBytes(content, await ReadAsync(other));
         });
 
-    [Fact]
-    public void A_move_is_refused_if_a_loss_affects_only_a_snapshot_that_is_larger_than_the_volume() =>
+    /// <summary>The volume's only remaining object is in at most one of the two PGs.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_move_is_refused_if_a_loss_affects_only_a_snapshot_that_is_larger_than_the_volume(uint pg) =>
         Simulate(async world =>
         {
             VolumePool other = await world.AddPoolAsync("other");
@@ -180,11 +183,11 @@ public sealed class LostDataTests
             Task move = world.Pool.MoveAsync("v", other);
             await world.DelayAsync(2);
 
-            await LosePgAsync(world, "other");
+            await LosePgAsync(world, "data", pg);
             await AcknowledgeAsync(world);
             world.UnblockAll();
 
-            await FailsAsync(ErrorCode.DataCorrupt, move, "pool 'other'");
+            await FailsAsync(ErrorCode.DataCorrupt, move, "pool 'data'");
         });
 
     [Fact]
@@ -256,12 +259,12 @@ public sealed class LostDataTests
         await world.Pool.Transfer.CopyAsync("copy", source);
     }
 
-    private static Task LosePgAsync(SimulatedVolumes world, string pool = "data")
+    private static Task LosePgAsync(SimulatedVolumes world, string pool = "data", uint pg = 0)
     {
         OsdMap map = world.Cluster.Monitor.Map;
         LossAccept accept = new()
         {
-            Pgs = { $"{new PgId(map.FindPool(pool)!.Id, 0)}" },
+            Pgs = { $"{new PgId(map.FindPool(pool)!.Id, pg)}" },
             Kinds = { LossKind.AllObjects },
             ReportedEpoch = map.Epoch.Value,
             Confirm = true,
