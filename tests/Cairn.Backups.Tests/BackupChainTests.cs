@@ -48,9 +48,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
 
         VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => BackUpAsync());
         ErrorAssert.Is(ErrorCode.DataCorrupt, refusal, "cairn loss ack");
-        string advice = (await cluster.Cluster.CairnAsync("loss", "ls")).Split("'cairn loss ack ")[^1];
-        string epoch = advice.Split('\'')[0];
-        await cluster.Cluster.CairnAsync("loss", "ack", epoch);
+        await AcknowledgeLossAsync();
 
         Assert.Equal(first.ReadBytes, Assert.Single(await BackUpAsync()).ReadBytes);
         Assert.Equal(0, Assert.Single(await BackUpAsync()).ReadBytes);
@@ -74,7 +72,7 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
         async Task LoseAndAcknowledgeAsync()
         {
             await RecordLossAsync();
-            await cluster.Cluster.CairnAsync("loss", "ack", $"{uint.MaxValue}");
+            await AcknowledgeLossAsync();
         }
     }
 
@@ -502,6 +500,13 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
                 _ = value == 0 && _content.Remove(at);
             }
         }
+    }
+
+    private async Task AcknowledgeLossAsync()
+    {
+        string advice = (await cluster.Cluster.CairnAsync("loss", "ls")).Split("'cairn loss ack ")[^1];
+        string epoch = advice.Split('\'')[0];
+        await cluster.Cluster.CairnAsync("loss", "ack", epoch);
     }
 
     private async Task RecordLossAsync()
