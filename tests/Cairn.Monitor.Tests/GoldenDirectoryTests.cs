@@ -72,7 +72,7 @@ public sealed class GoldenDirectoryTests : IDisposable
         await machine.RestoreAsync(CancellationToken.None);
         await using DurableRaftLog log = await DurableRaftLog.OpenAsync(directory, machine, CancellationToken.None);
         await log.CommitAsync(log.LastEntryIndex);
-        await log.WaitForApplyAsync(log.LastEntryIndex);
+        await machine.WaitForApplyAsync(log, log.LastEntryIndex, CancellationToken.None);
         return states;
     }
 }

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Globalization;
+using System.Runtime.ExceptionServices;
 using Cairn.Maps;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
@@ -17,6 +18,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
 
     private readonly Action<AppliedEntry> _applied;
     private readonly Action<Exception> _onFailure;
+    private readonly TaskCompletionSource<Exception> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private volatile MonitorState _state = MonitorState.Empty;
     private long _entriesSinceSnapshot;
@@ -68,6 +70,7 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
         }
         catch (Exception exception)
         {
+            _failure.TrySetResult(exception);
             _onFailure(exception);
             throw;
         }
@@ -81,6 +84,20 @@ internal sealed class MonitorStateMachine : SimpleStateMachine
 
         _entriesSinceSnapshot = 0;
         return true;
+    }
+
+    /// <summary>Waits until a committed entry has been applied, and throws if it or an earlier one cannot be.</summary>
+    /// <remarks>The log's own method can wait forever if the failure happens just as that wait begins.</remarks>
+    public async Task WaitForApplyAsync(DurableRaftLog log, long index, CancellationToken token)
+    {
+        Task applying = log.WaitForApplyAsync(index, token).AsTask();
+        await Task.WhenAny(applying, _failure.Task);
+        if (_failure.Task.IsCompleted)
+        {
+            ExceptionDispatchInfo.Throw(await _failure.Task);
+        }
+
+        await applying;
     }
 
     /// <summary>Returns the batch from which this monitor proposed the entry, or null if there is none.</summary>

@@ -38,7 +38,7 @@ internal sealed record OfflineMonitorStore(MonitorState State, long Index, long 
             await using DurableRaftLog log = await DurableRaftLog.OpenAsync(copy, machine, cancellationToken);
             long last = log.LastEntryIndex;
             await log.CommitAsync(last, cancellationToken);
-            await log.WaitForApplyAsync(last, cancellationToken);
+            await machine.WaitForApplyAsync(log, last, cancellationToken);
 
             return new OfflineMonitorStore(machine.State, last, ((IPersistentState)log).Term);
         }
