@@ -1,7 +1,6 @@
 using System.Globalization;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Losses;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Balancing;
@@ -26,6 +25,8 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
 
     /// <summary>Longer than a scrub of these small PGs takes, unless it waits for them to become clean.</summary>
     private const long ScrubUs = 1_500_000;
+
+    private readonly SimPgAdmin _pgs = new(simCluster);
 
     /// <summary>The objects without a good copy that commands have listed. The reader removes those it has handled.</summary>
     public List<ObjectId> UnrepairableObjects { get; } = [];
@@ -70,12 +71,12 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
     {
         foreach (PgId pg in PlacementCache.ListPgs(Map))
         {
-            SendToPrimary(pg, new ScrubCommand(Deep: true, Repair: false));
+            _pgs.SendToPrimary(pg, new ScrubCommand(Deep: true, Repair: false));
         }
     }
 
-    /// <summary>Lists the unfound objects of a PG, as <c>cairn pg query</c> does.</summary>
-    public ObjectId[] ListUnfound(PgId pg) => [.. FindPrimary(pg)?.Group.Unfound ?? []];
+    /// <inheritdoc cref="SimPgAdmin.ListUnfound"/>
+    public ObjectId[] ListUnfound(PgId pg) => _pgs.ListUnfound(pg);
 
     private static Command ToMonitorCommand(string name, CommandLine line) =>
         name switch
@@ -188,7 +189,7 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
             if (line.Values.Contains($"{pg}") || line.Values.Intersect(osds).Any())
             {
                 previousScrubs[pg] = GetScrubTime(pg);
-                SendToPrimary(pg, scrub);
+                _pgs.SendToPrimary(pg, scrub);
             }
         }
 
@@ -196,11 +197,11 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
         return previousScrubs.All(previous => GetScrubTime(previous.Key) > previous.Value);
     }
 
-    private long? GetScrubTime(PgId pg) => FindPrimary(pg)?.Group.Info.History.LastScrubUnixMs;
+    private long? GetScrubTime(PgId pg) => _pgs.FindPrimary(pg)?.Group.Info.History.LastScrubUnixMs;
 
     private void ListInconsistent(PgId pg)
     {
-        IEnumerable<InconsistentObject> inconsistent = FindPrimary(pg)?.Group.Inconsistencies ?? [];
+        IEnumerable<InconsistentObject> inconsistent = _pgs.FindPrimary(pg)?.Group.Inconsistencies ?? [];
         UnrepairableObjects.AddRange(inconsistent.Where(static o => o.AuthoritativeOsd is null).Select(o => o.Object));
     }
 
@@ -213,41 +214,12 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
             return false;
         }
 
-        var record = new LossRecordUnfound
-        {
-            Pg = $"{pg}",
-            Delete = deletes,
-            Count = (ulong)unfound.Length,
-            Objects = { unfound.Select(static id => new LostObject(id.Namespace, id.Name).ToWire()) },
-        };
-        bool isRecorded = Submit("pg mark-unfound-lost", new Command { LossRecordUnfound = record });
-
-        // The OSD refuses the request if further objects have become unfound.
-        if (!isRecorded || ListUnfound(pg).Length > unfound.Length)
+        if (!Submit("pg mark-unfound-lost", SimPgAdmin.CreateUnfoundRecord(pg, unfound, deletes)))
         {
             return false;
         }
 
-        SendToPrimary(pg, new MarkUnfoundLost(deletes));
-        return true;
-    }
-
-    private void SendToPrimary(PgId pg, AdminCommand command)
-    {
-        PgHost? primary = FindPrimary(pg);
-        if (primary is not null)
-        {
-            GetPrimaryProcess(pg)!.Post(primary.Group.Id, command);
-        }
-    }
-
-    private PgHost? FindPrimary(PgId pg) =>
-        GetPrimaryProcess(pg)?.Pgs.FirstOrDefault(host => host.Group.Id.WithoutShard == pg && host.Group.IsPrimary);
-
-    private SimOsdProcess? GetPrimaryProcess(PgId pg)
-    {
-        OsdId primary = simCluster.PlacementCache.Map(Map, pg).ActingPrimary;
-        return primary.IsValid ? simCluster.Osds[primary.Value].Process : null;
+        return _pgs.MarkUnfoundLost(pg, unfound.Length, deletes);
     }
 
     private sealed class CommandLine(RemedyCommand command)
