@@ -55,7 +55,7 @@ public sealed class VolumeLossMapperTests
             []
         ).ListRanges(0);
 
-        Assert.True(ranges[^1].Offset <= VolumeLossMapper.MaxScannedObjects * 10);
+        Assert.True(ranges[^1].Offset <= VolumeLossMapper.DefaultMaxScannedObjects * 10);
         Assert.Equal(Size, ranges[^1].End);
     }
 

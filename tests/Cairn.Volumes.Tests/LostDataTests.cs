@@ -253,6 +253,149 @@ public sealed class LostDataTests
             Task SynchronizeAsync() => world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr");
         });
 
+    [Fact]
+    public void The_writer_of_a_clone_copies_up_again_what_it_has_lost() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(7, Objects);
+            await world.Pool.Snapshots.CreateAsync("v", "s");
+            VolumePool other = await world.AddPoolAsync("other");
+            await world.Pool.Clones.CreateAsync("v", "s", "c", other);
+            await using Volume clone = await other.OpenAsync("c");
+            await WriteToEachObjectAsync(clone, offset: 0);
+            await LosePgAsync(world, "other");
+
+            await WriteToEachObjectAsync(clone, offset: Block);
+
+            Assert.DoesNotContain((byte)0, await ReadAsync(other, "c"));
+        });
+
+    [Theory]
+    [InlineData("move")]
+    [InlineData("flatten")]
+    public void The_changes_since_a_snapshot_still_show_a_loss_after_the_volume_has_left_its_pool(string operation) =>
+        Simulate(async world =>
+        {
+            VolumePool other = await world.AddPoolAsync("other");
+            VolumePool third = await world.AddPoolAsync("third");
+            await world.CreateFilledAsync(7, Objects);
+            await world.Pool.Snapshots.CreateAsync("v", "s");
+            await world.Pool.Clones.CreateAsync("v", "s", "c", other);
+            await other.Snapshots.CreateAsync("c", "before");
+            await LosePgAsync(world);
+            await AcknowledgeAsync(world);
+            await other.Snapshots.CreateAsync("c", "after");
+
+            if (operation == "move")
+            {
+                await other.MoveAsync("c", third);
+                Assert.Equal(0, await CountChangedBytesAsync(third, "after"));
+                Assert.Equal(Objects * ObjectSize, await CountChangedBytesAsync(third, "before"));
+                return;
+            }
+
+            await other.Clones.FlattenAsync("c");
+            Assert.Equal(Objects * ObjectSize, await CountChangedBytesAsync(other, "before"));
+
+            static async Task<long> CountChangedBytesAsync(VolumePool pool, string since)
+            {
+                VolumeSnapshot snapshot = await pool.Snapshots.GetAsync("c", since);
+                await using Volume volume = await pool.OpenAsync("c", readOnly: true);
+                return await volume.MapChangesAsync(snapshot.Id, 0, volume.Size).Select(e => e.Length).SumAsync();
+            }
+        });
+
+    [Fact]
+    public void A_diff_is_not_applied_to_a_base_that_has_lost_data() =>
+        Simulate(async world =>
+        {
+            VolumePool other = await world.AddPoolAsync("other");
+            await world.CreateFilledAsync(1, Objects);
+            await world.Pool.Snapshots.CreateAsync("v", "first");
+            await world.Pool.Snapshots.CreateAsync("v", "second");
+            await SendAsync(from: null, to: "first");
+            await LosePgAsync(world, "other", pg: 0);
+            await LosePgAsync(world, "other", pg: 1);
+            await AcknowledgeAsync(world);
+
+            await FailsAsync(ErrorCode.DataCorrupt, SendAsync(from: "first", to: "second"), "other/v@first");
+
+            async Task SendAsync(string? from, string to)
+            {
+                using MemoryStream diff = new();
+                await world.Pool.Transfer.ExportDiffAsync("v", diff, from, to);
+                diff.Position = 0;
+                await other.Transfer.ImportDiffAsync("v", diff);
+            }
+        });
+
+    [Fact]
+    public void An_export_fails_if_its_source_loses_data_although_that_is_acknowledged_in_time() =>
+        Simulate(async world =>
+        {
+            await world.CreateFilledAsync(1, Objects);
+            await world.Pool.Snapshots.CreateAsync("v", "s");
+            world.BlockOsds(world.Process);
+            Task export = world.Pool.Transfer.ExportAsync("v", Stream.Null, snapshot: "s");
+            await world.DelayAsync(2);
+
+            await LosePgAsync(world);
+            await AcknowledgeAsync(world);
+            world.UnblockAll();
+
+            await FailsAsync(ErrorCode.DataCorrupt, export, "start it again");
+        });
+
+    [Fact]
+    public void An_interrupted_restore_is_not_resumed_after_a_loss_but_can_be_canceled() =>
+        Simulate(async world =>
+        {
+            await world.CreateWithSnapshotAsync(Objects);
+            VolumeProcess restorer = await world.AddHostAsync("restorer");
+            _ = restorer.Pool.Snapshots.RestoreAsync("v", "s", progress: world.KillOnProgress(restorer.Process));
+            await world.DelayAsync(2);
+            ulong restore = world.Cluster.Monitor.State.Operations.Active.Single().Id;
+            await LosePgAsync(world);
+
+            await FailsAsync(ErrorCode.DataCorrupt, SeeThroughAsync(), "cairn volume restore data/v@s");
+            await world.RunAsync(new Command { OperationCancel = new() { Id = restore } });
+            await SeeThroughAsync();
+
+            AssertBytes([0, 2], [.. (await world.ReadAsync()).Distinct().Order()]);
+
+            Task SeeThroughAsync() =>
+                world.Pool.Operations.SeeThroughAsync(restore, progress: null, CancellationToken.None);
+        });
+
+    [Fact]
+    public void A_standby_whose_shrink_may_have_been_undone_is_still_synchronized() =>
+        Simulate(async world =>
+        {
+            VolumePool remote = await world.AddPoolAsync("remote");
+            await world.CreateFilledAsync(1, Objects);
+            await SynchronizeAsync();
+            await world.Pool.ResizeAsync("v", ObjectSize, allowShrink: true);
+            await SynchronizeAsync();
+            LossRecordUnfound unfound = new() { Pg = $"{new PgId(remote.Context.PoolId, 0)}", Count = 1 };
+            await world.RunAsync(new Command { LossRecordUnfound = unfound });
+            await AcknowledgeAsync(world);
+            await world.Pool.ResizeAsync("v", Objects * ObjectSize);
+
+            await SynchronizeAsync();
+
+            AssertBytes(await world.ReadAsync(), await ReadAsync(remote));
+
+            Task SynchronizeAsync() => world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr");
+        });
+
+    private static async Task WriteToEachObjectAsync(Volume volume, int offset)
+    {
+        for (int i = 0; i < Objects; i++)
+        {
+            await volume.WriteAsync((i * ObjectSize) + offset, Bytes(1, Block));
+        }
+    }
+
     private static async Task CopyAsync(SimulatedVolumes world, string name)
     {
         await using Volume source = await world.Pool.Snapshots.OpenTemporaryAsync(name);

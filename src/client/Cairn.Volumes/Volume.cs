@@ -122,6 +122,9 @@ public sealed class Volume : IAsyncDisposable
     /// <inheritdoc cref="VolumeMetadataTracker.Objects"/>
     internal PoolContext Objects => _metadata.Objects;
 
+    /// <inheritdoc cref="VolumeMetadataTracker.Record"/>
+    internal VolumeRecord Record => _metadata.Record;
+
     internal ReadViewTracker Views => _metadata.Views;
 
     internal ReadView View => Views.Current;
@@ -287,36 +290,20 @@ public sealed class Volume : IAsyncDisposable
             return MapAsync(offset, length, cancellationToken).Where(static e => e.IsData);
         }
 
-        // A loss changes the volume and its snapshots alike, so comparing them would not reveal it.
-        OsdMap map = _catalog.Client.Map;
-        ulong snapshot = (ulong)since.Value;
-        if (_metadata.IsAffectedSince(map.Losses, snapshot))
-        {
-            // The map has a loss that followed the snapshot, so it is recent enough to have the snapshot.
-            if (!map.GetSnapshots(Info.PoolId, _metadata.Objects.Namespace).All.Any(s => s.Id == snapshot))
-            {
-                throw new SnapshotNotFoundException(
-                    $"snapshot not found: {Info} has no snapshot with the ID {snapshot}"
-                );
-            }
-
-            return MapAsync(offset, length, cancellationToken);
-        }
-
         return BlockExtents.ListAsync(offset, length, Size, (from, to) =>
             Changes.GetChangedExtentsAsync(since.Value, from, to, cancellationToken)
         );
     }
 
     /// <summary>
-    /// Throws if a loss that has not been acknowledged can have affected this content, because nothing would mark a copy
-    /// of it. A copy calls this before it starts, and again before it completes, since a read may have waited for data
-    /// that was then given up.
+    /// Prepares a copy of this content. That is refused while the volume has a loss that has not been acknowledged,
+    /// because nothing would show the loss in the copy.
     /// </summary>
-    internal async Task RequireNoLostDataAsync(CancellationToken cancellationToken)
+    /// <returns>The epoch of the volume's last loss, for <see cref="RequireNoLossAfterAsync"/>.</returns>
+    internal async Task<Epoch> RequireLossesAcknowledgedAsync(CancellationToken cancellationToken)
     {
-        await _catalog.Client.RefreshAsync(cancellationToken).NoContext();
-        if (_metadata.IsAffectedBy(_catalog.Client.Map.Losses.Unacknowledged))
+        Epoch lastLoss = await GetLastLossEpochAsync(cancellationToken).NoContext();
+        if (_catalog.Client.Map.Losses.IsUnacknowledged(lastLoss))
         {
             throw new VolumeException(
                 ErrorCode.DataCorrupt,
@@ -325,23 +312,43 @@ public sealed class Volume : IAsyncDisposable
                     + "and then run the 'cairn loss ack' command that it prints"
             );
         }
+
+        return lastLoss;
     }
 
     /// <summary>
-    /// Throws if a loss since this snapshot was created, acknowledged or not, can have affected it. A backup bears the
-    /// time of its snapshot, and would pass for one from before the loss.
+    /// Throws if the volume may have lost data since a copy of it began. The copy would mix what it read before the
+    /// loss with what it read afterward.
+    /// </summary>
+    /// <param name="known">The result of <see cref="RequireLossesAcknowledgedAsync"/> when the copy began.</param>
+    internal async Task RequireNoLossAfterAsync(Epoch known, CancellationToken cancellationToken)
+    {
+        Epoch lastLoss = await RequireLossesAcknowledgedAsync(cancellationToken).NoContext();
+        if (lastLoss != known)
+        {
+            throw CreateInterruptedByLossError();
+        }
+    }
+
+    /// <summary>
+    /// Throws if this snapshot may have lost data since it was created. A backup bears the time of its snapshot, and
+    /// would pass for one from before the loss.
     /// </summary>
     internal async Task RequireNoLossSinceSnapshotAsync(CancellationToken cancellationToken)
     {
-        await RequireNoLostDataAsync(cancellationToken).NoContext();
-        if (_metadata.IsAffectedBy(_catalog.Client.Map.Losses.ListSince((ulong)Info.SnapshotId)))
+        await RequireLossesAcknowledgedAsync(cancellationToken).NoContext();
+        if (Info.IsOlderThanLoss)
         {
-            throw new VolumeException(
-                ErrorCode.DataCorrupt,
-                $"the copy cannot be completed: {Info} may have lost data since it began; start it again"
-            );
+            throw CreateInterruptedByLossError();
         }
     }
+
+    internal VolumeException CreateInterruptedByLossError() =>
+        new(
+            ErrorCode.DataCorrupt,
+            $"the operation cannot be completed: its volume in pool '{Info.Pool}' may have lost data since it began; "
+                + "start it again"
+        );
 
     /// <summary>Checks the handle with the monitors now, and applies any change, such as a new size.</summary>
     /// <exception cref="VolumeException">The handle is invalid, or the monitors cannot be reached.</exception>
@@ -499,6 +506,20 @@ public sealed class Volume : IAsyncDisposable
     internal void RecordLoad(bool isWrite, long bytes, long started) => Handle?.Load.Record(isWrite, bytes, started);
 
     private static long RoundDownToSector(long offset) => offset & -SectorBytes;
+
+    /// <summary>Returns the epoch of the volume's last loss, with a current map and a record that is as new.</summary>
+    private async Task<Epoch> GetLastLossEpochAsync(CancellationToken cancellationToken)
+    {
+        await _catalog.Client.RefreshAsync(cancellationToken).NoContext();
+
+        Epoch newestInCluster = _catalog.Client.Map.Losses.LastEpoch;
+        if (Handle is not null && Handle.VerifiedEpoch < newestInCluster.Value)
+        {
+            await _retryPolicy.RunAsync(() => RefreshAsync(cancellationToken)).WaitAsync(cancellationToken).NoContext();
+        }
+
+        return Record.LastLossEpoch;
+    }
 
     /// <summary>Applies what the monitors have reported about the handle. Calls are not concurrent.</summary>
     private void OnHandleChanged()

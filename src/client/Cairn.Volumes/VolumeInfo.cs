@@ -84,7 +84,7 @@ public sealed record VolumeInfo
     public string Damage { get; init; } = "";
 
     /// <summary>
-    /// Whether some of its objects were in a loss of data that has not been acknowledged. Not set in
+    /// Whether a loss of data that has not been acknowledged can have affected the volume or its snapshots. Not set in
     /// <see cref="Volume.Info"/>.
     /// </summary>
     public bool MayHaveLostData { get; init; }
@@ -122,9 +122,12 @@ public sealed record VolumeInfo
     internal (long Pool, string Id) Identity => FirstLocation ?? (PoolId, Id);
 
     /// <summary>
-    /// The offset beyond which the volume has no objects. It exceeds the size only while the volume is being shrunk.
+    /// The offset beyond which the volume has no objects. It exceeds the size only while a shrink is unfinished.
     /// </summary>
     internal long DataEnd { get; init; }
+
+    /// <summary>Whether this is a snapshot that may have lost data since it was created.</summary>
+    internal bool IsOlderThanLoss { get; init; }
 
     /// <summary>The pool and the ID with which the volume was created, or null if it has never been moved.</summary>
     private (long Pool, string Id)? FirstLocation { get; init; }
@@ -151,6 +154,7 @@ public sealed record VolumeInfo
             MayHaveLostData,
             WaitReason,
             DataEnd,
+            IsOlderThanLoss,
             IsFormatting,
             MirrorRole,
             MirrorName,
@@ -194,6 +198,7 @@ public sealed record VolumeInfo
             PoolId = pool.PoolId,
             Size = (long)sizes.Size,
             DataEnd = (long)Math.Max(sizes.Size, sizes.PreviousSize),
+            IsOlderThanLoss = snapshot != 0 && record.MayHaveLostDataSince(snapshot),
             ObjectSize = (int)record.ObjectSize,
             Created = DateTimeOffset.FromUnixTimeMilliseconds(record.CreatedUnixMs),
             Limits = new VolumeLimits((long)record.OperationsPerSecond, (long)record.BytesPerSecond),

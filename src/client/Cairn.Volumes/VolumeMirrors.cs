@@ -128,7 +128,7 @@ public sealed class VolumeMirrors
 
         if (!force)
         {
-            await copy.RequireIntactIfReadyAsync().NoContext();
+            copy.RequireIntactIfReady();
         }
 
         await copy.SetRoleAsync(VolumeMirrorRole.Primary).NoContext();

@@ -526,7 +526,7 @@ public sealed class VolumePool
     }
 
     /// <summary>Completes an interrupted shrink, without reducing the size any further.</summary>
-    private Task<VolumeInfo> FinishShrinkAsync(VolumeInfo volume, bool force, CancellationToken cancellationToken) =>
+    internal Task<VolumeInfo> FinishShrinkAsync(VolumeInfo volume, bool force, CancellationToken cancellationToken) =>
         ShrinkAsync(volume, VolumeNames.MaxSize, force, cancellationToken);
 
     /// <summary>Whether a size is less than the volume's, even after it is rounded up to whole blocks.</summary>

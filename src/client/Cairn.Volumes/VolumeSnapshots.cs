@@ -1,7 +1,6 @@
 using System.Globalization;
 using Cairn.Client;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Losses;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Messaging;
@@ -511,20 +510,6 @@ public sealed class VolumeSnapshots
         VolumeCommand describe = new() { Describe = new VolumeDescribe { Snapshots = true } };
         VolumeReply reply = await _pool.SendAsync(volume, describe, cancellationToken).NoContext();
         return VolumePool.GetDescription(reply);
-    }
-
-    /// <summary>Whether a loss since a snapshot was created, acknowledged or not, can have affected it.</summary>
-    internal async Task<bool> HasLostDataAsync(VolumeReference volume, ulong snapshot, CancellationToken token)
-    {
-        await _pool.Catalog.Client.RefreshAsync(token).NoContext();
-        LossScope losses = new(_pool.Catalog.Client.Map.Losses.ListSince(snapshot));
-        if (losses.IsEmpty)
-        {
-            return false;
-        }
-
-        VolumeDescription found = await DescribeAsync(volume, token).NoContext();
-        return new VolumeLossMapper(losses, found.Pool, found.Record, found.Ancestors).IsAffected(snapshot);
     }
 
     /// <summary>Returns the snapshot of the content before a restore, or null if none was taken.</summary>

@@ -43,7 +43,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     )
     {
         RequireConsistentSources(name, record, interrupted);
-        await source.RequireNoLostDataAsync(token);
+        await source.RequireNoLossSinceSnapshotAsync(token);
 
         Dictionary<long, SegmentObjects> adopted = await FindFinishedSegmentsAsync(interrupted, token);
         BackupInfo backup = await WriteStartRecordAsync(name, record, interrupted, adopted, token);

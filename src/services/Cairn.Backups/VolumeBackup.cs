@@ -81,11 +81,6 @@ internal sealed class VolumeBackup(
         // At most one interrupted backup is resumed.
         BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
         BackupInfo? resumable = isFull ? null : FindResumable(unfinished, newestUsableParent, snapshots);
-        if (resumable is not null && await HasLostDataAsync(resumable, snapshots, token))
-        {
-            resumable = null;
-        }
-
         await RemoveUnfinishedAsync(unfinished, except: resumable, token);
 
         List<BackupResult> results = [];
@@ -195,20 +190,16 @@ internal sealed class VolumeBackup(
             return null;
         }
 
+        // The part that was stored before a loss would not match the rest.
+        VolumeSnapshot snapshot = snapshots.First(candidate => candidate.Name == last.Snapshot);
+        if (snapshot.Volume.IsOlderThanLoss)
+        {
+            return null;
+        }
+
         string parentName = last.Record!.Parent;
         bool hasUsableParent = parentName == "" || parentName == newest?.Name;
         return hasUsableParent ? last : null;
-    }
-
-    /// <summary>Returns whether the snapshot of an interrupted backup may have lost data since it was created.</summary>
-    private Task<bool> HasLostDataAsync(
-        BackupInfo interrupted,
-        IReadOnlyList<VolumeSnapshot> snapshots,
-        CancellationToken token
-    )
-    {
-        VolumeSnapshot snapshot = snapshots.First(candidate => candidate.Name == interrupted.Snapshot);
-        return pool.Snapshots.HasLostDataAsync(volume, (ulong)snapshot.Id, token);
     }
 
     private StartRecord CreateStartRecord(VolumeSnapshot snapshot, string policy, BackupInfo? parent)

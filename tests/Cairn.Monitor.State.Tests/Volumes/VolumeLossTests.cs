@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Losses;
 using Cairn.Maps.Namespaces;
+using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Tests.Volumes;
@@ -31,6 +32,64 @@ public sealed class VolumeLossTests
         LossAcknowledge acknowledge = new() { ThroughEpoch = _cluster.World.Map.Epoch.Value };
         _cluster.World.Command(new Command { LossAcknowledge = acknowledge });
         Assert.False(MayHaveLostData("clone"));
+    }
+
+    [Fact]
+    public void A_later_clone_inherits_the_mark_but_a_later_volume_has_none()
+    {
+        _cluster.Create("gold/base");
+        _cluster.Snapshot("gold/base", "v1");
+        LoseUnlistedObjects(CatalogWorld.Gold);
+
+        _cluster.Clone("gold/base", "v1", "clone");
+        _cluster.Create("gold/new");
+
+        Assert.True(MayHaveLostData("clone"));
+        Assert.False(MayHaveLostData("gold/new"));
+    }
+
+    [Fact]
+    public void A_volume_does_not_grow_over_the_objects_that_a_loss_may_have_brought_back()
+    {
+        _cluster.Create("v");
+        _cluster.Begin("v", VolumeJobKind.Shrink);
+        CatalogWorld.Ok(_cluster.Finish(_cluster["v"]));
+        VolumeUpdate growth = new() { Size = CatalogWorld.Size };
+
+        LoseUnlistedObjects(CatalogWorld.Vms);
+
+        Assert.Equal(ErrorCode.VolumeIncomplete, _cluster.Update("v", growth).Code);
+        Assert.Equal(CatalogWorld.Size, _cluster["v"].Record.PreviousSize);
+        _cluster.Begin("v", VolumeJobKind.Shrink);
+        CatalogWorld.Ok(_cluster.Finish(_cluster["v"]));
+        CatalogWorld.Ok(_cluster.Update("v", growth));
+    }
+
+    [Fact]
+    public void A_loss_during_the_recovery_of_the_monitors_stops_the_writer_at_once_and_marks_the_volume_later()
+    {
+        _cluster.Create("v");
+        CatalogWorld.Ok(_cluster.OpenAndLock("v", Caller.Admin));
+        CatalogVolume volume = _cluster["v"];
+        Dictionary<string, byte[]> directory = _cluster.Save(CatalogWorld.Vms);
+        _cluster.Recover(MonitorState.Empty);
+
+        LoseFirstObject(volume);
+        NamespaceWriter writer = Assert.Single(_cluster.World.Map.Namespaces[volume.Key.Namespace].Writers);
+        _cluster.Load(directory);
+
+        Assert.Equal(Attachment.SuspendedGeneration, writer.Since.Value);
+        Assert.True(MayHaveLostData("v"));
+    }
+
+    /// <summary>Reverts objects whose names are not recorded, in every PG of a pool.</summary>
+    private void LoseUnlistedObjects(long pool)
+    {
+        for (uint seed = 0; seed < _cluster.World.Map.Pools[pool].PgNum; seed++)
+        {
+            LossRecordUnfound record = new() { Pg = $"{new PgId(pool, seed)}", Count = 1 };
+            CatalogWorld.Ok(_cluster.World.Command(new Command { LossRecordUnfound = record }));
+        }
     }
 
     private void LoseFirstObject(CatalogVolume volume)

@@ -170,7 +170,9 @@ internal sealed class LossSurvey
 
     private async Task<VolumeLoss?> ExamineAsync(VolumePool pool, VolumeDescription volume, CancellationToken token)
     {
-        VolumeLossMapper mapper = new(_all, volume.Pool, volume.Record, volume.Ancestors);
+        // The monitors have marked the volumes of the accepted losses, which leaves out those that were created since.
+        LossScope scope = volume.MayHaveLostData ? _all : _unavailable;
+        VolumeLossMapper mapper = new(scope, volume.Pool, volume.Record, volume.Ancestors);
         List<LostRange> lost = mapper.ListRanges(snapshot: 0);
         List<ByteRangeInfo> ranges = lost.ConvertAll(static range => new ByteRangeInfo(range.Offset, range.Length));
 
@@ -179,7 +181,7 @@ internal sealed class LossSurvey
         IEnumerable<ulong> snapshots = _map.GetSnapshots(volume.Pool, nspace)
             .All.Select(static snapshot => snapshot.Id);
         HashSet<ulong> affectedSnapshots = [.. snapshots.Where(mapper.IsAffected)];
-        if (ranges.Count == 0 && affectedSnapshots.Count == 0)
+        if (ranges.Count == 0 && affectedSnapshots.Count == 0 && !volume.MayHaveLostData)
         {
             return null;
         }

@@ -1,5 +1,5 @@
 using Cairn.Client;
-using Cairn.Maps.Losses;
+using Cairn.Maps;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Clones;
 using Cairn.Volumes.Writing;
@@ -9,20 +9,21 @@ namespace Cairn.Volumes.Catalog;
 /// <summary>
 /// Holds an open volume's record from the catalog, and what follows from it: the metadata, the location of the objects,
 /// and the parent. Each time the monitors confirm the volume's handle, these are updated, so that the volume follows a
-/// resize, a rename, a flatten or a move. Updates are never concurrent, but I/O reads the results at any time.
+/// resize, a rename, a flatten, a move or a loss of data. Updates are never concurrent, but I/O reads the results at
+/// any time.
 /// </summary>
 internal sealed class VolumeMetadataTracker
 {
     private readonly CatalogClient _catalog;
     private readonly IReadOnlyList<VolumeRecord> _ancestors;
     private readonly RetryPolicy _retryPolicy;
-    private VolumeRecord _record;
+    private volatile VolumeRecord _record;
     private VolumeInfo _info;
     private volatile PoolContext _pool;
     private volatile PoolContext _objects;
 
-    /// <summary>The latest check for losses, which can hash the name of every object.</summary>
-    private volatile LossCheck? _lossCheck;
+    /// <summary>The volume's last loss of data when its parent was opened.</summary>
+    private Epoch _lossKnownToParent;
 
     /// <summary>
     /// Sets up where the reads of a volume or its snapshot (0 for the live volume) find their data: in its own objects
@@ -45,6 +46,7 @@ internal sealed class VolumeMetadataTracker
         _record = record;
         _ancestors = ancestors;
         _retryPolicy = retryPolicy;
+        _lossKnownToParent = record.LastLossEpoch;
 
         SnapshotDescription? description = handle?.Description.Snapshots.FirstOrDefault(s => s.Id == snapshot);
         _info = VolumeInfo.From(pool, record, snapshot, description?.Name ?? "");
@@ -65,32 +67,8 @@ internal sealed class VolumeMetadataTracker
 
     public ReadViewTracker Views { get; }
 
-    /// <summary>Whether some losses can have affected this content, including what it inherits.</summary>
-    public bool IsAffectedBy(IEnumerable<LossRecord> losses)
-    {
-        LossScope scope = new(losses);
-        if (scope.IsEmpty)
-        {
-            return false;
-        }
-
-        VolumeInfo info = Info;
-        return new VolumeLossMapper(scope, info.PoolId, _record, _ancestors).IsAffected((ulong)info.SnapshotId);
-    }
-
-    /// <summary>Whether a loss since one of the volume's snapshots can have affected this content.</summary>
-    public bool IsAffectedSince(LossTable losses, ulong snapshot)
-    {
-        VolumeInfo info = Info;
-        LossCheck? check = _lossCheck;
-        if (check is null || !check.IsFor(losses, snapshot, info))
-        {
-            check = new LossCheck(losses, snapshot, info, IsAffectedBy(losses.ListSince(snapshot)));
-            _lossCheck = check;
-        }
-
-        return check.IsAffected;
-    }
+    /// <summary>The record that the monitors have last confirmed.</summary>
+    public VolumeRecord Record => _record;
 
     /// <summary>Opens one of the volume's snapshots without a handle of its own.</summary>
     public Volume OpenSnapshot(long id)
@@ -118,21 +96,29 @@ internal sealed class VolumeMetadataTracker
     }
 
     /// <summary>
-    /// Makes reads of a live volume use the current record, and the epoch in which the handle was last verified. The
-    /// view of a snapshot stays as it is.
+    /// Makes reads use the current record and, for a live volume, the epoch in which the handle was last verified.
     /// </summary>
     public void UpdateView(OpenHandle handle)
     {
+        ReadView view = Views.Current;
+        ParentLayer? parent = view.Parent;
+
+        // The parent's layer caches which objects exist, and only a loss of data can change that.
+        if (parent is not null && _record.LastLossEpoch != _lossKnownToParent)
+        {
+            parent = OpenParent(handle.Snapshot);
+            _lossKnownToParent = _record.LastLossEpoch;
+        }
+
         if (handle.Snapshot != 0)
         {
+            Views.Current = parent == view.Parent ? view : view with { Parent = parent };
             return;
         }
 
+        // While a handle is valid, the only other change to its parent is its removal, by a flatten or a move.
         PoolContext objects = _objects.AsOfEpoch(handle.VerifiedEpoch);
-
-        // While a handle is valid, the only possible change to its parent is its removal, by a flatten or a move.
-        ParentLayer? parent = _record.ReadsFromParent ? Views.Current.Parent : null;
-        Views.Current = new ReadView(objects, parent);
+        Views.Current = new ReadView(objects, _record.ReadsFromParent ? parent : null);
     }
 
     /// <summary>Opens the snapshot from which a cloned volume inherits data.</summary>
@@ -160,12 +146,5 @@ internal sealed class VolumeMetadataTracker
         VolumeRecord[] parentAncestors = [.. _ancestors.Skip(1)];
         Volume parent = new(_catalog, parentPool, _ancestors[0], link.Snapshot, parentAncestors, _retryPolicy);
         return new ParentLayer(parent, overlap);
-    }
-
-    private sealed record LossCheck(LossTable Losses, ulong Since, VolumeInfo Info, bool IsAffected)
-    {
-        /// <summary>The table and the metadata are immutable, and are replaced when they change.</summary>
-        public bool IsFor(LossTable losses, ulong since, VolumeInfo info) =>
-            ReferenceEquals(Losses, losses) && Since == since && ReferenceEquals(Info, info);
     }
 }

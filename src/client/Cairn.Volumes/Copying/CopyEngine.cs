@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Runtime.ExceptionServices;
 using Cairn.Common;
+using Cairn.Maps;
 
 namespace Cairn.Volumes.Copying;
 
@@ -30,20 +31,22 @@ internal sealed class CopyEngine(IProgress<CopyProgress>? progress = null, Pacer
     /// </remarks>
     public async Task<CopyTotals> RunAsync(ExtentSource source, IExtentSink sink, CancellationToken token)
     {
-        await RequireNoLostDataAsync(source, token).NoContext();
+        Volume? origin = source.Origin;
+        Epoch lastLoss = origin is null ? Epoch.None : await origin.RequireLossesAcknowledgedAsync(token).NoContext();
 
         using CancellationTokenSource stopping = CancellationTokenSource.CreateLinkedTokenSource(token);
         Run run = new(this, source, sink, stopping, token);
         await run.CopyBatchesAsync().NoContext();
 
-        await RequireNoLostDataAsync(source, token).NoContext();
+        if (origin is not null)
+        {
+            await origin.RequireNoLossAfterAsync(lastLoss, token).NoContext();
+        }
+
         await sink.CompleteAsync(source.Size, token).NoContext();
         Report(completedOffset: source.Size, source.Size);
         return run.Totals;
     }
-
-    private static Task RequireNoLostDataAsync(ExtentSource source, CancellationToken token) =>
-        source.Origin?.RequireNoLostDataAsync(token) ?? Task.CompletedTask;
 
     private void Report(long completedOffset, long size) =>
         progress?.Report(new CopyProgress(_dataBytes, completedOffset, size));

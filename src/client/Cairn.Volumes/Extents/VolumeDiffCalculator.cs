@@ -32,7 +32,28 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
+        // This refreshes the volume's record, which then shows any loss that has affected the list.
         (Volume earlier, long[] changed) = await ListChangedObjectsAsync(since, cancellationToken).NoContext();
+
+        // A loss changes the volume and its snapshots alike, so comparing them would not reveal it.
+        IAsyncEnumerable<VolumeExtent> extents = volume.Record.MayHaveLostDataSince((ulong)since)
+            ? volume.Extents.GetExtentsAsync(offset, end, cancellationToken)
+            : CompareObjectsAsync(earlier, changed, offset, end, cancellationToken);
+        await foreach (VolumeExtent extent in extents.NoContext())
+        {
+            yield return extent;
+        }
+    }
+
+    /// <summary>Lists the changed extents of those objects that overlap a range.</summary>
+    private async IAsyncEnumerable<VolumeExtent> CompareObjectsAsync(
+        Volume earlier,
+        long[] changed,
+        long offset,
+        long end,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
+    {
         IEnumerable<long> inRange = changed.Where(number => ObjectOverlaps(number, offset, end));
         foreach (long[] batch in inRange.Chunk(ExtentMapper.MapBatchSize))
         {

@@ -59,15 +59,14 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
     /// Throws if this copy has received the right to write, and may have lost data since. The other copy still has that
     /// data, and must not be overwritten.
     /// </summary>
-    public async Task RequireIntactIfReadyAsync()
+    public void RequireIntactIfReady()
     {
         if (Role != VolumeMirrorRole.Ready || Snapshots.Length == 0)
         {
             return;
         }
 
-        bool hasLostData = await pool.Snapshots.HasLostDataAsync(Info, Snapshots[^1].Id, token).NoContext();
-        if (hasLostData)
+        if (_description.Record.MayHaveLostDataSince(Snapshots[^1].Id))
         {
             throw new VolumeException(
                 ErrorCode.DataCorrupt,
@@ -114,6 +113,16 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
 
     public Task UndoInterruptedAsync(bool force) =>
         new VolumeImporter(pool).UndoInterruptedAsync(_description.Record, force, token);
+
+    /// <summary>Removes the data that a loss may have left beyond the end. A diff could otherwise expose it.</summary>
+    public async Task FinishShrinkAsync()
+    {
+        // The undo of an interrupted job has removed that data too.
+        if (Info.DataEnd > Info.Size && !_description.Record.IsInconsistent)
+        {
+            await pool.FinishShrinkAsync(Info, force: false, token).NoContext();
+        }
+    }
 
     /// <summary>Removes snapshots, except those that are open or have clones.</summary>
     public async Task RemoveSnapshotsAsync(IEnumerable<SnapshotDescription> snapshots)

@@ -454,9 +454,10 @@ internal sealed class MirrorSynchronizer(
         SnapshotDescription? commonBase = null;
         if (destination is not null)
         {
-            await source.RequireIntactIfReadyAsync().NoContext();
+            source.RequireIntactIfReady();
             commonBase = FindBase(source, destination);
             await destination.UndoInterruptedAsync(force: false).NoContext();
+            await destination.FinishShrinkAsync().NoContext();
         }
 
         string name = CreateSnapshotName(source.Pool.Catalog);
@@ -518,16 +519,12 @@ internal sealed class MirrorSynchronizer(
         CancellationToken stopping
     )
     {
-        MirrorCopy? standby = transfer.Standby;
-        if (standby is null)
+        if (transfer.Standby is null)
         {
             return null;
         }
 
-        bool hasLostData = await standby
-            .Pool.Snapshots.HasLostDataAsync(standby.Info, import.Job.Snapshot, stopping)
-            .NoContext();
-        if (!hasLostData)
+        if (!import.Volume.Record.MayHaveLostDataSince(import.Job.Snapshot))
         {
             return (long?)transfer.CommonBase?.Id;
         }

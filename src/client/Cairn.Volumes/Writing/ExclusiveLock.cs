@@ -21,8 +21,8 @@ namespace Cairn.Volumes.Writing;
 /// over without its cooperation.
 /// </para>
 /// <para>
-/// A move or a flatten suspends the lock. The owner's writes in flight are then abandoned, and are repeated in a new
-/// generation, with a new object map, wherever the volume is by then.
+/// A move, a flatten or a loss of data suspends the lock. The owner's writes in flight are then abandoned, and are
+/// repeated in a new generation, with a new object map, wherever the volume is by then.
 /// </para>
 /// </remarks>
 internal sealed class ExclusiveLock
@@ -269,6 +269,12 @@ internal sealed class ExclusiveLock
         if (handleError is not null)
         {
             return new VolumeException(handleError.Reason, handleError.Message, cause);
+        }
+
+        // A loss of data suspends the lock, and a job cannot continue in a new generation.
+        if (_state.IsJob && _volume.Record.LastLossEpoch != _volume.RequiredHandle.Description.Record.LastLossEpoch)
+        {
+            return _volume.CreateInterruptedByLossError();
         }
 
         return new VolumeLockException("the volume has been taken over by another process", cause);

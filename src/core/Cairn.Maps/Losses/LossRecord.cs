@@ -19,7 +19,10 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
     /// <summary>The unfound objects. The names of the objects in a PG that was lost as a whole are unknown.</summary>
     public ImmutableArray<LostObject> Objects { get; init; } = [];
 
-    /// <summary>Whether there were more unfound objects than <see cref="Objects"/> had room for.</summary>
+    /// <summary>
+    /// Whether <see cref="Objects"/> lacks some unfound objects, because there was no room for their names, or because
+    /// the loss has been acknowledged.
+    /// </summary>
     public bool HasUnlistedObjects { get; init; }
 
     /// <summary>Whether an administrator has dealt with the consequences, so that health no longer reports it.</summary>

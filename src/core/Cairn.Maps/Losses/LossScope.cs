@@ -3,8 +3,7 @@ namespace Cairn.Maps.Losses;
 /// <summary>Determines which objects some losses can have affected.</summary>
 /// <remarks>
 /// The names in a PG that was lost as a whole are unknown, but the PG of any name can be computed. So whatever knows
-/// the names of its own objects, such as a volume or a bucket, can find out which of them are affected. That includes
-/// an owner that was created after the loss, because only wall clocks could show that, and a wrong one would hide a loss.
+/// the names of its own objects, such as a volume or a bucket, can find out which of them are affected.
 /// </remarks>
 public sealed class LossScope
 {

@@ -5,8 +5,8 @@ namespace Cairn.Maps.Losses;
 
 /// <summary>The losses of data that administrators have accepted.</summary>
 /// <remarks>
-/// A record stays for as long as its pool does, because an older copy of the PG can return, and a diff since an older
-/// snapshot can be requested, at any time. Only the names of its objects are dropped when it is acknowledged.
+/// A record stays for as long as its pool does, because an older copy of the PG, or of the volume catalog,
+/// can return at any time. Only the names of its objects are dropped when it is acknowledged.
 /// The table is still bounded, because a PG has at most one record of each kind for each of the pool's PG counts.
 /// </remarks>
 /// <param name="Records">Oldest first.</param>
@@ -19,16 +19,8 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
     /// <summary>The epoch of the newest record, if any. Every future record has a later one.</summary>
     public Epoch LastEpoch => Records.IsEmpty ? Epoch.None : Records[^1].Epoch;
 
-    /// <summary>
-    /// Lists the losses since a snapshot was created, whether they have been acknowledged or not. Each counts for its
-    /// whole PG, because its record may have replaced one that named other objects.
-    /// </summary>
-    public IEnumerable<LossRecord> ListSince(ulong snapshot) =>
-        Records.Where(record => record.NewestSnapshot >= snapshot).Select(WidenToPg);
-
-    /// <summary>Lists the losses that were accepted after an epoch, in the same way as <see cref="ListSince"/>.</summary>
-    public IEnumerable<LossRecord> ListAfter(Epoch epoch) =>
-        Records.Where(record => record.Epoch > epoch).Select(WidenToPg);
+    /// <summary>Whether the loss of an epoch is still to be acknowledged. Losses are acknowledged in order.</summary>
+    public bool IsUnacknowledged(Epoch acceptedIn) => Unacknowledged.Any(record => record.Epoch <= acceptedIn);
 
     /// <summary>Returns the last epoch in which such a loss was accepted for a PG or its ancestors, if any.</summary>
     public Epoch GetAcceptedIn(PgId pg, LossKind kind)
@@ -55,6 +47,4 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
         wire is null ? Empty : new LossTable([.. wire.Entries.Select(LossRecord.FromWire)]);
 
     internal LossList ToWire() => new() { Entries = { Records.Select(static record => record.ToWire()) } };
-
-    private static LossRecord WidenToPg(LossRecord record) => record with { Objects = [], HasUnlistedObjects = true };
 }

@@ -22,15 +22,34 @@ public sealed class VolumeLossMapper(
     IReadOnlyList<VolumeRecord> ancestors
 )
 {
+    /// <summary>This takes a fraction of a second, and covers 4 TiB with objects of 4 MiB.</summary>
+    public const long DefaultMaxScannedObjects = 1 << 20;
+
     /// <summary>
-    /// The number of objects of one volume whose PGs are computed, which takes a fraction of a second. A thin volume
-    /// can have billions, so the rest of it counts as affected. This covers 4 TiB with objects of 4 MiB.
+    /// The number of objects of one volume whose PGs are computed. A thin volume can have billions, so the rest of it
+    /// counts as affected.
     /// </summary>
-    public const long MaxScannedObjects = 1 << 20;
+    public long MaxScannedObjects { get; init; } = DefaultMaxScannedObjects;
 
     /// <summary>Whether any part is affected. The search ends at the first one.</summary>
     /// <param name="snapshot">A snapshot, or 0 for the current content.</param>
     public bool IsAffected(ulong snapshot) => EnumerateObjects(snapshot).Any();
+
+    /// <summary>
+    /// Whether the volume or any of its snapshots is affected, or an object that a shrink has removed, and that a loss
+    /// of the latest writes can bring back.
+    /// </summary>
+    public bool IsAnythingAffected()
+    {
+        // The snapshots have the volume's own objects, and the same parent. Only their sizes and overlaps differ.
+        ulong overlap = volume.Parent?.Size ?? 0;
+        foreach (SizeHistoryEntry entry in volume.SizeHistory)
+        {
+            overlap = Math.Max(overlap, entry.ParentSize);
+        }
+
+        return EnumerateObjects((long)volume.LargestSize, (long)overlap).Any();
+    }
 
     /// <summary>Lists the affected ranges in order. Adjacent ones are merged.</summary>
     /// <inheritdoc cref="IsAffected"/>
@@ -52,40 +71,59 @@ public sealed class VolumeLossMapper(
         return merged;
     }
 
-    /// <summary>Yields the affected ranges of the volume, and then of its ancestors.</summary>
     private IEnumerable<LostRange> EnumerateObjects(ulong snapshot)
     {
-        long layerPool = pool;
-        ulong layerSnapshot = snapshot;
-        long visibleBytes = (long)SizeHistory.GetAtSnapshot(volume, snapshot).Size;
-        foreach (VolumeRecord layer in ancestors.Prepend(volume))
+        SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(volume, snapshot);
+        return EnumerateObjects((long)sizes.Size, (long)sizes.ParentSize);
+    }
+
+    /// <summary>Yields the affected ranges of the volume, and then of its ancestors.</summary>
+    /// <param name="overlap">The number of bytes at the start of the volume in which its parent is visible.</param>
+    private IEnumerable<LostRange> EnumerateObjects(long size, long overlap)
+    {
+        foreach (LostRange range in EnumerateOwnObjects(pool, volume, size))
         {
-            long scannedBytes = visibleBytes;
-            if (scope.HasUnnamedObjects(layerPool))
-            {
-                scannedBytes = Math.Min(visibleBytes, MaxScannedObjects * layer.ObjectSize);
-            }
+            yield return range;
+        }
 
-            if (scannedBytes < visibleBytes)
-            {
-                yield return new LostRange(scannedBytes, visibleBytes - scannedBytes);
-            }
-
-            foreach (long number in EnumerateNumbers(layerPool, layer, scannedBytes))
-            {
-                long offset = number * layer.ObjectSize;
-                yield return new LostRange(offset, Math.Min(layer.ObjectSize, visibleBytes - offset));
-            }
-
-            long overlap = (long)SizeHistory.GetAtSnapshot(layer, layerSnapshot).ParentSize;
-            if (layer.Parent is null || overlap == 0)
+        VolumeParent? link = volume.Parent;
+        long visibleBytes = Math.Min(size, overlap);
+        foreach (VolumeRecord ancestor in ancestors)
+        {
+            if (link is null || visibleBytes == 0)
             {
                 yield break;
             }
 
-            layerPool = layer.Parent.Pool;
-            layerSnapshot = layer.Parent.Snapshot;
-            visibleBytes = Math.Min(visibleBytes, overlap);
+            foreach (LostRange range in EnumerateOwnObjects(link.Pool, ancestor, visibleBytes))
+            {
+                yield return range;
+            }
+
+            long ancestorOverlap = (long)SizeHistory.GetAtSnapshot(ancestor, link.Snapshot).ParentSize;
+            visibleBytes = Math.Min(visibleBytes, ancestorOverlap);
+            link = ancestor.Parent;
+        }
+    }
+
+    /// <summary>Yields the affected ranges among the first bytes of one volume, without those of its parent.</summary>
+    private IEnumerable<LostRange> EnumerateOwnObjects(long layerPool, VolumeRecord layer, long visibleBytes)
+    {
+        long scannedBytes = visibleBytes;
+        if (scope.HasUnnamedObjects(layerPool))
+        {
+            scannedBytes = Math.Min(visibleBytes, MaxScannedObjects * layer.ObjectSize);
+        }
+
+        if (scannedBytes < visibleBytes)
+        {
+            yield return new LostRange(scannedBytes, visibleBytes - scannedBytes);
+        }
+
+        foreach (long number in EnumerateNumbers(layerPool, layer, scannedBytes))
+        {
+            long offset = number * layer.ObjectSize;
+            yield return new LostRange(offset, Math.Min(layer.ObjectSize, visibleBytes - offset));
         }
     }
 

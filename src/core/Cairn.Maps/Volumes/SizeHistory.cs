@@ -38,6 +38,24 @@ public static class SizeHistory
         Prune(record, snapshots);
     }
 
+    /// <summary>
+    /// Records that the volume and each of its snapshots may have objects beyond their ends, up to the largest size
+    /// that the volume has had.
+    /// </summary>
+    public static void MarkShrinksUnfinished(VolumeRecord record)
+    {
+        ulong largest = record.LargestSize;
+        if (largest > record.Size)
+        {
+            record.PreviousSize = largest;
+        }
+
+        foreach (SizeHistoryEntry entry in record.SizeHistory.Where(entry => largest > entry.Size))
+        {
+            entry.PreviousSize = Math.Max(entry.PreviousSize, largest);
+        }
+    }
+
     /// <summary>Drops entries that no snapshot uses any more, and the parent if nothing needs it.</summary>
     public static void Prune(VolumeRecord record, SnapshotSet snapshots)
     {

@@ -217,7 +217,9 @@ public static class VolumeDirectory
     {
         // Snapshot 0 stands for the current state of the volume.
         SizeHistoryEntry currentSizes = SizeHistory.GetAtSnapshot(record, snapshot: 0);
-        return record.SizeHistory.All(AreValidSizes) && AreValidSizes(currentSizes);
+        return record.SizeHistory.All(AreValidSizes)
+            && AreValidSizes(currentSizes)
+            && record.LargestFormerSize <= VolumeNames.MaxSize;
     }
 
     private static bool AreValidSizes(SizeHistoryEntry sizes) =>

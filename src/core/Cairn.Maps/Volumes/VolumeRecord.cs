@@ -21,6 +21,23 @@ public sealed partial class VolumeRecord
 
     /// <summary>Whether the volume is a copy of a mirrored volume that is not the primary one.</summary>
     public bool IsSecondary => Mirror is { Role: not VolumeMirrorRole.Primary };
+
+    /// <summary>The epoch of the newest loss of data that can have affected the volume, if any.</summary>
+    public Epoch LastLossEpoch => new(LastLoss?.Epoch ?? 0);
+
+    /// <summary>The largest size that the volume is known to have had.</summary>
+    public ulong LargestSize
+    {
+        get
+        {
+            // Release 0.1 did not record the former size, so its snapshots and unfinished shrinks count too.
+            ulong[] sizes = [Size, PreviousSize, LargestFormerSize, .. SizeHistory.Select(static entry => entry.Size)];
+            return sizes.Max();
+        }
+    }
+
+    /// <summary>Whether the volume may have lost data since one of its snapshots was created.</summary>
+    public bool MayHaveLostDataSince(ulong snapshot) => LastLoss is not null && snapshot <= LastLoss.NewestSnapshot;
 }
 
 public sealed partial class SnapshotRecord

@@ -30,20 +30,27 @@ internal static class LossHealth
             sinceUnixMs: losses[0].UnixMs,
             findings
         );
-        checks.AddNotes("DATA_LOST", DescribeAffected(input, new LossScope(losses)));
+        checks.AddNotes("DATA_LOST", DescribeVolumes(input, static (view, volume) => view.MayHaveLostData(volume)));
     }
 
-    /// <summary>Names the first volumes that losses affect, and the command that lists everything.</summary>
+    /// <summary>Names the first volumes that some pending losses would affect.</summary>
     /// <remarks>
     /// The search for a volume ends at its first affected object, so the cost follows the pool's number of PGs, and not
     /// the size of the volumes. Buckets are not named, because only their indexes know their objects.
     /// </remarks>
-    public static IEnumerable<string> DescribeAffected(HealthInput input, LossScope losses)
+    public static IEnumerable<string> DescribeAffected(HealthInput input, LossScope losses) =>
+        DescribeVolumes(input, (view, volume) => view.CreateLossMapper(volume, losses).IsAffected(snapshot: 0));
+
+    /// <summary>Names the first affected volumes, and the command that lists everything.</summary>
+    private static IEnumerable<string> DescribeVolumes(
+        HealthInput input,
+        Func<CatalogView, CatalogVolume, bool> isAffected
+    )
     {
         CatalogView view = new(input.Map, input.State.Volumes);
         IEnumerable<CatalogVolume> affected = view
             .Catalog.Pools.Values.SelectMany(static pool => pool.Volumes.Values)
-            .Where(volume => volume.Record.Trash is null && view.IsAffected(volume, losses));
+            .Where(volume => volume.Record.Trash is null && isAffected(view, volume));
         string[] paths = [.. affected.Take(MaxNamedVolumes + 1).Select(volume => view.GetPath(volume))];
         if (paths.Length > 0)
         {

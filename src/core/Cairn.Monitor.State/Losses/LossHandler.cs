@@ -5,6 +5,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Losses;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
+using Cairn.Monitor.State.Volumes;
 using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Monitor.State.Losses;
@@ -52,13 +53,7 @@ internal static class LossHandler
             );
         }
 
-        LossTable losses = draft.Map.Losses;
-        foreach (LossRecord record in records)
-        {
-            losses = losses.With(record);
-        }
-
-        draft.Map = draft.Map with { Losses = losses };
+        Store(draft, records);
         return ChangeResult.Ok($"gave up {consequences}");
     }
 
@@ -97,7 +92,7 @@ internal static class LossHandler
             HasUnlistedObjects = earlier.HasUnlistedObjects || !isListComplete,
         };
 
-        draft.Map = draft.Map with { Losses = draft.Map.Losses.With(record) };
+        Store(draft, [record]);
         return ChangeResult.Ok($"recorded the loss of {command.Count} unfound object(s) in pg {pg}");
     }
 
@@ -122,7 +117,7 @@ internal static class LossHandler
             }
 
             acknowledged++;
-            records.Add(record with { IsAcknowledged = true, Objects = [] });
+            records.Add(record with { IsAcknowledged = true, Objects = [], HasUnlistedObjects = !record.IsOfWholePg });
         }
 
         if (acknowledged > 0)
@@ -131,6 +126,19 @@ internal static class LossHandler
         }
 
         return ChangeResult.Ok($"acknowledged {acknowledged} loss(es)");
+    }
+
+    /// <summary>Adds losses to the map and applies them to the volumes, so that both take effect in one epoch.</summary>
+    private static void Store(Draft draft, IReadOnlyList<LossRecord> records)
+    {
+        LossTable losses = draft.Map.Losses;
+        foreach (LossRecord record in records)
+        {
+            losses = losses.With(record);
+        }
+
+        draft.Map = draft.Map with { Losses = losses };
+        CatalogEditor.RunAsMonitor(draft, editor => VolumeLossMarker.MarkNewLosses(editor, records));
     }
 
     /// <summary>Refuses to act on a report if the PG may have found its data, or been recreated, since then.</summary>

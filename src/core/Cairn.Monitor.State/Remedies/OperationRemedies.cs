@@ -60,7 +60,7 @@ internal sealed class OperationRemedies(HealthInput input)
 
         CatalogView view = new(input.Map, input.State.Volumes);
         CatalogVolume? volume = view.Catalog.Find(OperationTable.GetKey(operation.Request.Volume));
-        return volume is not null && VolumeJobHandler.FindLossDuringImport(view, volume, operation) is not null;
+        return volume is not null && VolumeJobHandler.FindLossDuringJob(view, volume, operation) is not null;
     }
 
     /// <summary>Whether an operation writes a volume in a pool that has reached its quota, or while an OSD is full.</summary>

@@ -128,6 +128,13 @@ internal sealed class CatalogEditor : CatalogView
         VolumeRecord record = volume.Record.Clone();
         record.Version = Catalog.Pools[volume.Pool].Version + 1;
         change(record);
+
+        // A log of release 0.1 must produce the state that it produced then.
+        if (record.Size < volume.Record.Size && !Draft.IsFromRelease01)
+        {
+            record.LargestFormerSize = volume.Record.LargestSize;
+        }
+
         return Put(volume with { Record = record });
     }
 

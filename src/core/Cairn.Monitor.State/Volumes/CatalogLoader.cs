@@ -270,6 +270,7 @@ public static class CatalogLoader
         if (load.Last)
         {
             Reconcile(editor, load.Pool);
+            VolumeLossMarker.MarkMissedLosses(editor);
         }
     }
 
@@ -353,8 +354,8 @@ public static class CatalogLoader
     }
 
     /// <summary>
-    /// Caps the versions of a record that a client may have forged, and drops its fences and its links to other volumes
-    /// through moves.
+    /// Caps the versions of a record that a client may have forged, and drops its fences, its mark of a loss, and its
+    /// links to other volumes through moves.
     /// </summary>
     private static void SanitizeUntrusted(VolumeRecord record)
     {
@@ -362,6 +363,7 @@ public static class CatalogLoader
         record.ValidFrom = Math.Min(record.ValidFrom, MaxLoadedVersion);
         record.Fences.Clear();
         record.Former.Clear();
+        record.LastLoss = null;
         record.Job?.MoveSource = null;
     }
 

@@ -20,8 +20,6 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
 
     private readonly MonCaps _caps = MonCaps.Parse(IsClient(entity) ? ClientCaps.Get(map, entity).Mon : "allow *");
 
-    private LossScope? _recordedLosses;
-
     public OsdMap Map { get; protected set; } = map;
 
     public VolumeCatalog Catalog { get; protected set; } = catalog;
@@ -31,9 +29,6 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     public MonCaps Caps => _caps;
 
     public bool IsVolumeHost => _caps.Has(Role.VolumeHost);
-
-    /// <summary>The losses that have not been acknowledged. No volume command changes them.</summary>
-    public LossScope RecordedLosses => _recordedLosses ??= new LossScope(Map.Losses.Unacknowledged);
 
     /// <summary>Lists the first few of <paramref name="count"/> items, and says how many are left out.</summary>
     public static string FormatList(IEnumerable<string> items, int count)
@@ -424,7 +419,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             Ancestors = { ancestry.All.Select(ancestor => Redact(ancestor).Record) },
             Origin = DescribeOrigin(volume, ancestry),
             Damage = ancestry.Damage,
-            MayHaveLostData = IsAffected(volume, RecordedLosses),
+            MayHaveLostData = MayHaveLostData(volume),
             Attachments = { GetUsers(volume) },
             Publications = { GetPublications(volume) },
         };
@@ -436,17 +431,21 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
         return description;
     }
 
-    /// <summary>Whether some losses can have affected the content of a volume.</summary>
-    /// <param name="snapshot">A snapshot, or 0 for the current content.</param>
-    public bool IsAffected(CatalogVolume volume, LossScope losses, ulong snapshot = 0)
-    {
-        if (losses.IsEmpty)
-        {
-            return false;
-        }
+    /// <summary>Whether a loss that has not been acknowledged can have affected a volume or its snapshots.</summary>
+    public bool MayHaveLostData(CatalogVolume volume) => Map.Losses.IsUnacknowledged(volume.Record.LastLossEpoch);
 
+    /// <param name="maxScannedObjects">See <see cref="VolumeLossMapper.MaxScannedObjects"/>.</param>
+    public VolumeLossMapper CreateLossMapper(
+        CatalogVolume volume,
+        LossScope losses,
+        long maxScannedObjects = VolumeLossMapper.DefaultMaxScannedObjects
+    )
+    {
         VolumeRecord[] ancestors = [.. ListUsableAncestors(volume).Select(static ancestor => ancestor.Record)];
-        return new VolumeLossMapper(losses, volume.Pool, volume.Record, ancestors).IsAffected(snapshot);
+        return new VolumeLossMapper(losses, volume.Pool, volume.Record, ancestors)
+        {
+            MaxScannedObjects = maxScannedObjects,
+        };
     }
 
     /// <summary>Requires that the volumes of all pools are known, apart from those of the given pool.</summary>

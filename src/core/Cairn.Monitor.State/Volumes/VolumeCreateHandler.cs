@@ -185,6 +185,7 @@ internal static class VolumeCreateHandler
         {
             Size = size,
             ObjectSize = parent.Record.ObjectSize,
+            LastLoss = parent.Record.LastLoss?.Clone(),
             Parent = new VolumeParent
             {
                 Pool = parent.Pool,

@@ -2,7 +2,6 @@ using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
-using Cairn.Maps.Losses;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
@@ -104,7 +103,7 @@ internal static class VolumeJobHandler
 
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         editor.RequireKnownUsers(volume.Pool);
-        RequireNoLossDuringImport(editor, volume);
+        RequireNoLossDuringJob(editor, volume);
         if (volume.Record.Job.Kind == VolumeJobKind.Flatten)
         {
             editor.RequireReadable(volume, CurrentContent);
@@ -138,6 +137,7 @@ internal static class VolumeJobHandler
             StartedUnixMs = editor.Draft.StampUnixMs,
             Snapshot = previous,
             UndoSnapshot = previous,
+            LastLossEpoch = editor.Map.Losses.LastEpoch.Value,
         };
         volume = editor.RevokeAll(volume);
         volume = SetSizes(editor, volume, SizeHistory.GetAtSnapshot(volume.Record, previous));
@@ -173,8 +173,8 @@ internal static class VolumeJobHandler
     public static string Finish(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = FindVolumeToFinish(editor, command);
+        RequireNoLossDuringJob(editor, volume);
         NamespaceWriter caller = RequireUninterruptedWriter(editor, command, volume);
-        RequireNoLossDuringImport(editor, volume);
 
         VolumeJobKind kind = command.FinishJob.Kind;
         VolumeJob? job = HasJobToFinish(volume.Record, kind) ? volume.Record.Job : null;
@@ -194,49 +194,49 @@ internal static class VolumeJobHandler
     }
 
     /// <summary>
-    /// Refuses to continue or complete an import, which includes copies and moves, if a loss since it began can have
-    /// affected its destination or its source. An acknowledgment does not bring back what had been written.
+    /// Refuses to continue or complete a restore or an import, which includes copies and moves, if its volume or its
+    /// source may have lost data since it began. An acknowledgment does not bring back what had been written.
     /// </summary>
-    public static void RequireNoLossDuringImport(CatalogEditor editor, CatalogVolume destination)
+    public static void RequireNoLossDuringJob(CatalogEditor editor, CatalogVolume volume)
     {
-        OperationRecord? operation = editor.Operations.FindByJob(destination.Key);
-        long? pool = FindLossDuringImport(editor, destination, operation);
+        OperationRecord? operation = editor.Operations.FindByJob(volume.Key);
+        long? pool = FindLossDuringJob(editor, volume, operation);
         if (pool is not null)
         {
-            throw CreateLossRefusal(editor, pool.Value, operation);
+            throw CreateLossRefusal(editor, volume, pool.Value, operation);
         }
     }
 
-    /// <summary>Returns the pool of an import's destination or source if that may have lost data since it began.</summary>
-    public static long? FindLossDuringImport(CatalogView view, CatalogVolume destination, OperationRecord? operation)
+    /// <summary>Returns the pool of a job's volume or source if that may have lost data since the job began.</summary>
+    public static long? FindLossDuringJob(CatalogView view, CatalogVolume volume, OperationRecord? operation)
     {
-        VolumeJob? job = destination.Record.Job;
-        if (job?.Kind is not (VolumeJobKind.Import or VolumeJobKind.ImportDiff))
+        // A shrink or a flatten has no checkpoint, and needs the lock throughout, so a loss makes it start again.
+        if (!volume.Record.IsInconsistent)
         {
             return null;
         }
 
-        LossScope losses = new(view.Map.Losses.ListAfter(new Epoch(job.LastLossEpoch)));
-        if (IsAffectedAtAnySize(view, destination, losses))
+        Epoch known = new(volume.Record.Job.LastLossEpoch);
+        if (volume.Record.LastLossEpoch > known)
         {
-            return destination.Pool;
+            return volume.Pool;
         }
 
         OperationVolume? from = operation?.Request.Source;
         CatalogVolume? source = from is null ? null : view.Catalog.Find(OperationTable.GetKey(from));
-        return source is not null && IsAffectedAtAnySize(view, source, losses) ? source.Pool : null;
+        return source?.Record.LastLossEpoch > known ? source.Pool : null;
     }
-
-    /// <summary>A move also copies the snapshots, which can be larger than the volume is now.</summary>
-    private static bool IsAffectedAtAnySize(CatalogView view, CatalogVolume volume, LossScope losses) =>
-        view.IsAffected(volume, losses)
-        || volume.Record.SizeHistory.Any(entry => view.IsAffected(volume, losses, snapshot: entry.UpTo));
 
     /// <summary>Requires that no job is unfinished, except for a flatten, which can simply be dropped.</summary>
     public static void RequireSettled(CatalogEditor editor, CatalogVolume volume)
     {
         editor.RequireConsistent(volume);
-        editor.RequireNoUnfinishedShrink(volume);
+
+        // The objects that a canceled shrink or a loss has left beyond the end matter only if the volume grows.
+        if (volume.Record.Job?.Kind == VolumeJobKind.Shrink || editor.Draft.IsFromRelease01)
+        {
+            editor.RequireNoUnfinishedShrink(volume);
+        }
     }
 
     /// <summary>
@@ -252,15 +252,29 @@ internal static class VolumeJobHandler
         return editor.RevokeAll(volume);
     }
 
-    private static VolumeRefusedException CreateLossRefusal(CatalogView view, long pool, OperationRecord? operation)
+    private static VolumeRefusedException CreateLossRefusal(
+        CatalogView view,
+        CatalogVolume volume,
+        long pool,
+        OperationRecord? operation
+    )
     {
+        string cause = $"its volume in pool '{view.GetPoolName(pool)}' may have lost data since it began";
+        if (volume.Record.Job.Kind == VolumeJobKind.Restore)
+        {
+            return new VolumeRefusedException(
+                ErrorCode.DataCorrupt,
+                $"the restore cannot be completed: {cause}; start it again with "
+                    + $"'cairn volume restore {view.GetPath(volume, volume.Record.Job.Snapshot)}'"
+            );
+        }
+
         string advice = operation is null
             ? "start it again"
             : $"run 'cairn operation cancel {operation.Id}' unless it has ended, and start it again";
         return new VolumeRefusedException(
             ErrorCode.DataCorrupt,
-            $"the copy cannot be completed: its volume in pool '{view.GetPoolName(pool)}' may have lost data "
-                + $"since it began. The copy has not changed its source; {advice}"
+            $"the copy cannot be completed: {cause}. The copy has not changed its source; {advice}"
         );
     }
 
@@ -394,16 +408,18 @@ internal static class VolumeJobHandler
 
     /// <summary>
     /// Requires that the volume's role in a mirror allows the job. Synchronization may change only the standby, and
-    /// users may import into or shrink only the primary. A restore is allowed on any copy, to roll back its changes.
+    /// users may import into or shrink only the primary. A restore is allowed on any copy, to roll back its changes,
+    /// and so is the completion of an earlier shrink, which does not change the content.
     /// </summary>
     private static void RequireMirrorAllows(CatalogView view, CatalogVolume volume, VolumeBeginJob begin)
     {
         bool isSynchronization = begin.MirrorId.Length > 0;
+        bool reducesSize = begin.Kind == VolumeJobKind.Shrink && begin.Size < volume.Record.Size;
         if (isSynchronization)
         {
             RequireStandby(view, volume, begin.MirrorId);
         }
-        else if (begin.Kind is VolumeJobKind.ImportDiff or VolumeJobKind.Shrink)
+        else if (begin.Kind == VolumeJobKind.ImportDiff || reducesSize)
         {
             view.RequirePrimary(volume);
         }
@@ -533,6 +549,14 @@ internal static class VolumeJobHandler
     )
     {
         CopyDiffParametersToJob(editor, command, volume, job);
+
+        // A synchronization erases such a volume, and sends the whole content.
+        bool isSynchronization = command.BeginJob.MirrorId.Length > 0;
+        if (!isSynchronization)
+        {
+            RequireIntactBase(editor, volume, job.Snapshot);
+        }
+
         RequireCanImportDiff(editor, volume, job);
 
         // The content is about to change, so all other clients lose their handles on it.
@@ -565,18 +589,35 @@ internal static class VolumeJobHandler
     private static void RequireCanImportDiff(CatalogEditor editor, CatalogVolume volume, VolumeJob job)
     {
         editor.RequireSnapshotName(volume, job.NewSnapshot);
-        RequireSettled(editor, volume);
+        editor.RequireConsistent(volume);
+        editor.RequireNoUnfinishedShrink(volume);
         editor.RequireReadable(volume, CurrentContent);
         editor.RequireReadable(volume, job.Snapshot);
+    }
+
+    /// <summary>A loss changes a volume and its base snapshot alike, so comparing the two would not reveal it.</summary>
+    /// <param name="baseSnapshot">The snapshot on which a diff builds, or 0 for a full diff.</param>
+    private static void RequireIntactBase(CatalogView view, CatalogVolume volume, ulong baseSnapshot)
+    {
+        if (baseSnapshot != 0 && volume.Record.MayHaveLostDataSince(baseSnapshot))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.DataCorrupt,
+                $"cannot import the diff: its base, {view.GetPath(volume, baseSnapshot)}, may have lost data, "
+                    + "which the diff would not repair; import a full diff into a new volume instead"
+            );
+        }
     }
 
     private static CatalogVolume BeginShrink(CatalogEditor editor, VolumeCommand command, CatalogVolume volume)
     {
         VolumeRefusedException.ThrowIf(VolumeNames.ValidateSize(command.BeginJob.Size));
         editor.RequireConsistent(volume);
-        volume = TakeOver(editor, command, volume, "shrink");
 
         ulong size = Math.Min(volume.Record.Size, VolumeNames.AlignSize(command.BeginJob.Size));
+        string verb = size < volume.Record.Size ? "shrink" : "complete an earlier shrink of";
+        volume = TakeOver(editor, command, volume, verb);
+
         ulong previousSize = Math.Max(volume.Record.Size, volume.Record.PreviousSize);
         return editor.Resize(volume, size, previousSize);
     }

@@ -190,7 +190,7 @@ internal static class VolumeMoveHandler
     public static string Commit(CatalogEditor editor, VolumeCommand command)
     {
         (CatalogVolume copy, CatalogVolume source) = FindMove(editor, command);
-        VolumeJobHandler.RequireNoLossDuringImport(editor, copy);
+        VolumeJobHandler.RequireNoLossDuringJob(editor, copy);
         SnapshotCopy[] snapshots = MatchSnapshots(editor, source, copy);
         RequireCanCommit(editor, command, source, copy, snapshots);
 
@@ -427,6 +427,10 @@ internal static class VolumeMoveHandler
 
         // The record has a bounded list of the volume's earlier locations, to which the caller adds one.
         MakeRoomForFormerLocation(record);
+
+        // The copies of the snapshots that are older than a loss have its effects, and must not pass for later ones.
+        IEnumerable<SnapshotCopy> beforeLoss = snapshots.Where(s => source.Record.MayHaveLostDataSince(s.Source));
+        record.LastLoss?.NewestSnapshot = beforeLoss.Select(static s => s.Copy).DefaultIfEmpty().Max();
 
         // Each snapshot has a new ID (Copy) in place of its old one (Source), so the size history and the snapshot
         // records are rebuilt. A history entry gives the size of the snapshots up to the ID in UpTo.
