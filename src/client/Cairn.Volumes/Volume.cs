@@ -512,8 +512,8 @@ public sealed class Volume : IAsyncDisposable
     {
         await _catalog.Client.RefreshAsync(cancellationToken).NoContext();
 
-        Epoch newestInCluster = _catalog.Client.Map.Losses.LastEpoch;
-        if (Handle is not null && Handle.VerifiedEpoch < newestInCluster.Value)
+        // Most clusters have never lost data, and need no further request.
+        if (!_catalog.Client.Map.Losses.Records.IsEmpty)
         {
             await _retryPolicy.RunAsync(() => RefreshAsync(cancellationToken)).WaitAsync(cancellationToken).NoContext();
         }

@@ -433,7 +433,7 @@ internal sealed class CatalogWorld(World world)
         }
     }
 
-    private void LoadPool(Pool pool, Dictionary<string, byte[]> directory)
+    public void LoadPool(Pool pool, Dictionary<string, byte[]> directory)
     {
         IReadOnlyList<VolumeState> volumes = VolumeDirectory.Decode(pool.Id, directory);
         bool hasVolumes = volumes.Count > 0 || CatalogLoader.HasVolumeState(world.Map, pool.Id);

@@ -82,6 +82,54 @@ public sealed class VolumeLossTests
         Assert.True(MayHaveLostData("v"));
     }
 
+    [Fact]
+    public void A_volume_can_be_restored_after_the_pool_of_its_loss_has_been_removed()
+    {
+        _cluster.Create("gold/v");
+        _cluster.Snapshot("gold/v", "s");
+        LoseFirstObject(_cluster["gold/v"]);
+        CatalogWorld.Ok(_cluster.Move("gold/v", "v"));
+        CatalogWorld.Ok(_cluster.RemovePool("gold", force: true));
+
+        CatalogWorld.Ok(_cluster.Begin("v", VolumeJobKind.Restore, "s"));
+
+        CatalogWorld.Ok(_cluster.Finish(_cluster["v"]));
+    }
+
+    [Fact]
+    public void The_recovery_of_the_monitors_does_not_hide_a_loss_from_before_a_move()
+    {
+        _cluster.Create("gold/v");
+        _cluster.Snapshot("gold/v", "s");
+        LoseFirstObject(_cluster["gold/v"]);
+        LoseUnlistedObjects(CatalogWorld.Vms);
+        CatalogWorld.Ok(_cluster.Move("gold/v", "v"));
+        Dictionary<string, byte[]>[] directories = [_cluster.Save(CatalogWorld.Vms), _cluster.Save(CatalogWorld.Gold)];
+
+        _cluster.Recover(MonitorState.Empty);
+        _cluster.Load(directories);
+
+        ulong snapshot = Assert.Single(_cluster.GetSnapshotIds(_cluster["v"]));
+        Assert.True(_cluster["v"].Record.MayHaveLostDataSince(snapshot));
+    }
+
+    [Fact]
+    public void A_clone_is_marked_although_the_pool_of_its_parent_has_not_been_loaded()
+    {
+        _cluster.Create("gold/base");
+        _cluster.Snapshot("gold/base", "v1");
+        _cluster.Clone("gold/base", "v1", "clone");
+        CatalogVolume parent = _cluster["gold/base"];
+        Dictionary<string, byte[]> directory = _cluster.Save(CatalogWorld.Vms);
+        _cluster.Recover(MonitorState.Empty);
+        _cluster.Advance(2);
+        _cluster.LoadPool(_cluster.World.Map.Pools[CatalogWorld.Vms], directory);
+
+        LoseFirstObject(parent);
+
+        Assert.True(MayHaveLostData("clone"));
+    }
+
     /// <summary>Reverts objects whose names are not recorded, in every PG of a pool.</summary>
     private void LoseUnlistedObjects(long pool)
     {

@@ -1,4 +1,5 @@
 using Cairn.Client;
+using Cairn.Maps.Commands;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Protocol;
 using Cairn.Nbd.Serving;
@@ -577,6 +578,18 @@ public sealed class DeviceManagerTests : IAsyncLifetime
 
         dropped = _driver.FillCache();
         await _world.Pool.BreakLockAsync("v").WaitAsync(Limit);
+        await dropped.WaitAsync(Limit);
+    }
+
+    [Fact]
+    public async Task A_read_only_device_drops_its_cache_when_a_loss_is_accepted()
+    {
+        await AttachReadOnlyAsync(Start());
+        LossRecordUnfound loss = new() { Pg = $"{VolumeTestContext.PoolId}.0", Count = 1 };
+
+        Task dropped = _driver.FillCache();
+        _world.Execute(new Command { LossRecordUnfound = loss });
+
         await dropped.WaitAsync(Limit);
     }
 

@@ -7,7 +7,7 @@ namespace Cairn.Volumes.Clones;
 
 /// <summary>
 /// The data that a cloned volume exposes where it has no object of its own: its parent snapshot. That data is
-/// immutable, so everything learned about it can be cached permanently.
+/// immutable, so everything learned about it is cached. After a loss of data, the whole layer is replaced.
 /// </summary>
 /// <param name="parent">The parent, opened at the snapshot.</param>
 /// <param name="overlap">

@@ -32,7 +32,7 @@ internal sealed class VolumeDiffCalculator(Volume volume)
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        // This refreshes the volume's record, which then shows any loss that has affected the list.
+        // The volume's record is refreshed after each new listing, and so shows any loss that has affected the list.
         (Volume earlier, long[] changed) = await ListChangedObjectsAsync(since, cancellationToken).NoContext();
 
         // A loss changes the volume and its snapshots alike, so comparing them would not reveal it.

@@ -117,8 +117,9 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
     /// <summary>Removes the data that a loss may have left beyond the end. A diff could otherwise expose it.</summary>
     public async Task FinishShrinkAsync()
     {
-        // The undo of an interrupted job has removed that data too.
-        if (Info.DataEnd > Info.Size && !_description.Record.IsInconsistent)
+        // If this copy had an interrupted job when it was last seen, undoing that job has already removed the data.
+        bool hadInterruptedJob = _description.Record.IsInconsistent;
+        if (Info.DataEnd > Info.Size && !hadInterruptedJob)
         {
             await pool.FinishShrinkAsync(Info, force: false, token).NoContext();
         }

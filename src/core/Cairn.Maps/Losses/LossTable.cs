@@ -19,7 +19,11 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
     /// <summary>The epoch of the newest record, if any. Every future record has a later one.</summary>
     public Epoch LastEpoch => Records.IsEmpty ? Epoch.None : Records[^1].Epoch;
 
-    /// <summary>Whether the loss of an epoch is still to be acknowledged. Losses are acknowledged in order.</summary>
+    /// <summary>
+    /// Whether the loss of an epoch is still to be acknowledged. Losses are acknowledged in order, so that is the case
+    /// if it or any earlier one is unacknowledged.
+    /// </summary>
+    /// <param name="acceptedIn">The epoch. No loss is as old as <see cref="Epoch.None"/>, which therefore gives false.</param>
     public bool IsUnacknowledged(Epoch acceptedIn) => Unacknowledged.Any(record => record.Epoch <= acceptedIn);
 
     /// <summary>Returns the last epoch in which such a loss was accepted for a PG or its ancestors, if any.</summary>

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Text;
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Losses;
@@ -138,7 +139,13 @@ internal static class LossHandler
         }
 
         draft.Map = draft.Map with { Losses = losses };
-        CatalogEditor.RunAsMonitor(draft, editor => VolumeLossMarker.MarkNewLosses(editor, records));
+        ChangeResult marked = CatalogEditor.RunAsMonitor(draft, editor =>
+            VolumeLossMarker.MarkNewLosses(editor, records)
+        );
+        Invariant.Require(
+            marked.Status == CommandStatus.Ok,
+            $"the volumes of a loss were not marked: {marked.Message}"
+        );
     }
 
     /// <summary>Refuses to act on a report if the PG may have found its data, or been recreated, since then.</summary>

@@ -129,7 +129,8 @@ internal sealed class CatalogEditor : CatalogView
         record.Version = Catalog.Pools[volume.Pool].Version + 1;
         change(record);
 
-        // A log of release 0.1 must produce the state that it produced then.
+        // A loss of data can bring back the objects that any shrink, restore or import has cut off, so the record keeps
+        // the former size. A log of release 0.1 must produce the state that it produced then.
         if (record.Size < volume.Record.Size && !Draft.IsFromRelease01)
         {
             record.LargestFormerSize = volume.Record.LargestSize;

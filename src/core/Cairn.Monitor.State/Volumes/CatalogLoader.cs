@@ -270,7 +270,7 @@ public static class CatalogLoader
         if (load.Last)
         {
             Reconcile(editor, load.Pool);
-            VolumeLossMarker.MarkMissedLosses(editor);
+            VolumeLossMarker.MarkMissedLosses(editor, load.Pool);
         }
     }
 

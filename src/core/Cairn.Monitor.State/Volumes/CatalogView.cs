@@ -434,6 +434,15 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
     /// <summary>Whether a loss that has not been acknowledged can have affected a volume or its snapshots.</summary>
     public bool MayHaveLostData(CatalogVolume volume) => Map.Losses.IsUnacknowledged(volume.Record.LastLossEpoch);
 
+    /// <summary>Whether a volume's chain of parents leads to a pool whose volumes are not known yet.</summary>
+    public bool HasAncestorInLoadingPool(CatalogVolume volume)
+    {
+        CatalogVolume lastUsable = ListUsableAncestors(volume).LastOrDefault() ?? volume;
+        VolumeParent? link = lastUsable.Record.Parent;
+        return link is not null && IsLoading(link.Pool);
+    }
+
+    /// <summary>Creates the mapper that finds what some losses affect in a volume and its ancestors.</summary>
     /// <param name="maxScannedObjects">See <see cref="VolumeLossMapper.MaxScannedObjects"/>.</param>
     public VolumeLossMapper CreateLossMapper(
         CatalogVolume volume,

@@ -137,7 +137,7 @@ internal static class VolumeJobHandler
             StartedUnixMs = editor.Draft.StampUnixMs,
             Snapshot = previous,
             UndoSnapshot = previous,
-            LastLossEpoch = editor.Map.Losses.LastEpoch.Value,
+            StartedEpoch = GetStartEpoch(editor),
         };
         volume = editor.RevokeAll(volume);
         volume = SetSizes(editor, volume, SizeHistory.GetAtSnapshot(volume.Record, previous));
@@ -210,21 +210,21 @@ internal static class VolumeJobHandler
     /// <summary>Returns the pool of a job's volume or source if that may have lost data since the job began.</summary>
     public static long? FindLossDuringJob(CatalogView view, CatalogVolume volume, OperationRecord? operation)
     {
-        // A shrink or a flatten has no checkpoint, and needs the lock throughout, so a loss makes it start again.
+        // A loss only ends the present attempt at a shrink or a flatten, whose next attempt repeats all of the work.
         if (!volume.Record.IsInconsistent)
         {
             return null;
         }
 
-        Epoch known = new(volume.Record.Job.LastLossEpoch);
-        if (volume.Record.LastLossEpoch > known)
+        Epoch started = new(volume.Record.Job.StartedEpoch);
+        if (volume.Record.LastLossEpoch > started)
         {
             return volume.Pool;
         }
 
         OperationVolume? from = operation?.Request.Source;
         CatalogVolume? source = from is null ? null : view.Catalog.Find(OperationTable.GetKey(from));
-        return source?.Record.LastLossEpoch > known ? source.Pool : null;
+        return source?.Record.LastLossEpoch > started ? source.Pool : null;
     }
 
     /// <summary>Requires that no job is unfinished, except for a flatten, which can simply be dropped.</summary>
@@ -232,8 +232,10 @@ internal static class VolumeJobHandler
     {
         editor.RequireConsistent(volume);
 
-        // The objects that a canceled shrink or a loss has left beyond the end matter only if the volume grows.
-        if (volume.Record.Job?.Kind == VolumeJobKind.Shrink || editor.Draft.IsFromRelease01)
+        // A shrink can also be unfinished without a job, if it was canceled or a loss has undone it. That prevents only
+        // growth, except in a log of release 0.1.
+        bool hasShrinkJob = volume.Record.Job?.Kind == VolumeJobKind.Shrink;
+        if (hasShrinkJob || editor.Draft.IsFromRelease01)
         {
             editor.RequireNoUnfinishedShrink(volume);
         }
@@ -472,10 +474,20 @@ internal static class VolumeJobHandler
         }
     }
 
+    /// <summary>Returns an epoch that covers all losses so far, and no future one.</summary>
+    private static uint GetStartEpoch(CatalogEditor editor)
+    {
+        // A loss that an earlier command of the same Raft entry has accepted already has the next epoch.
+        uint epoch = Math.Max(editor.Map.Epoch.Value, editor.Map.Losses.LastEpoch.Value);
+
+        // A log of release 0.1 must produce the state that it produced then.
+        return editor.Draft.IsFromRelease01 ? 0 : epoch;
+    }
+
     /// <summary>Records the job, and opens the handle that runs it.</summary>
     private static void Start(CatalogEditor editor, VolumeCommand command, CatalogVolume volume, VolumeJob job)
     {
-        job.LastLossEpoch = editor.Map.Losses.LastEpoch.Value;
+        job.StartedEpoch = GetStartEpoch(editor);
         volume = editor.Update(volume, record => record.Job = job);
         AttachHandler.Register(editor, command, volume, new Attachment { Writable = true, RunsJob = true });
         editor.BegunJob = volume.Key;
@@ -550,7 +562,7 @@ internal static class VolumeJobHandler
     {
         CopyDiffParametersToJob(editor, command, volume, job);
 
-        // A synchronization erases such a volume, and sends the whole content.
+        // A synchronization needs no intact base, because it erases a standby that has lost data, and sends everything.
         bool isSynchronization = command.BeginJob.MirrorId.Length > 0;
         if (!isSynchronization)
         {

@@ -21,17 +21,25 @@ namespace Cairn.Monitor.State.Volumes;
 internal static class VolumeLossMarker
 {
     /// <summary>
-    /// The number of objects whose PGs one transaction computes at most, which takes about a second. The volumes share
-    /// it equally, and one that has more objects than its share counts as affected.
+    /// The number of objects whose PGs one transaction computes, which takes about a second. The volumes share it
+    /// equally, and one that has more objects than its share counts as affected. A clone has a share for each ancestor.
     /// </summary>
     private const long MaxScannedObjects = 1 << 24;
 
     /// <summary>Applies the losses that the same transaction accepts.</summary>
     public static void MarkNewLosses(CatalogEditor editor, IReadOnlyList<LossRecord> losses)
     {
-        foreach (CatalogVolume volume in FindAffected(editor, losses, MaxScannedObjects))
+        LossScope scope = new(losses);
+        CatalogVolume[] volumes = ListLoadedVolumes(editor);
+        long share = GetShare(volumes.Length);
+        foreach (CatalogVolume volume in volumes)
         {
-            Mark(editor, volume, losses);
+            // A clone may be reading from an ancestor that the monitors do not know at the moment.
+            bool hasUnknownAncestors = editor.HasAncestorInLoadingPool(volume);
+            if (hasUnknownAncestors || editor.CreateLossMapper(volume, scope, share).IsAnythingAffected())
+            {
+                Mark(editor, volume, losses);
+            }
         }
 
         // The volumes of these pools are marked when they have been loaded, but their writers must stop now.
@@ -43,41 +51,50 @@ internal static class VolumeLossMarker
     }
 
     /// <summary>
-    /// Applies the losses that the catalog may have missed. The monitors call this when they have loaded a pool's
-    /// volumes from its directory, which can be older than a loss.
+    /// Applies the losses that are newer than the marks of a pool's volumes, and of the clones that may depend on them.
+    /// The monitors have just loaded that pool from its volume directory, which can be older than a loss.
     /// </summary>
-    public static void MarkMissedLosses(CatalogEditor editor)
+    public static void MarkMissedLosses(CatalogEditor editor, long pool)
     {
-        IGrouping<Epoch, LossRecord>[] epochs = [.. editor.Map.Losses.Records.GroupBy(static loss => loss.Epoch)];
-        foreach (IGrouping<Epoch, LossRecord> epoch in epochs)
+        CatalogVolume[] volumes =
+        [
+            .. ListLoadedVolumes(editor).Where(v => v.Pool == pool || v.Record.Parent is not null),
+        ];
+        long share = GetShare(volumes.Length);
+        foreach (IGrouping<Epoch, CatalogVolume> group in volumes.GroupBy(static volume => volume.Record.LastLossEpoch))
         {
-            LossRecord[] losses = [.. epoch];
-            List<CatalogVolume> affected = FindAffected(editor, losses, MaxScannedObjects / epochs.Length);
-            foreach (CatalogVolume volume in affected.Where(volume => volume.Record.LastLossEpoch < epoch.Key))
+            LossRecord[] missed = [.. editor.Map.Losses.Records.Where(loss => loss.Epoch > group.Key)];
+            LossScope scope = new(missed);
+            foreach (CatalogVolume volume in group)
             {
-                Mark(editor, volume, losses);
+                if (editor.CreateLossMapper(volume, scope, share).IsAnythingAffected())
+                {
+                    Mark(editor, volume, missed);
+                }
             }
         }
     }
 
-    /// <summary>Searches all pools that are loaded, because a clone can be in another pool than its parent.</summary>
-    private static List<CatalogVolume> FindAffected(CatalogView view, IReadOnlyList<LossRecord> losses, long budget)
+    /// <summary>Lists the volumes of all pools, because a clone can be in another pool than its parent.</summary>
+    private static CatalogVolume[] ListLoadedVolumes(CatalogView view)
     {
-        LossScope scope = new(losses);
         IEnumerable<PoolCatalog> loaded = view.Catalog.Pools.Values.Where(static pool => pool.IsLoaded);
-        CatalogVolume[] volumes = [.. loaded.SelectMany(static pool => pool.Volumes.Values)];
-
-        long share = Math.Clamp(budget / Math.Max(1, volumes.Length), 1, VolumeLossMapper.DefaultMaxScannedObjects);
-        return [.. volumes.Where(volume => view.CreateLossMapper(volume, scope, share).IsAnythingAffected())];
+        return [.. loaded.SelectMany(static pool => pool.Volumes.Values)];
     }
 
-    /// <param name="losses">The losses of one epoch.</param>
+    private static long GetShare(int volumeCount) =>
+        Math.Clamp(MaxScannedObjects / Math.Max(1, volumeCount), 1, VolumeLossMapper.DefaultMaxScannedObjects);
+
+    /// <param name="losses">Oldest first.</param>
     private static void Mark(CatalogEditor editor, CatalogVolume volume, IReadOnlyList<LossRecord> losses)
     {
+        // A move gives the snapshots new IDs, so the earlier mark can name a later snapshot than a missed loss does.
+        ulong markedSnapshot = volume.Record.LastLoss?.NewestSnapshot ?? 0;
+        LossRecord newest = losses[^1];
         VolumeLossMark mark = new()
         {
-            Epoch = losses[0].Epoch.Value,
-            NewestSnapshot = losses.Max(static loss => loss.NewestSnapshot),
+            Epoch = newest.Epoch.Value,
+            NewestSnapshot = Math.Max(markedSnapshot, newest.NewestSnapshot),
         };
 
         // A PG that has lost all of its objects cannot have any beyond the end of a volume.

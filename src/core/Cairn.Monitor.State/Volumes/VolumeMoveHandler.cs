@@ -429,8 +429,11 @@ internal static class VolumeMoveHandler
         MakeRoomForFormerLocation(record);
 
         // The copies of the snapshots that are older than a loss have its effects, and must not pass for later ones.
-        IEnumerable<SnapshotCopy> beforeLoss = snapshots.Where(s => source.Record.MayHaveLostDataSince(s.Source));
-        record.LastLoss?.NewestSnapshot = beforeLoss.Select(static s => s.Copy).DefaultIfEmpty().Max();
+        if (record.LastLoss is not null)
+        {
+            SnapshotCopy newestBeforeLoss = snapshots.LastOrDefault(s => source.Record.MayHaveLostDataSince(s.Source));
+            record.LastLoss.NewestSnapshot = newestBeforeLoss.Copy;
+        }
 
         // Each snapshot has a new ID (Copy) in place of its old one (Source), so the size history and the snapshot
         // records are rebuilt. A history entry gives the size of the snapshots up to the ID in UpTo.

@@ -1,11 +1,12 @@
 using Cairn.Client;
+using Cairn.Maps;
 using Cairn.Volumes;
 
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
-/// Drops the kernel's cache of a read-only device whenever a writer gets or loses the volume's lock, and when the device
-/// is fenced. A writable device needs none of this, because its cache is stale only after it has lost the lock.
+/// Drops the kernel's cache of a read-only device whenever a writer gets or loses the volume's lock, when a loss of data
+/// is accepted, and when the device is fenced. Only its own guest changes a writable device, whose cache is left alone.
 /// </summary>
 /// <remarks>
 /// While another host is writing, the cache can still be stale, as with any shared disk. The kernel also keeps the pages
@@ -43,14 +44,20 @@ internal sealed class ReadOnlyCacheInvalidator(DeviceContext context, int device
             // happened while no process was serving the device.
             PoolContext objects = volume.Objects;
             NamespaceLock known = objects.GetLock();
+            Epoch knownLoss = volume.RequiredHandle.Catalog.Client.Map.Losses.LastEpoch;
             await DropCacheAsync().ConfigureAwait(false);
-            await WaitForChangeAsync(objects, known, cancellationToken).ConfigureAwait(false);
+            await WaitForChangeAsync(objects, known, knownLoss, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Waits for a cluster map in which the volume's writers may differ from the known ones.</summary>
+    /// <summary>Waits for a cluster map that has a new loss, or in which the volume's writers may have changed.</summary>
     /// <param name="objects">The namespace to which the known lock belongs.</param>
-    private async Task WaitForChangeAsync(PoolContext objects, NamespaceLock known, CancellationToken cancellationToken)
+    private async Task WaitForChangeAsync(
+        PoolContext objects,
+        NamespaceLock known,
+        Epoch knownLoss,
+        CancellationToken cancellationToken
+    )
     {
         CairnClient client = volume.RequiredHandle.Catalog.Client;
         while (true)
@@ -64,7 +71,8 @@ internal sealed class ReadOnlyCacheInvalidator(DeviceContext context, int device
             bool hasSkippedEpochs = current.Epoch > nextEpoch;
             bool hasMoved = !ReferenceEquals(objects, volume.Objects);
             bool hasOtherWriters = !current.Owners.SequenceEqual(known.Owners);
-            if (hasSkippedEpochs || hasMoved || hasOtherWriters)
+            bool hasNewLoss = client.Map.Losses.LastEpoch > knownLoss;
+            if (hasSkippedEpochs || hasMoved || hasOtherWriters || hasNewLoss)
             {
                 return;
             }
