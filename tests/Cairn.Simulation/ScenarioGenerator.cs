@@ -28,6 +28,7 @@ internal static class ScenarioGenerator
 
     private const double ErasureShare = 0.15;
     private const double BadBlocksShare = 0.3;
+    private const double LongOutageShare = 0.3;
     private const double DisasterShare = 0.06;
     private const double BusyShare = 0.15;
     private const double ShortLogShare = 0.15;
@@ -174,8 +175,15 @@ internal static class ScenarioGenerator
         }
 
         var fault = new BadBlocksFault(meanGapUs: random.NextInRange(500_000, 3_000_000), random.NextBool(0.4));
+        List<IFault> faults = [.. scenario.Faults, fault];
+        bool isOutageDrawn = random.NextBool(LongOutageShare);
+        if (limits.Faults.Count > 0 ? limits.Faults.Contains(nameof(LongOutageFault)) : isOutageDrawn)
+        {
+            faults.Add(new LongOutageFault(meanGapUs: random.NextInRange(2_000_000, 6_000_000)));
+        }
+
         pg = pg with { DamageBlockBytes = StripeChecker.BlockBytes };
-        return scenario with { Cluster = scenario.Cluster with { Pg = pg }, Faults = [.. scenario.Faults, fault] };
+        return scenario with { Cluster = scenario.Cluster with { Pg = pg }, Faults = faults };
     }
 
     /// <summary>Adds duplicate commands to some volume scenarios, whose clients send the most commands.</summary>
