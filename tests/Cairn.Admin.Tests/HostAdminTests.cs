@@ -132,6 +132,30 @@ public sealed class HostAdminTests(ClusterFixture fixture)
         Assert.True(File.Exists(Path.Combine(joined.TlsDirectory, "client.host1.key")));
     }
 
+    [Fact]
+    public async Task A_token_comes_with_a_warning_while_the_CA_key_is_missing_and_works_once_the_key_is_back()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync();
+        await cluster.CairnAsync("osd", "crush", "rename-bucket", "host0", "a");
+        Assert.DoesNotContain("CA key", (await cluster.TryCairnAsync("host", "add", "first")).Error);
+        string key = Path.Combine(cluster.DataDirectory, "tls", "ca.key");
+        File.Move(key, key + ".away");
+        await Hang.UntilAsync(
+            async () => (await cluster.TryCairnAsync("health")).Output,
+            static health => health.Contains("CA key", StringComparison.Ordinal),
+            "the monitor to miss its key"
+        );
+
+        CliResult added = await cluster.TryCairnAsync("host", "add", "other", "--monitor");
+
+        ErrorAssert.Mentions(added.Error, "CA key", "cairn-bootstrap-mon");
+        ErrorAssert.Mentions((await cluster.TryCairnAsync("auth", "token", "client.first")).Error, "CA key");
+        File.Move(key + ".away", key);
+        string conf = Path.Combine(cluster.DataDirectory, "other", "cairn.conf");
+        JoinResult joined = await AuthAdmin.JoinAsync(GetToken(added.Output), conf, "client.other");
+        Assert.Equal(["mon.other"], joined.Daemons);
+    }
+
     /// <summary>Creates a pool that has a replica on each of the three hosts, and needs two of them.</summary>
     private async Task CreatePoolOnAllHostsAsync(string name)
     {

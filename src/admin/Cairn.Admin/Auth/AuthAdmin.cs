@@ -66,6 +66,7 @@ public sealed class AuthAdmin
     )
     {
         await WarnIfUnknownAsync(request.Entity, cancellationToken);
+        await JoinTokens.WarnIfCaKeyIsMissingAsync(_monitors, cancellationToken);
         Token token = await JoinTokenFactory.CreateAsync(_monitors, request, lifetime, cancellationToken);
         string text = JoinTokens.Format(token);
         if (!request.KeepOld)

@@ -7,6 +7,7 @@ using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
@@ -27,6 +28,36 @@ internal static class JoinTokens
     private const int FsidBytes = 16;
 
     public static string Format(Token token) => Prefix + Base64Url.EncodeToString(token.ToByteArray());
+
+    /// <summary>Warns if a token that is created now could not be redeemed.</summary>
+    /// <remarks>
+    /// The token is not refused. It works once the key is back, and health learns of that only some
+    /// seconds later.
+    /// </remarks>
+    public static async Task WarnIfCaKeyIsMissingAsync(MonitorConnection monitors, CancellationToken cancellationToken)
+    {
+        HealthReport health;
+        try
+        {
+            health = await monitors.CallAsync(
+                static (m, call) => m.HealthAsync(new HealthRequest(), call),
+                cancellationToken
+            );
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
+        {
+            // A client that issues the tokens of volume hosts need not be allowed to read health.
+            return;
+        }
+
+        if (health.Checks.Any(static check => check.Code == "MON_CA_KEY_MISSING"))
+        {
+            monitors.Notify(
+                "no monitor in the quorum has the CA key, so a token cannot be redeemed yet; first restore ca.key to "
+                    + "the TLS directory of a monitor's host, and run 'cairn-bootstrap-mon --id NAME' there"
+            );
+        }
+    }
 
     /// <summary>Withdraws a token, with those that depend on it. It is not an error if the token has expired.</summary>
     public static Task WithdrawAsync(MonitorConnection monitors, Token token, CancellationToken cancellationToken)

@@ -36,6 +36,7 @@ internal static class HostEnrollment
 
         EntityName[] clients = [.. hosts.Select(GetClient)];
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
+        await JoinTokens.WarnIfCaKeyIsMissingAsync(monitors, cancellationToken);
         List<Enrollment> enrollments = [];
         try
         {
