@@ -6,6 +6,7 @@ using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Losses;
 using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 using LossKind = Cairn.Maps.Wire.LossKind;
 
@@ -104,6 +105,30 @@ public sealed class LossTests
         seen.Pgs[0].Stat!.BlockedBy.Add(2);
 
         Assert.Contains("may still have data on osd.2", Accept(seen).Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_OSD_that_is_up_but_silent_is_reconnected_or_else_stopped_for_a_moment(bool isRefusal)
+    {
+        HealthInput input = RemedyExamples.WithPendingLoss();
+        PgView view = input.Pgs[0];
+        OsdId silent = view.Mapping.Acting[^1];
+        view.Stat!.BlockedBy.Add(silent.Value);
+        Remedies.RemedyCatalog catalog = new(input);
+        Command accept = new() { LossAccept = new() { Pgs = { $"{Pg}" } } };
+
+        Remedy[] remedies = isRefusal
+            ? catalog.ForRefusal(accept, ErrorCode.PgUnavailable)
+            : catalog.For(new HealthCheck { Code = "PG_AVAILABILITY" });
+
+        Assert.Equal($"Reconnect {silent} to {view.Mapping.ActingPrimary}", remedies.FirstOrDefault()?.Title);
+        Assert.Equal(RemedyRisk.LosesData, remedies[^1].Risk);
+        IEnumerable<string> steps = remedies[^1]
+            .Steps.Where(static step => step.Task is not null || step.Command is not null)
+            .Select(static step => step.Command?.Name ?? $"{step.Task.Action} {step.Task.Daemon}");
+        Assert.Equal(["loss ls", $"StopDaemon {silent}", "loss accept", $"StartDaemon {silent}"], steps);
     }
 
     [Fact]

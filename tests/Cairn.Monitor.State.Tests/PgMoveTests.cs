@@ -70,6 +70,27 @@ public sealed class PgMoveTests
         Assert.NotEqual(moves[0].To, moves[1].To);
     }
 
+    /// <summary>The report lists the OSD as complete because of the old shard, although its new one cannot be recovered.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_full_OSD_that_is_listed_as_complete_loses_its_shard_only_if_it_has_two(bool hasTwoShards)
+    {
+        World world = World.WithOsds(4);
+        world.CreateErasurePool("data", k: 2, m: 1);
+        HealthInput input = RemedyExamples.CreateInput(world, "active+remapped+recovery_toofull");
+        PgView view = input.Pgs[0];
+        OsdId full = view.Mapping.Up[0];
+        OsdId spare = Enumerable.Range(0, 4).Select(static id => new OsdId(id)).Except(view.Mapping.Up).Single();
+        RemedyExamples.ReportUsage(input, full, percent: 96, isFull: true);
+        RemedyExamples.ReportUsage(input, spare, percent: 50);
+        PgMapping mapping = view.Mapping with { Acting = view.Mapping.Up.SetItem(2, hasTwoShards ? full : spare) };
+
+        PgMove[] moves = PgMoveFinder.Find(input with { Pgs = [view with { Mapping = mapping }] });
+
+        Assert.Equal(hasTwoShards ? [new PgMove(Pg, full, spare)] : [], moves);
+    }
+
     [Fact]
     public void Nothing_moves_in_a_pool_whose_rule_does_not_exist()
     {

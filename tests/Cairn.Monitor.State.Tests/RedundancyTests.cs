@@ -1,4 +1,5 @@
 using System.Globalization;
+using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
@@ -7,6 +8,7 @@ using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Redundancy;
 using Cairn.Monitor.State.Remedies;
+using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
 
@@ -48,34 +50,77 @@ public sealed class RedundancyTests
         Assert.Equal(3, Data.Size);
     }
 
-    [Fact]
-    public void A_pool_can_be_widened_from_a_large_host_to_small_ones_after_the_remedy_of_the_refusal()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_pool_can_be_widened_from_a_large_host_to_small_ones_after_the_first_remedy(bool isRefusal)
     {
-        AddDisks("aaa");
-        Assert.Equal(CommandStatus.Ok, CreatePool("data", new PoolCreate { PgNum = 64 }).Status);
-        AddDisks("bc");
-        foreach (int osd in (int[])[0, 1, 2])
-        {
-            Reweight($"osd.{osd}", "20");
-        }
-
+        CreatePoolOnLargeHost();
         Command widen = new() { PoolWiden = new() { Pools = { "data" } } };
-        HealthInput input = RemedyExamples.CreateInput(_world, "active+clean");
-        Remedy remedy = new RemedyCatalog(input).ForRefusal(widen, ErrorCode.PlacementImpossible)[0];
-        foreach (RemedyCommand command in remedy.Steps.Select(static step => step.Command))
+        Assert.Equal(ErrorCode.PlacementImpossible, CheckSafety(widen, Observe())?.Code);
+
+        Remedy[] remedies = isRefusal
+            ? new RemedyCatalog(Observe()).ForRefusal(widen, ErrorCode.PlacementImpossible)
+            : ListWideningRemedies(Observe());
+
+        Assert.DoesNotContain(remedies, Widens);
+        foreach (RemedyCommand command in remedies[0].Steps.Select(static step => step.Command))
         {
             Assert.Equal("osd crush reweight", command.Name);
             Reweight(command.Arguments[0].Value, command.Arguments[1].Value);
         }
 
+        Assert.Null(CheckSafety(widen, Observe()));
+        Assert.True(Widens(Assert.Single(ListWideningRemedies(Observe()))));
         Assert.Equal(CommandStatus.Ok, Widen("data").Status);
         Assert.All(MapPgs(), osds => Assert.Equal(3, osds.DistinctBy(GetHost).Count()));
+    }
 
-        void Reweight(string osd, string weight)
-        {
-            CrushReweight reweight = new() { Item = osd, Weight = double.Parse(weight, CultureInfo.InvariantCulture) };
-            Assert.Equal(CommandStatus.Ok, _world.Command(new Command { CrushReweight = reweight }).Status);
-        }
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Health_adds_disks_to_the_host_that_has_no_room_for_a_replica_before_it_widens(bool isFirstHostLarge)
+    {
+        CreatePoolOnLargeHost(weight: isFirstHostLarge ? "20" : "1");
+        AddDisks("bb");
+        Command widen = new() { PoolWiden = new() { Pools = { "data" } } };
+        Assert.NotNull(CheckSafety(widen, ObserveLargePool()));
+
+        Remedy[] remedies = ListWideningRemedies(ObserveLargePool());
+
+        Assert.Equal(["Add a disk to c", "Add a host", "Delete data"], remedies.Select(static remedy => remedy.Title));
+        AddDisks("cc");
+        HealthInput grown = ObserveLargePool();
+        Assert.Equal(CheckSafety(widen, grown) is null, ListWideningRemedies(grown).Any(Widens));
+        Assert.DoesNotContain(ListWideningRemedies(grown), static remedy => remedy.Title == "Add a disk to c");
+    }
+
+    [Fact]
+    public void Health_lifts_the_protection_of_the_size_before_it_widens()
+    {
+        AddDisks("a");
+        CreatePool("data");
+        Set("nosizechange", "true");
+        AddDisks("bc");
+
+        RemedyCommand command = Assert.Single(ListWideningRemedies(Observe())).Steps[0].Command;
+
+        Assert.Equal("pool set", command.Name);
+        Set(command.Arguments[1].Value, command.Arguments[2].Value);
+        WidenIfHealthAdvises();
+        Assert.Equal(3, Data.Size);
+    }
+
+    [Fact]
+    public void Health_does_not_offer_to_widen_beyond_the_limit_on_PGs()
+    {
+        AddDisks("a");
+        CreatePool("data");
+        AddDisks("bc");
+
+        Remedy[] remedies = ListWideningRemedies(Observe() with { MaxPgsPerOsd = Data.PgNum - 1 });
+
+        Assert.Equal(["Add a host", "Add a disk"], remedies.Select(static remedy => remedy.Title));
     }
 
     [Fact]
@@ -262,6 +307,60 @@ public sealed class RedundancyTests
         }
     }
 
+    /// <summary>Creates a pool on the three disks of host a, and then adds the hosts b and c with one disk each.</summary>
+    private void CreatePoolOnLargeHost(string weight = "20")
+    {
+        AddDisks("aaa");
+        Assert.Equal(CommandStatus.Ok, CreatePool("data", new PoolCreate { PgNum = 64 }).Status);
+        AddDisks("bc");
+        foreach (int osd in (int[])[0, 1, 2])
+        {
+            Reweight($"osd.{osd}", weight);
+        }
+    }
+
+    private void Reweight(string osd, string weight)
+    {
+        CrushReweight reweight = new() { Item = osd, Weight = double.Parse(weight, CultureInfo.InvariantCulture) };
+        Assert.Equal(CommandStatus.Ok, _world.Command(new Command { CrushReweight = reweight }).Status);
+    }
+
+    /// <summary>Returns an input in which all PGs are clean, and a whole replica of the pool fills 120% of a disk.</summary>
+    private HealthInput ObserveLargePool()
+    {
+        HealthInput input = Observe();
+        const double ReplicaPercent = 120;
+        foreach (OsdId osd in Enumerable.Range(0, _world.Map.Osds.Length).Select(static id => new OsdId(id)))
+        {
+            double share = (double)input.Pgs.Count(view => view.Mapping.Up.Contains(osd)) / input.Pgs.Count;
+            OsdStat report = new()
+            {
+                Osd = osd.Value,
+                UpFrom = _world.Osd(osd.Value).UpFrom.Value,
+                CapacityBytes = 100_000 * (ulong)FixedPoint.ToDouble(_world.Map.Crush.Tree.GetWeight(osd.Value)!.Value),
+                UsedBytes = (ulong)(1000 * ReplicaPercent * share),
+            };
+            input.Stats.Record(_world.Map, report, [], nowMs: 0);
+        }
+
+        return input;
+    }
+
+    /// <summary>Returns an input in which all PGs are clean.</summary>
+    private HealthInput Observe() =>
+        RemedyExamples.CreateInput(_world, "active+clean") with
+        {
+            Pgs = ListViews(completeReplicas: Data.Size),
+        };
+
+    private ChangeResult? CheckSafety(Command command, HealthInput input) =>
+        SafetyPolicy.Check(_world.State, _world.Change(command), new(input.Pgs, [.. input.Stats.Osds], []));
+
+    private static Remedy[] ListWideningRemedies(HealthInput input) =>
+        [.. HealthEvaluator.Evaluate(input).Checks.Single(static c => c.Code == "POOL_WEAK_REDUNDANCY").Remedies];
+
+    private static bool Widens(Remedy remedy) => remedy.Steps.Any(static step => step.Command?.Name == "pool widen");
+
     private ChangeResult CreatePool(string name, PoolCreate? create = null)
     {
         create ??= new PoolCreate();
@@ -297,7 +396,7 @@ public sealed class RedundancyTests
         Assert.Equal(CommandStatus.Ok, Widen([.. command.Arguments.Select(static a => a.Value)]).Status);
     }
 
-    private void RunMinSizePolicy(int completeReplicas)
+    private List<PgView> ListViews(int completeReplicas)
     {
         List<PgView> views = [];
         foreach (PgId pg in _world.Map.EnumeratePgs())
@@ -307,6 +406,12 @@ public sealed class RedundancyTests
             views.Add(new PgView(pg, stat, "active+clean", PgStates.Active | PgStates.Clean, mapping));
         }
 
+        return views;
+    }
+
+    private void RunMinSizePolicy(int completeReplicas)
+    {
+        List<PgView> views = ListViews(completeReplicas);
         foreach (Command command in MinSizePolicy.Evaluate(_world.Map, () => views))
         {
             Assert.Equal(CommandStatus.Ok, _world.Command(command).Status);

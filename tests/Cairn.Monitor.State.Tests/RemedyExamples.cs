@@ -126,7 +126,7 @@ internal static class RemedyExamples
     }
 
     /// <summary>Records the usage of an OSD that has a capacity of 100 bytes.</summary>
-    public static void ReportUsage(HealthInput input, OsdId osd, ulong percent)
+    public static void ReportUsage(HealthInput input, OsdId osd, ulong percent, bool isFull = false)
     {
         OsdStat report = new()
         {
@@ -135,6 +135,7 @@ internal static class RemedyExamples
             CapacityBytes = 100,
             UsedBytes = percent,
             AvailableBytes = 100 - percent,
+            Full = isFull,
         };
         input.Stats.Record(input.Map, report, [], nowMs: 0);
     }
@@ -165,6 +166,7 @@ internal static class RemedyExamples
                 Down("undersized+degraded+peered"),
                 Down("down"),
                 WithPendingLoss(),
+                WithSilentOsd(),
             ],
             "DATA_LOST" => [WithRecordedLoss()],
             "OBJECT_UNFOUND" => [Down("active+recovery_unfound")],
@@ -243,6 +245,14 @@ internal static class RemedyExamples
     {
         HealthInput input = Running("incomplete");
         input.Pgs[0].Stat!.PendingLoss = LossKind.AllObjects;
+        return input;
+    }
+
+    private static HealthInput WithSilentOsd()
+    {
+        HealthInput input = WithPendingLoss();
+        PgView view = input.Pgs[0];
+        view.Stat!.BlockedBy.Add(view.Mapping.Acting[^1].Value);
         return input;
     }
 

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Cairn.Maps;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
 
@@ -113,6 +114,22 @@ public sealed partial class RemedyTests
     }
 
     [Fact]
+    public void A_former_member_that_does_not_reply_to_a_peering_PG_is_reconnected()
+    {
+        World world = World.WithOsds(4);
+        world.CreatePool("data");
+        HealthInput input = RemedyExamples.CreateInput(world, "peering");
+        PgMapping mapping = input.Pgs[0].Mapping;
+        OsdId former = Enumerable.Range(0, 4).Select(static id => new OsdId(id)).Except(mapping.Up).Single();
+        input.Pgs[0].Stat!.BlockedBy.Add([mapping.Up[^1].Value, former.Value]);
+
+        Remedy[] remedies = new Remedies.RemedyCatalog(input).For(new HealthCheck { Code = "PG_AVAILABILITY" });
+
+        string reconnect = $"Reconnect {former} to {mapping.ActingPrimary}";
+        Assert.Equal(["Wait for peering", reconnect], remedies.Select(static remedy => remedy.Title));
+    }
+
+    [Fact]
     public void Replacing_an_OSD_with_orphaned_PGs_loses_data_whichever_check_advises_it()
     {
         HealthInput input = RemedyExamples.WithOrphanedPgs();
@@ -137,6 +154,18 @@ public sealed partial class RemedyTests
         Assert.StartsWith("Delete", remedy.Title, StringComparison.Ordinal);
         Assert.Equal("loss ls", remedy.Steps[0].Command.Name);
         Assert.DoesNotContain(Evaluate(input, "PG_DEGRADED").Remedies, static r => r.Title == "Wait for recovery");
+    }
+
+    [Fact]
+    public void Unfound_objects_of_a_replicated_PG_are_deleted_only_after_a_revert_has_failed()
+    {
+        World world = RemedyExamples.CreateWorld();
+        HealthInput input = RemedyExamples.CreateInput(world, "active+recovery_unfound+degraded");
+
+        Remedy delete = Evaluate(input, "OBJECT_UNFOUND").Remedies[^1];
+
+        Assert.StartsWith("Delete", delete.Title, StringComparison.Ordinal);
+        Assert.Equal((ConditionKind.RevertFailed, "1.0"), (delete.Condition.Kind, delete.Condition.Subject));
     }
 
     [Theory]

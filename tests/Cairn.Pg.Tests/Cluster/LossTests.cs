@@ -130,6 +130,27 @@ public sealed class LossTests
     }
 
     [Fact]
+    public void A_loss_can_be_accepted_while_an_OSD_that_does_not_reply_is_stopped()
+    {
+        TestCluster cluster = LoseReplicasDuringBackfill();
+        cluster.MessageFilter = static (from, _, _) => from.Value != 4;
+        cluster.Down(4, 3);
+        cluster.Up(4, 3);
+        cluster.RunFor(SettleMs);
+        Assert.Equal([new OsdId(4)], cluster.Primary.LastStats!.BlockedBy);
+
+        cluster.Down(4, 3);
+        cluster.RunFor(SettleMs);
+        Assert.Empty(cluster.Primary.LastStats!.BlockedBy);
+        cluster.AcceptLoss(LossKind.AllObjects);
+        cluster.Up(4, 3);
+        cluster.RunFor(SettleMs);
+
+        Assert.Equal(LossKind.None, cluster.Primary.LastStats!.PendingLoss);
+        Assert.Empty(cluster.Primary.LastStats.BlockedBy);
+    }
+
+    [Fact]
     public void A_large_cluster_is_searched_in_batches_and_each_OSD_is_asked_only_once()
     {
         const int Osds = 3 * CopySearch.MaxQueriesAtOnce;

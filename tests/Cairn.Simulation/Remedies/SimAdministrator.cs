@@ -43,6 +43,8 @@ internal sealed class SimAdministrator(
     /// <summary>The OSDs whose data the administrator has given up by mistake.</summary>
     private readonly List<SimOsd> _givenUp = [];
 
+    private string _situation = "";
+
     /// <summary>The OSDs that peering does not wait for, although they are intact.</summary>
     public SimOsd[] WronglyLostOsds =>
         [.. _givenUp.Where(osd => simCluster.Monitor.Map.GetOsd(osd.Id) is { IsMarkedLost: true })];
@@ -56,6 +58,7 @@ internal sealed class SimAdministrator(
     /// <returns>The remedy, or null if there is nothing to do.</returns>
     public Remedy? Act(HealthReport report, string situation, bool isStable)
     {
+        _situation = situation;
         Remedy[] offered = [.. ListRemedies(report).Distinct()];
         Remedy? mistake = random.NextBool(scenario.MistakeShare) ? ChooseMistake(offered) : null;
         if (mistake is not null)
@@ -204,12 +207,21 @@ internal sealed class SimAdministrator(
             ConditionKind.DiskLost => !hardware.HasData(hardware.GetOsd(remedy.Condition.Subject)),
             ConditionKind.DownOsdsLost when scenario.AcceptsLossHastily && GivesUpLostDisk(remedy) => true,
             ConditionKind.DownOsdsLost => !ListIntactDownOsds().Any(),
+            ConditionKind.RevertFailed => !ListIntactDownOsds().Any() && HasTriedRevert(remedy.Condition.Subject),
             ConditionKind.LastResort => isStable && !hardware.HasOutage,
             ConditionKind.DaemonStopped => !hardware.GetOsd(remedy.Condition.Subject).IsRunning,
             ConditionKind.DataExpendable => false,
             _ => throw new NotSupportedException($"the simulator cannot judge {remedy.Condition.Kind}"),
         };
     }
+
+    /// <summary>Whether a revert of a PG's unfound objects has left the cluster in its present situation.</summary>
+    private bool HasTriedRevert(string pg) =>
+        _tried
+            .Where(tried => tried.Situation == _situation)
+            .SelectMany(static tried => tried.Remedy.Steps)
+            .Where(static step => step.Command?.Name == "pg mark-unfound-lost")
+            .Any(step => step.Command.Arguments[0].Value == pg && step.Command.Arguments[1].Value == "revert");
 
     private bool GivesUpLostDisk(Remedy remedy) =>
         simCluster.Osds.Any(osd => AssumesLoss(remedy, osd) && !hardware.HasData(osd));

@@ -72,8 +72,7 @@ internal static class LossChecker
             string osds = string.Join(", ", view.Stat.BlockedBy.Select(static id => $"osd.{id}"));
             bool areAllUp = view.Stat.BlockedBy.All(id => map.IsUp(new OsdId(id)));
             string advice = areAllUp
-                ? "these OSDs have not replied to its primary yet, so try again in a few seconds, "
-                    + "and check their network links if they stay silent"
+                ? "these OSDs have not replied to its primary yet, so try again in a few seconds"
                 : "start these OSDs, or mark them lost with 'cairn osd lost' if their disks will never work again";
             return ChangeResult.Refused(
                 ErrorCode.PgUnavailable,

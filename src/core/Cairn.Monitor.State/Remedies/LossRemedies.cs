@@ -25,14 +25,97 @@ internal static class LossRemedies
         foreach (IGrouping<LossKind, PgView> group in acceptable.GroupBy(static view => view.PendingLoss))
         {
             string[] pgs = [.. group.Take(HealthCheckCollector.MaxDetailLines).Select(static view => $"{view.Pg}")];
-            string lost = group.Key == LossKind.AllObjects ? "all objects" : "the latest writes";
-            string subject = DescribePgs(pgs, total: group.Count());
-            RemedyArgument[] kind = group.Key == LossKind.AllObjects ? [Flag("--all-objects")] : [];
-            RemedyStep accept = Run("loss accept", [.. pgs, .. kind, Confirmation]);
-            yield return Risky(RemedyRisk.LosesData, $"Give up {lost} of {subject}", ListAffected(), accept)
+            string title = $"Give up {Describe(group.Key)} of {DescribePgs(pgs, total: group.Count())}";
+            yield return Risky(RemedyRisk.LosesData, title, ListAffected(), Accept(pgs, group.Key))
                 .If(ConditionKind.DownOsdsLost, AllDownOsdsLost);
         }
     }
+
+    /// <summary>
+    /// Returns the remedies for PGs whose search for their data waits for the reply of an OSD that is up. That OSD and
+    /// the PG's primary may exchange no heartbeats, so no other check reports a broken link between them.
+    /// </summary>
+    public static IEnumerable<Remedy> ForSilentOsds(HealthInput input)
+    {
+        OsdMap map = input.Map;
+        IEnumerable<(OsdId Silent, OsdId Primary)> links = input
+            .Pgs.SelectMany(view =>
+                ListQueriedOsds(view).Where(map.IsUp).Select(osd => (osd, view.Mapping.ActingPrimary))
+            )
+            .Distinct();
+        List<Remedy> remedies = [.. ForEach(links, link => [Reconnect(map, link.Silent, link.Primary)])];
+
+        // An OSD that one PG cannot reach may be the primary of another, so only one PG is given up at a time.
+        PgView? blocked = input.Pgs.FirstOrDefault(view => WaitsOnlyForFewReplies(map, view));
+        if (blocked is not null)
+        {
+            remedies.Add(AcceptWithoutReplies(map, blocked));
+        }
+
+        return remedies;
+    }
+
+    private static IEnumerable<OsdId> ListQueriedOsds(PgView view)
+    {
+        if (view.PendingLoss != LossKind.None)
+        {
+            return ListBlockers(view);
+        }
+
+        // All peering waits for the PG's members, and their heartbeats reveal a broken link.
+        bool isPeering = view.States.HasFlag(PgStates.Peering) && !view.States.HasFlag(PgStates.Stale);
+        if (!isPeering || view.Stat is null)
+        {
+            return [];
+        }
+
+        return ListBlockers(view).Except(view.Mapping.Up).Except(view.Mapping.Acting);
+    }
+
+    private static IEnumerable<OsdId> ListBlockers(PgView view) =>
+        view.Stat!.BlockedBy.Select(static id => new OsdId(id));
+
+    /// <summary>A PG that has just become incomplete is waiting for every OSD of the cluster.</summary>
+    private static bool WaitsOnlyForFewReplies(OsdMap map, PgView view) =>
+        view.PendingLoss != LossKind.None
+        && view.Stat!.BlockedBy.Count is > 0 and <= HealthCheckCollector.MaxDetailLines
+        && ListBlockers(view).All(map.IsUp);
+
+    private static Remedy Reconnect(OsdMap map, OsdId silent, OsdId primary)
+    {
+        string instruction = $"repair the network or the firewall between {silent} and {primary}";
+        RemedyStep repair = DaemonSteps.ForOsd(map, silent).Create(HostAction.RepairLinks, instruction);
+        return Safe($"Reconnect {silent} to {primary}", repair).If("it has not replied after a few seconds");
+    }
+
+    /// <summary>A PG asks only the OSDs that are up. A copy on another one is deleted when that OSD starts again.</summary>
+    private static Remedy AcceptWithoutReplies(OsdMap map, PgView view)
+    {
+        DaemonSteps[] silent = [.. ListBlockers(view).Select(osd => DaemonSteps.ForOsd(map, osd))];
+        string names = string.Join(", ", silent.Select(static osd => osd.Daemon));
+        RemedyStep[] steps =
+        [
+            ListAffected(),
+            .. silent.Select(static osd => osd.Stop()),
+            WaitFor(WaitEvent.Peering, $"Health then no longer shows PG {view.Pg} as blocked"),
+            Accept([$"{view.Pg}"], view.PendingLoss),
+            .. silent.Select(static osd => osd.Start()),
+        ];
+
+        string title = $"Give up {Describe(view.PendingLoss)} of PG {view.Pg} without a reply from {names}";
+        string condition =
+            "the network cannot be repaired, clients can do without the stopped OSDs for a moment, "
+            + "and you need no copy of the PG that they or the OSDs that are down may have";
+        return Risky(RemedyRisk.LosesData, title, steps).If(ConditionKind.DataExpendable, condition);
+    }
+
+    private static RemedyStep Accept(string[] pgs, LossKind loss)
+    {
+        RemedyArgument[] kind = loss == LossKind.AllObjects ? [Flag("--all-objects")] : [];
+        return Run("loss accept", [.. pgs, .. kind, Confirmation]);
+    }
+
+    private static string Describe(LossKind loss) => loss == LossKind.AllObjects ? "all objects" : "the latest writes";
 
     private static string DescribePgs(string[] listed, int total)
     {

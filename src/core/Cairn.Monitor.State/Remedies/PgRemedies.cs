@@ -30,6 +30,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         }
 
         remedies.AddRange(forOsds);
+        remedies.AddRange(LossRemedies.ForSilentOsds(input));
         remedies.AddRange(forStuckPgs);
         remedies.AddRange(AddOsdsIfUndersized());
         remedies.AddRange(LossRemedies.ForIncompletePgs(input));
@@ -69,6 +70,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         [
             .. ForBlockedRecovery(),
             .. needsOsds ? osds.ForAwaitedOsds() : [],
+            .. LossRemedies.ForSilentOsds(input),
             .. FindFormerOsdsIfStuck(),
             .. AddOsdsIfUndersized(),
             .. LossRemedies.ForIncompletePgs(input),
@@ -246,7 +248,7 @@ internal sealed class PgRemedies(HealthInput input, OsdRemedies osds, SpaceRemed
         return
         [
             revert.If(ConditionKind.DownOsdsLost, LossRemedies.AllDownOsdsLost),
-            delete.If(ConditionKind.DownOsdsLost, $"the revert fails, and {LossRemedies.AllDownOsdsLost}"),
+            delete.If(ConditionKind.RevertFailed, $"the revert fails, and {LossRemedies.AllDownOsdsLost}", pg),
         ];
     }
 

@@ -3,6 +3,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Safety;
+using Cairn.Monitor.State.Stats;
 using static Cairn.Monitor.State.Remedies.RemedyFactory;
 using Action = Cairn.Maps.Commands.Command.ActionOneofCase;
 
@@ -34,7 +35,11 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, SpaceRe
     private IEnumerable<Remedy> ListCandidates(Command command, ErrorCode code) =>
         code switch
         {
-            ErrorCode.PgUnavailable when command.LossAccept is not null => RestoreOsds(),
+            ErrorCode.PgUnavailable when command.LossAccept is not null =>
+            [
+                .. RestoreOsds(),
+                .. LossRemedies.ForSilentOsds(input with { Pgs = FindPgs(command.LossAccept) }),
+            ],
             ErrorCode.UnsafeToStop or ErrorCode.UnsafeToDestroy or ErrorCode.PgUnavailable =>
             [
                 .. RestoreRedundancy(),
@@ -57,6 +62,12 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, SpaceRe
             ],
             _ => [],
         };
+
+    private PgView[] FindPgs(LossAccept command)
+    {
+        HashSet<string> names = [.. command.Pgs];
+        return [.. input.Pgs.Where(view => names.Contains($"{view.Pg}"))];
+    }
 
     /// <summary>
     /// Returns the ways to bring back the OSDs that are missing. Risky ones are left to health, because a refused

@@ -21,6 +21,7 @@ public sealed class RemedyCatalog
     private readonly KeyRemedies _keys;
     private readonly OperationRemedies _operations;
     private readonly RefusalRemedies _refusals;
+    private readonly WideningRemedies _widening;
 
     public RemedyCatalog(HealthInput input)
     {
@@ -34,6 +35,7 @@ public sealed class RemedyCatalog
         _keys = new KeyRemedies(input, _osds);
         _operations = new OperationRemedies(input);
         _refusals = new RefusalRemedies(input, _pgs, _space, _daemons);
+        _widening = new WideningRemedies(input, _space, _refusals);
     }
 
     /// <summary>Returns the remedies of a check, safest first.</summary>
@@ -106,8 +108,8 @@ public sealed class RemedyCatalog
             "PG_BACKFILL_FULL" or "LOW_RECOVERY_SPACE" => _space.ForShortage(),
             "OSD_FULL" or "PG_RECOVERY_FULL" => _space.ForFullOsds(),
             "POOL_FULL" or "POOL_NEAR_FULL" => ForEach(check.Subjects, SpaceRemedies.ForQuota),
-            "POOL_NO_REDUNDANCY" => ForEach(names, _space.ForSingleReplica),
-            "POOL_WEAK_REDUNDANCY" => _space.ForWeakPools(names),
+            "POOL_NO_REDUNDANCY" => ForEach(names, _widening.ForSingleReplica),
+            "POOL_WEAK_REDUNDANCY" => _widening.ForWeakPools(names),
             "POOL_NOT_FAULT_TOLERANT" => ForEach(names, _faultTolerance.For),
             "POOL_NEAR_MAP_LIMIT" or "TOO_MANY_SNAPSHOTS" => SpaceRemedies.ForTooMuchMetadata(),
             "TOO_FEW_OSDS" => _pgs.ForTooFewOsds(),

@@ -12,7 +12,7 @@ using static Cairn.Monitor.State.Remedies.RemedyFactory;
 
 namespace Cairn.Monitor.State.Remedies;
 
-/// <summary>The remedies for a lack of space or of redundancy in OSDs, pools and volumes.</summary>
+/// <summary>The remedies for a lack of space in OSDs, pools and volumes.</summary>
 internal sealed class SpaceRemedies(HealthInput input)
 {
     /// <summary>The highest full ratio that is advised. An OSD needs the rest to process deletions.</summary>
@@ -56,6 +56,15 @@ internal sealed class SpaceRemedies(HealthInput input)
             DeleteData(),
         ];
     }
+
+    /// <summary>Returns the ways to make room for data that would overfill some OSDs.</summary>
+    public IEnumerable<Remedy> AddRoomFor(OsdId[] overfull) =>
+        [
+            .. ForEach(FindUnusedOsds(), static osd => [OsdRemedies.MarkIn(osd)]),
+            .. ForEach(OsdHostResolver.GetCrushHosts(input.Map, overfull), static host => [AddDiskTo(host)]),
+            AddHost(),
+            DeleteData(),
+        ];
 
     /// <summary>Returns the remedy that moves PGs off the fullest OSD, if it has more than its share.</summary>
     public IEnumerable<Remedy> BalanceIfUneven()
@@ -106,58 +115,6 @@ internal sealed class SpaceRemedies(HealthInput input)
         string title = isByteQuota ? $"Raise the quota of {quota.Name}" : $"Raise the object quota of {quota.Name}";
         string setting = isByteQuota ? "quota_max_bytes" : "quota_max_objects";
         return [Safe(title, Run("pool set", quota.Name, setting, Placeholder("VALUE"))), DeleteData()];
-    }
-
-    public IEnumerable<Remedy> ForSingleReplica(string name)
-    {
-        Pool pool = input.Map.FindPool(name)!;
-        if (RedundancyPolicy.FindWider(input.Map, pool) is not null)
-        {
-            return ForWeakPools([name]);
-        }
-
-        // The pool was created with one replica only because the cluster had no second disk.
-        if (RedundancyPolicy.GetDesiredSize(pool) > 1)
-        {
-            return [AddDisk(), AddHost()];
-        }
-
-        RemedyStep setDesiredSize = Run("pool set", name, "desired_size", $"{Math.Max(input.DefaultPoolSize, 2)}");
-        return [Safe($"Replicate {name}", setDesiredSize, Run("pool widen", name))];
-    }
-
-    /// <summary>Returns the one command that widens all of the pools.</summary>
-    public IEnumerable<Remedy> ForWeakPools(string[] names)
-    {
-        // A pool must not come to depend on a host that may never return.
-        if (HasHostThatIsDown())
-        {
-            return
-            [
-                Safe("Restore or remove the hosts that are down first", Manually("Follow the remedies of OSD_DOWN")),
-            ];
-        }
-
-        // On two hosts, a pool that had three replicas on different disks keeps only two.
-        Pool[] pools = [.. names.Select(name => input.Map.FindPool(name)!)];
-        bool dropsReplicas = pools.Any(pool => RedundancyPolicy.FindWider(input.Map, pool)?.Size < pool.Size);
-
-        RemedyStep widen = Run("pool widen", [.. names]);
-        string title = names.Length == 1 ? $"Widen {names[0]}" : $"Widen {names.Length} pools";
-        if (dropsReplicas)
-        {
-            return
-            [
-                AddHost(),
-                Risky(
-                    RemedyRisk.ReducesRedundancy,
-                    $"{title}, with one replica on each host and a lower min_size",
-                    widen
-                ),
-            ];
-        }
-
-        return [Safe(title, widen)];
     }
 
     public static IEnumerable<Remedy> ForTooMuchMetadata() =>
@@ -248,16 +205,6 @@ internal sealed class SpaceRemedies(HealthInput input)
         CrushRule? rule = input.Map.Crush.Rules.GetValueOrDefault(pool.CrushRule);
         SimpleRule? simpleRule = rule is null ? null : SimpleRule.Parse(input.Map.Crush, rule);
         return simpleRule?.FailureDomain == RedundancyPolicy.HostDomain;
-    }
-
-    /// <summary>Whether a host has OSDs that are in, but none of them is up.</summary>
-    private bool HasHostThatIsDown()
-    {
-        OsdMap map = input.Map;
-        IEnumerable<OsdId> osds = Enumerable.Range(0, map.Osds.Length).Select(static id => new OsdId(id));
-        OsdId[] inService = [.. osds.Where(osd => map.GetOsd(osd)?.In == true)];
-        IEnumerable<string> runningHosts = OsdHostResolver.GetCrushHosts(map, inService.Where(map.IsUp));
-        return OsdHostResolver.GetCrushHosts(map, inService).Except(runningHosts).Any();
     }
 
     private IEnumerable<PoolWeights> ListPoolsOn(OsdId osd)

@@ -107,8 +107,12 @@ internal static class WeightRemedies
         };
     }
 
+    /// <summary>Returns the weights that the remedy for a pool sets. There are none if the pool does not need it.</summary>
+    public static Dictionary<OsdId, double> FindReducedWeights(OsdMap map, Pool pool) =>
+        FindReducedWeights(map, pool, ListPgs(pool));
+
     /// <param name="pgs">The PGs of the pool for which CRUSH may find too few OSDs.</param>
-    private static IEnumerable<Remedy> ForPool(OsdMap map, Pool pool, IEnumerable<PgId> pgs)
+    private static Dictionary<OsdId, double> FindReducedWeights(OsdMap map, Pool pool, IEnumerable<PgId> pgs)
     {
         if (pool.Size < 2 || FindRootOfHosts(map, pool) is null)
         {
@@ -128,20 +132,35 @@ internal static class WeightRemedies
             return [];
         }
 
-        List<RemedyStep> steps = [];
+        Dictionary<OsdId, double> weights = [];
         foreach (Host host in largeHosts)
         {
             foreach (OsdId osd in host.Osds)
             {
-                double oldWeight = GetWeight(map, osd);
-                double newWeight = oldWeight * usableWeight / host.Weight;
-                RemedyStep reweight = Run("osd crush reweight", $"{osd}", Format(newWeight));
-                steps.Add(reweight.Noting($"Instead of its current weight of {Format(oldWeight)}"));
+                weights.Add(osd, GetWeight(map, osd) * usableWeight / host.Weight);
             }
         }
 
+        return weights;
+    }
+
+    private static IEnumerable<Remedy> ForPool(OsdMap map, Pool pool, IEnumerable<PgId> pgs)
+    {
+        Dictionary<OsdId, double> weights = FindReducedWeights(map, pool, pgs);
+        if (weights.Count == 0)
+        {
+            return [];
+        }
+
+        OsdId[] reduced = [.. weights.Keys.Order()];
+        List<RemedyStep> steps = [];
+        foreach (OsdId osd in reduced)
+        {
+            RemedyStep reweight = Run("osd crush reweight", $"{osd}", Format(weights[osd]));
+            steps.Add(reweight.Noting($"Instead of its current weight of {Format(GetWeight(map, osd))}"));
+        }
+
         Remedy remedy = Safe("Reduce the weight of the largest hosts until the others have grown", [.. steps]);
-        OsdId[] reduced = [.. largeHosts.SelectMany(static host => host.Osds)];
         IEnumerable<Pool> others = map.Pools.Values.Where(other => CanUseMore(map, other, pool, reduced));
         string names = string.Join(", ", others.Select(static other => other.Name));
         if (names.Length == 0)
