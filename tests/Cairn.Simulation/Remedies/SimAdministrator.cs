@@ -63,7 +63,7 @@ internal sealed class SimAdministrator(
         Remedy? mistake = random.NextBool(scenario.MistakeShare) ? ChooseMistake(offered) : null;
         if (mistake is not null)
         {
-            Take(mistake);
+            TakeMistake(mistake);
             return mistake;
         }
 
@@ -271,6 +271,24 @@ internal sealed class SimAdministrator(
         Remedy markLost = CreateMarkLost(osd.Id);
         GiveUpIfRisky(osd, markLost);
         return markLost;
+    }
+
+    /// <summary>
+    /// Follows a remedy by mistake. If it discards an intact disk right after another failure, no monitor could have
+    /// known that this disk had the last copy of some data.
+    /// </summary>
+    private void TakeMistake(Remedy mistake)
+    {
+        SimOsd? osd = simCluster.Osds.FirstOrDefault(candidate => AssumesLoss(mistake, candidate));
+        Take(mistake);
+
+        bool isHealthCurrent = simCluster.Events.NowUs > hardware.LastFailureUs + RemedyChecker.ReportDelayUs;
+        bool isDiscarded = osd is not null && !hardware.HasData(osd);
+        if (isDiscarded && !isHealthCurrent)
+        {
+            simCluster.Coverage.Count("mistake", "an intact disk is replaced before another failure is known");
+            checker.OnGivenUp([osd!, .. WronglyLostOsds]);
+        }
     }
 
     private void GiveUpIfRisky(SimOsd osd, Remedy remedy)
