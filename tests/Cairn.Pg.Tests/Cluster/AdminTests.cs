@@ -89,6 +89,30 @@ public sealed class AdminTests
         Assert.All([1, 2], osd => Assert.Equal("a=newer", cluster.GetContent(osd)));
     }
 
+    /// <summary>The command records the loss in a new map first, upon which each stray repeats its info.</summary>
+    [Fact]
+    public void An_object_that_is_corrupt_on_a_stray_too_stays_unfound_in_a_new_epoch_and_can_be_deleted()
+    {
+        TestCluster cluster = new(4, 0, 1, 2);
+        cluster.Run();
+        cluster.Write("a", "old");
+        ObjectId id = cluster.GetObjectId("a");
+        Assert.All([0, 1, 2], osd => Assert.True(cluster.Osds[osd].Store.Corrupt(cluster.Pg, id)));
+        cluster.AdvanceMap([0, 1, 3]);
+        cluster.RunFor(10_000);
+        Assert.Contains("recovery_unfound", cluster.Primary.LastStats!.State);
+
+        cluster.MessageFilter = static (_, _, message) => message is not PullRefused;
+        cluster.AdvanceMap();
+        cluster.Run();
+        cluster.Primary.Handle(cluster.Pg, new MarkUnfoundLost(Delete: true));
+        cluster.MessageFilter = static (_, _, _) => true;
+        cluster.RunFor(30_000);
+
+        Assert.Empty(cluster.Primary[cluster.Pg].Unfound);
+        Assert.Equal("active+clean", cluster.Primary.LastStats!.State);
+    }
+
     /// <summary>If the entries that mark the objects lost are rolled back, the strays are needed again.</summary>
     [Theory]
     [InlineData(false)]

@@ -69,11 +69,16 @@ internal sealed class MissingLocator(PgContext pg, ObjectLockTable locks)
             return;
         }
 
-        if (peer.Missing is not null && peer.Info.LastBackfill.Covers(id))
+        if (peer.Missing is null || !peer.Info.LastBackfill.Covers(id))
         {
-            peer.Missing.Set(new MissingItem(id, version, Eversion.Zero));
+            peer.RecordAbsent(id, version);
+            return;
         }
-        else
+
+        peer.Missing.Set(new MissingItem(id, version, Eversion.Zero));
+
+        // The missing set of a stray is computed from its log again whenever it repeats its info.
+        if (!pg.Interval.IsMember(osd))
         {
             peer.RecordAbsent(id, version);
         }

@@ -172,6 +172,12 @@ internal sealed class Peer(PeerId osd, PgInfo info, Epoch infoEpoch)
             return false;
         }
 
+        // Only an active peer can have received the object since it was found to lack it.
+        if (State != PeerState.Active && IsKnownAbsent(id, need))
+        {
+            return false;
+        }
+
         bool hasLoggedVersion = Info.LastUpdate >= need || Committed >= need;
         return hasLoggedVersion && Info.LastBackfill.Covers(id);
     }
