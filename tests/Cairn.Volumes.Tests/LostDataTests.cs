@@ -231,6 +231,29 @@ public sealed class LostDataTests
             Task<MirrorResult> SynchronizeAsync() => world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr");
         });
 
+    /// <summary>The restore stands for a loss that changes the standby, but not its last snapshot.</summary>
+    [Fact]
+    public void A_standby_that_differs_from_its_snapshot_after_a_loss_is_not_taken_for_a_split_brain() =>
+        Simulate(async world =>
+        {
+            VolumePool remote = await world.AddPoolAsync("remote");
+            await world.CreateFilledAsync(1, Objects);
+            MirrorResult first = await SynchronizeAsync();
+            await world.FillAsync(2);
+            await SynchronizeAsync();
+            await remote.Snapshots.RestoreAsync("v", first.Snapshot);
+            await FailsAsync(ErrorCode.VolumeSplitBrain, SynchronizeAsync());
+            await LosePgAsync(world, "remote");
+            await AcknowledgeAsync(world);
+
+            await SynchronizeAsync();
+
+            AssertBytes(await world.ReadAsync(), await ReadAsync(remote));
+
+            Task<MirrorResult> SynchronizeAsync() =>
+                world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr", new() { FindExpired = static _ => [] });
+        });
+
     [Fact]
     public void A_ready_copy_that_has_lost_data_is_not_promoted_and_does_not_overwrite_the_intact_one() =>
         Simulate(async world =>

@@ -608,10 +608,17 @@ internal sealed class MirrorSynchronizer(
         }
     }
 
-    /// <summary>Throws unless the standby equaled the base snapshot when the import began.</summary>
+    /// <summary>Throws if the standby was changed between the base snapshot and the import.</summary>
     private async Task RequireStandbyUnchangedAsync(RunningJob job, MirrorCopy destination, MirrorCopy source)
     {
         await destination.RequireUnchangedAsync().NoContext();
+
+        // A loss can make a standby differ from its snapshot without any write. It then receives the whole volume.
+        if (job.Volume.Record.MayHaveLostDataSince(job.Job.Snapshot))
+        {
+            return;
+        }
+
         try
         {
             Volume before = job.Volume.AtSnapshot((long)job.Job.UndoSnapshot);
