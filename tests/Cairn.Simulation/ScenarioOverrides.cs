@@ -46,6 +46,11 @@ public sealed record ScenarioOverrides
     /// </summary>
     public bool Administrator { get; init; }
 
+    /// <summary>
+    /// Whether to run histories in which volumes permanently lose data. The other overrides do not apply to them.
+    /// </summary>
+    public bool VolumeLosses { get; init; }
+
     /// <summary>Whether all scenarios use an erasure-coded pool or none does.</summary>
     public bool? Erasure { get; init; }
 
@@ -109,6 +114,11 @@ public sealed record ScenarioOverrides
         if (Administrator)
         {
             options.Append(" --administrator all");
+        }
+
+        if (VolumeLosses)
+        {
+            options.Append(" --volume-losses all");
         }
 
         if (Erasure is not null)

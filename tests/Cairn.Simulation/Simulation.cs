@@ -14,6 +14,7 @@ using Cairn.Simulation.Faults;
 using Cairn.Simulation.History;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Remedies;
+using Cairn.Simulation.VolumeLosses;
 using Cairn.Simulation.Volumes;
 using Cairn.Simulation.Workloads;
 
@@ -79,6 +80,11 @@ public sealed class Simulation
         if (limits.Administrator)
         {
             return RemedySimulation.Run(seed, RemedyScenario.FromSeed(seed), traceLines);
+        }
+
+        if (limits.VolumeLosses)
+        {
+            return VolumeLossSimulation.Run(seed, traceLines);
         }
 
         return Run(seed, Scenario.FromSeed(seed, limits), traceLines);

@@ -11,7 +11,8 @@ public sealed record SoakArguments
         + "[--reports DIR]\n"
         + "       scenario overrides: [--osds N] [--faults A,B,...] [--disasters all|none] [--volumes all|none] "
         + "[--pairs all|none] [--snapshots all|none] [--leases all|none] [--buckets all|none] "
-        + "[--attachments all|none] [--administrator all|none] [--erasure all|half|none] [--seconds N]";
+        + "[--attachments all|none] [--administrator all|none] [--volume-losses all|none] "
+        + "[--erasure all|half|none] [--seconds N]";
 
     private static readonly IReadOnlyList<string> FaultNames = ListFaultNames();
 
@@ -119,6 +120,7 @@ public sealed record SoakArguments
             "--leases" => limits with { Leases = selectsAll },
             "--pairs" => limits with { Pairs = selectsAll },
             "--administrator" => limits with { Administrator = selectsAll },
+            "--volume-losses" => limits with { VolumeLosses = selectsAll },
             "--seconds" => limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) },
             _ => throw new FormatException($"unknown option {option}"),
         };

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using Cairn.Simulation.Coverage;
 using Cairn.Simulation.Remedies;
+using Cairn.Simulation.VolumeLosses;
 
 namespace Cairn.Simulation;
 
@@ -68,18 +69,36 @@ internal sealed class SoakRunner(SoakArguments arguments)
 
     private void PrintCoverage()
     {
-        bool isAboutRemedies = arguments.Limits.Administrator;
+        if (arguments.Limits.Administrator)
+        {
+            PrintCounts(RemedyCoverage.Kinds.Contains);
+            PrintUncovered(RemedyCoverage.FindUncovered(_coverage));
+            return;
+        }
+
+        if (arguments.Limits.VolumeLosses)
+        {
+            PrintCounts(VolumeLossSimulation.CoverageKinds.Contains);
+            return;
+        }
+
+        PrintCounts(static _ => true);
+        PrintUncovered(ExpectedPaths.FindUncovered(_coverage, commonOnly: false));
+    }
+
+    private void PrintCounts(Func<string, bool> showsKind)
+    {
         foreach (var (kind, name, count) in _coverage.Counts)
         {
-            if (!isAboutRemedies || RemedyCoverage.Kinds.Contains(kind))
+            if (showsKind(kind))
             {
                 Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{kind, -8} {count, 12} {name}"));
             }
         }
+    }
 
-        IEnumerable<string> uncovered = isAboutRemedies
-            ? RemedyCoverage.FindUncovered(_coverage)
-            : ExpectedPaths.FindUncovered(_coverage, commonOnly: false);
+    private static void PrintUncovered(IEnumerable<string> uncovered)
+    {
         foreach (string path in uncovered)
         {
             Console.WriteLine($"NOT COVERED {path}");
