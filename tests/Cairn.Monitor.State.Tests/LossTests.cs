@@ -85,6 +85,34 @@ public sealed class LossTests
         Assert.Equal(isAccepted ? [reported] : [], _world.Map.Losses.Records.Select(static record => record.Kind));
     }
 
+    [Theory]
+    [InlineData("s3", "catalog", false, "the S3 catalog may lack its latest changes", "rules and garbage collection")]
+    [InlineData("s3", "maintenance", true, "the S3 maintenance state was lost", "rules and garbage collection")]
+    [InlineData("cairn-backup", "config", true, "the backup configuration was lost", "no backup expires")]
+    public void Health_names_the_object_of_a_service_and_what_is_suspended(
+        string pool,
+        string name,
+        bool isDeleted,
+        string loss,
+        string suspension
+    )
+    {
+        _world.CreatePool(pool);
+        LossRecordUnfound record = new()
+        {
+            Pg = $"{_world.Map.ObjectToPg(_world.Map.FindPool(pool)!.Id, "", name)}",
+            Delete = isDeleted,
+            Count = 1,
+            Objects = { new LostObject("", name).ToWire() },
+        };
+
+        _world.Command(new Command { LossRecordUnfound = record });
+
+        string check = $"{FindCheck()}";
+        Assert.Contains(loss, check, StringComparison.Ordinal);
+        Assert.Contains(suspension, check, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void A_safe_remedy_for_a_loss_needs_no_confirmation()
     {

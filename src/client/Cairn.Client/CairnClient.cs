@@ -214,8 +214,10 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     internal Task<OsdMap> WaitForMapAsync(Epoch epoch, CancellationToken cancellationToken = default) =>
         _objecter.WaitForMapAsync(epoch, cancellationToken);
 
-    /// <summary>Whether the latest map records a loss of data in a pool, acknowledged or not.</summary>
-    internal bool HasLostData(long pool) => Map.Losses.Records.Any(loss => loss.Pg.Pool == pool);
+    /// <summary>
+    /// Whether an OSD has replied with an object that was written in a later epoch than that of <see cref="Map"/>.
+    /// </summary>
+    internal bool IsMapBehindReplies => _objecter.NewestWriteEpoch > Map.Epoch;
 
     /// <inheritdoc cref="IMonitorCommandClient.RefreshAsync"/>
     internal async Task RefreshAsync(CancellationToken cancellationToken)

@@ -3,6 +3,7 @@ using Cairn.Backups.Operations;
 using Cairn.Common;
 using Cairn.Control;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Losses;
 using Cairn.Messaging.Operations;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Copying;
@@ -20,10 +21,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// <summary>Leaves guests about 90 % of their rate if the backup competes with them for everything.</summary>
     public const int DefaultDutyCycle = 10;
 
-    private const string ConfigObject = "config";
-    private const string LocksObject = "locks";
     private const int MaxNameLength = 32;
 
+    private static readonly string ConfigObject = ServiceObject.BackupConfig.Name;
+    private static readonly string LocksObject = ServiceObject.BackupLocks.Name;
     private static readonly TimeSpan LockLease = TimeSpan.FromSeconds(10);
 
     internal OperationChannel Operations => CatalogClient.For(client).Operations;
@@ -348,8 +349,19 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// The key of an operation cannot replace the lock. It is free as soon as the operation is canceled, although the
     /// runner writes to the target until it learns of that.
     /// </remarks>
-    internal Task<IObjectLock?> TryLockAsync(string target, VolumeInfo volume, CancellationToken token) =>
-        pool.TryLockAsync(LocksObject, GetLock(target, volume), token);
+    internal async Task<IObjectLock?> TryLockAsync(string target, VolumeInfo volume, CancellationToken token)
+    {
+        try
+        {
+            return await pool.TryLockAsync(LocksObject, GetLock(target, volume), token);
+        }
+        catch (ObjectNotFoundException)
+        {
+            // This is the cluster's first backup, or the object has been lost.
+            await pool.CreateAsync(LocksObject, exclusive: false, token);
+            return await pool.TryLockAsync(LocksObject, GetLock(target, volume), token);
+        }
+    }
 
     /// <summary>Takes the lock of a volume and target.</summary>
     /// <param name="onWaiting">Receives the reason if that has to wait.</param>
@@ -676,8 +688,6 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         BackupConfig trial = await ReadAsync(token);
         SetTarget(trial, name, target, replace);
 
-        // The backups to every target take their locks on this object.
-        await pool.CreateAsync(LocksObject, exclusive: false, token);
         await checkAccess();
         await ChangeAsync(config => SetTarget(config, name, target, replace), token);
         return Describe(name, target);
@@ -758,7 +768,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// <summary>Returns the IDs of the chains for which a backup to a target holds the lock.</summary>
     private async Task<IEnumerable<string>> ListLockedChainsAsync(string target, CancellationToken token)
     {
-        IReadOnlyList<LockInfo> locks = await pool.ListLocksAsync(LocksObject, token);
+        IReadOnlyList<LockInfo> locks;
+        try
+        {
+            locks = await pool.ListLocksAsync(LocksObject, token);
+        }
+        catch (ObjectNotFoundException)
+        {
+            return [];
+        }
+
         List<string> chains = [];
         foreach (LockInfo held in locks)
         {
@@ -792,7 +811,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     private async Task PruneAsync(VolumeBackup backup, string target, string policy, CancellationToken token)
     {
         // The policy is read again, because it may have changed during a long backup.
+        RemovalGuard guard = new(client, pool.PoolId);
         BackupConfig config = await ReadAsync(token);
+        if (!await guard.AllowsRemovalAsync(token))
+        {
+            return;
+        }
+
         PolicyRecord? current = config.Policies.GetValueOrDefault(policy);
         BackupSchedule? schedule = current?.Target == target ? new BackupSchedule(current.Rules) : null;
         await backup.PruneAsync(policy, schedule, token);

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Cairn.Backups.Operations;
 using Cairn.Control;
 using Cairn.Maps.Commands;
+using Cairn.Maps.Losses;
 using Cairn.Messaging.Operations;
 
 namespace Cairn.Backups;
@@ -19,8 +20,6 @@ namespace Cairn.Backups;
 /// <param name="keyring">Provides the key with which the targets' credentials and keys are sealed.</param>
 public sealed class BackupScheduler(CairnClient client, PoolContext pool, ServiceKeyring keyring, TimeProvider time)
 {
-    internal const string StatusObject = "status";
-
     private const int MaxErrorLength = 1000;
 
     /// <summary>The number of obsolete status records that one evaluation removes at most.</summary>
@@ -35,6 +34,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     private const long MaxIntervalMs = 20_000;
 
     private const int EvaluationsPerPeriod = 10;
+
+    internal static readonly string StatusObject = ServiceObject.BackupStatus.Name;
 
     private readonly BackupCatalog _catalog = new(client, pool, keyring, time);
 
@@ -77,10 +78,11 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
                 {
                     // Each pass evaluates the policies, and puts the due jobs in _due, from which background workers
                     // take them. A status record is obsolete if it belongs to no job.
+                    RemovalGuard guard = new(client, pool.PoolId);
                     (List<Job> jobs, string[] obsoleteKeys) = await ListJobsAsync(token);
                     intervalMs = GetIntervalMs(jobs);
                     List<OperationRecord> operations = await _catalog.ListOperationsAsync(token);
-                    _due = QueueByTarget([.. FindQueuedWork(operations), .. FindDueWork(jobs)]);
+                    _due = QueueByTarget([.. FindQueuedWork(operations), .. FindDueWork(jobs, guard)]);
                     StartWorkers(workers, concurrency, token);
 
                     await report([.. jobs.Select(Describe)]);
@@ -218,7 +220,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     }
 
     /// <summary>Returns the due jobs. The one that has waited longest comes first.</summary>
-    private IEnumerable<Work> FindDueWork(List<Job> jobs)
+    /// <param name="guard">Was created before the jobs were listed, which has refreshed the map.</param>
+    private IEnumerable<Work> FindDueWork(List<Job> jobs, RemovalGuard guard)
     {
         var schedules = jobs.ToLookup(static job => (job.Policy.Target, job.Volume?.Id), static job => job.Schedule);
 
@@ -227,7 +230,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         {
             if (job.Volume is not null && job.IsDue(job.Status, NowMs))
             {
-                BackupSchedule[] retention = [.. schedules[(job.Policy.Target, job.Volume.Id)]];
+                BackupSchedule[] retention = guard.IsSuspended
+                    ? []
+                    : [.. schedules[(job.Policy.Target, job.Volume.Id)]];
                 due.Add(job with { Retention = retention });
             }
         }

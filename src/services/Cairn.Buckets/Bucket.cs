@@ -574,6 +574,8 @@ public sealed class Bucket
         string[] garbageNames = [IndexNames.Format(Space.Garbage, key, blob.Id)];
         await Index.RunAsync(key, garbageNames, entries => SetGarbage(entries, blob, isPending: true), token);
 
+        Blob[] written = [blob];
+        T result;
         bool hasStartedCommit = false;
         try
         {
@@ -584,16 +586,15 @@ public sealed class Bucket
                 $"blob {blob.Id} of key '{key}' has pieces that its garbage entry does not cover"
             );
 
+            if (await Blobs.FindLostAsync(written, token) is not null)
+            {
+                throw new S3Exception(S3Error.RequestTimeout, "An earlier part of the upload is no longer stored.");
+            }
+
             // The commit cannot be canceled, or a client that disconnects now would leave its data pending for a day.
             hasStartedCommit = true;
             string[] allNames = [.. entryNames, .. garbageNames];
-            return await CommitAsync(
-                key,
-                allNames,
-                blob.Size,
-                entries => TakeOverBlob(entries, key, blob, decide),
-                CancellationToken.None
-            );
+            result = await CommitAsync(key, allNames, blob.Size, TakeOver, CancellationToken.None);
         }
         catch (Exception e) when (!hasStartedCommit || IsDefiniteRefusal(e))
         {
@@ -603,6 +604,15 @@ public sealed class Bucket
                 DiscardFailedUploadAsync(key, blob, e, cleanupToken)
             );
             throw;
+        }
+
+        await Blobs.RequireIntactAfterCommitAsync(written);
+        return result;
+
+        T TakeOver(KeyTransaction entries)
+        {
+            Blobs.RequireNoNewLoss(written);
+            return TakeOverBlob(entries, key, blob, decide);
         }
     }
 

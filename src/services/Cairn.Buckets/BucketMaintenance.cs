@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Index;
 using Cairn.Common;
+using Cairn.Maps.Losses;
 
 namespace Cairn.Buckets;
 
@@ -9,9 +10,12 @@ namespace Cairn.Buckets;
 /// Collects garbage, and finishes whatever dead gateways have left. Every step is a transaction, so it is safe to run
 /// several passes at once, and clocks only decide when a step is attempted.
 /// </summary>
+/// <remarks>
+/// A loss can bring back lifecycle rules that were removed. So an instance removes nothing if it was created while a
+/// loss of the catalog was unacknowledged, and stops at any later loss in the index pool. Each pass needs a new one.
+/// </remarks>
 public sealed class BucketMaintenance(BucketStore store)
 {
-    internal const string ObjectName = "maintenance";
     private const string ClockName = "clock";
 
     /// <summary>The number of garbage entries that are collected at once.</summary>
@@ -25,7 +29,13 @@ public sealed class BucketMaintenance(BucketStore store)
     /// </summary>
     private const int CatchUpRate = 10;
 
+    private static readonly string ObjectName = ServiceObject.S3Maintenance.Name;
+
+    private readonly RemovalGuard _guard = store.CreateRemovalGuard();
     private ClockReading? _lastReading;
+
+    /// <summary>Whether this instance removes nothing more, because of a loss of data.</summary>
+    public bool IsSuspended => _guard.IsSuspended;
 
     /// <summary>A pass skips the buckets whose names precede this one.</summary>
     public string FirstBucket { get; init; } = "";
@@ -59,9 +69,31 @@ public sealed class BucketMaintenance(BucketStore store)
     /// <summary>Reads a time that all gateways share, or returns zero if it has never been written.</summary>
     public async Task<long> ReadTimeAsync(string name, CancellationToken token)
     {
-        var values = await store.Pool.GetOmapAsync(ObjectName, [name], token);
-        byte[]? value = values.GetValueOrDefault(name);
-        return value is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(value);
+        try
+        {
+            var values = await store.Pool.GetOmapAsync(ObjectName, [name], token);
+            byte[]? value = values.GetValueOrDefault(name);
+            return value is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(value);
+        }
+        catch (ObjectNotFoundException)
+        {
+            // The first write creates the object, also after it has been lost.
+            return 0;
+        }
+    }
+
+    /// <summary>Reads the current record of a bucket, in order to apply the lifecycle rules that it has now.</summary>
+    /// <returns>Null if the bucket has been removed, or if maintenance is suspended.</returns>
+    public async Task<BucketRecord?> FindForExpiryAsync(BucketRecord known, CancellationToken token)
+    {
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        BucketRecord? current = await view.FindBucketAsync(known.Name, token);
+        if (current?.Id != known.Id)
+        {
+            return null;
+        }
+
+        return await _guard.AllowsRemovalAsync(token) ? current : null;
     }
 
     /// <summary>Writes a time that all gateways share, unless the cluster is full.</summary>
@@ -81,6 +113,11 @@ public sealed class BucketMaintenance(BucketStore store)
     {
         await foreach (BucketRecord record in store.Catalog.ListBucketsAsync(token))
         {
+            if (IsSuspended)
+            {
+                return;
+            }
+
             if (IndexNames.Compare(record.Name, FirstBucket) < 0)
             {
                 continue;
@@ -97,7 +134,7 @@ public sealed class BucketMaintenance(BucketStore store)
         // An orphan is the index of a bucket that was removed, or whose creation has not finished.
         await foreach (OrphanRecord orphan in store.Catalog.ListOrphansAsync(token))
         {
-            if (!IsBeingCreated(orphan, nowMs))
+            if (!IsBeingCreated(orphan, nowMs) && await _guard.AllowsRemovalAsync(token))
             {
                 await RunOnBucketAsync(orphan.Bucket, bucket => PurgeAsync(bucket, nowMs, token));
             }
@@ -158,20 +195,7 @@ public sealed class BucketMaintenance(BucketStore store)
     {
         // An object with many parts lists its blobs in a manifest, which is itself a blob.
         Blob? manifest = content.Manifest;
-        Content parts = content;
-        if (manifest is not null)
-        {
-            try
-            {
-                parts = await bucket.ReadManifestAsync(manifest, token);
-            }
-            catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
-            {
-                // Either an earlier attempt has removed all parts and begun to remove the manifest, or the pool has
-                // been removed. Content with a manifest lists no blobs itself, so the loop below does nothing.
-            }
-        }
-
+        Content parts = manifest is null ? content : await ReadRemainingPartsAsync(bucket, manifest, token);
         foreach (Blob blob in parts.Blobs)
         {
             await bucket.Blobs.RemoveAsync(blob, token);
@@ -180,6 +204,31 @@ public sealed class BucketMaintenance(BucketStore store)
         if (manifest is not null)
         {
             await bucket.Blobs.RemoveAsync(manifest, token);
+        }
+    }
+
+    /// <summary>Reads a manifest that is garbage. If it is incomplete, no parts can be found.</summary>
+    private static async Task<Content> ReadRemainingPartsAsync(Bucket bucket, Blob manifest, CancellationToken token)
+    {
+        try
+        {
+            return await bucket.ReadManifestAsync(manifest, token);
+        }
+        catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
+        {
+            // An earlier attempt has removed all parts and begun to remove the manifest, or the manifest has been lost,
+            // or the pool has been removed.
+            return new Content();
+        }
+        catch (CairnException e) when (e.Status == CairnStatus.IoError)
+        {
+            // A piece that a loss has rolled back is too short, and can never be read.
+            if (await bucket.Blobs.FindIncompleteAsync([manifest], token) is null)
+            {
+                throw;
+            }
+
+            return new Content();
         }
     }
 
@@ -280,6 +329,11 @@ public sealed class BucketMaintenance(BucketStore store)
         while (true)
         {
             IndexItem? item = await cursor.NextAsync(token);
+            if (IsSuspended)
+            {
+                return;
+            }
+
             if (item is null)
             {
                 break;

@@ -13,9 +13,6 @@ public sealed record BucketOptions
     /// <summary>Returns the milliseconds since the Unix epoch. If null, the client's clock is used.</summary>
     public Func<long>? GetNowMs { get; init; }
 
-    /// <summary>Returns whether the pool with an ID has ever lost data. If null, the client's map is used.</summary>
-    public Func<long, bool>? HasLostData { get; init; }
-
     /// <summary>Receives the failures of work that no request depends on. Maintenance repeats such work.</summary>
     public Action<string, Exception> OnDeferred { get; init; } = static (_, _) => { };
 

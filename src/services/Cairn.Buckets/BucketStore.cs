@@ -1,6 +1,7 @@
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Data;
 using Cairn.Buckets.Index;
+using Cairn.Buckets.Losses;
 
 namespace Cairn.Buckets;
 
@@ -22,7 +23,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     private readonly BufferBudget _buffers = new(options.LargeBuffers);
     private UserUsageCache? _userUsage;
 
-    public S3Catalog Catalog { get; } = new(pool);
+    public S3Catalog Catalog { get; } = new(pool, new KnownLosses(client));
 
     public UserDirectory Users => new(Catalog, options);
 
@@ -70,12 +71,12 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     public Bucket Open(BucketRecord record, UserRecord? owner = null)
     {
         Lazy<PoolContext> dataPool = new(() => client.OpenPool(record.DataPool).WithNamespace(Name));
-        BlobStore blobs = new(dataPool, record, _buffers);
+        BlobStore blobs = new(dataPool, new KnownLosses(client), record, _buffers);
         return new Bucket(this, record, owner, GetMap(record), blobs);
     }
 
-    /// <summary>Whether a loss of data has ever been accepted for a pool.</summary>
-    internal bool HasLostData(long dataPool) => options.HasLostData?.Invoke(dataPool) ?? client.HasLostData(dataPool);
+    /// <summary>Creates the guard for removals that will be based on later reads of the catalog.</summary>
+    internal RemovalGuard CreateRemovalGuard() => new(client, pool.PoolId);
 
     /// <summary>Creates a bucket.</summary>
     /// <remarks>
@@ -255,7 +256,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     }
 
     private ShardMap GetMap(BucketRecord bucket) =>
-        _maps.Find(bucket.Id) ?? _maps.Add(bucket.Id, new ShardMap(pool, bucket.Id, options));
+        _maps.Find(bucket.Id) ?? _maps.Add(bucket.Id, new ShardMap(pool, new KnownLosses(client), bucket.Id, options));
 
     /// <summary>
     /// Reads the usage of all buckets of a user. The scan cannot be canceled, because requests share it.

@@ -20,9 +20,6 @@ public readonly struct MultipartUploads(Bucket bucket)
     /// <summary>With the longest keys, the changes for this many parts still fit in one operation.</summary>
     private const int CleanupBatch = 64;
 
-    /// <summary>The number of pieces whose existence a completion checks at once.</summary>
-    private const int CheckBatch = 32;
-
     /// <summary>
     /// The ID of an upload is its creation time in 12 hexadecimal digits, followed by this many random ones.
     /// </summary>
@@ -148,7 +145,7 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             (ObjectRecord attributes, List<Blob> kept) = assemble(upload, parts);
             RequireOwnParts(id, parts, kept);
-            if (await FindLostPartAsync(kept, token) is Blob lost)
+            if (await bucket.Blobs.FindLostAsync(kept, token) is Blob lost)
             {
                 // The data of a part that has been replaced or aborted meanwhile may have been collected.
                 reread = await FindAsync(key, id, token);
@@ -178,6 +175,7 @@ public readonly struct MultipartUploads(Bucket bucket)
 
             // The object now refers to its blobs, so the entries of the upload and its parts can be removed.
             await CleanUpOrDeferAsync(key, id);
+            await bucket.Blobs.RequireIntactAfterCommitAsync(kept);
             return version;
         }
     }
@@ -341,34 +339,6 @@ public readonly struct MultipartUploads(Bucket bucket)
         return part;
     }
 
-    /// <summary>
-    /// Finds a part that lacks a piece, because the cluster has lost data since it was uploaded. The client still has
-    /// that data, but may delete it once the upload is complete.
-    /// </summary>
-    private async Task<Blob?> FindLostPartAsync(List<Blob> parts, CancellationToken token)
-    {
-        // The check takes one request for each piece, and an upload of 1 TiB has 262,144 of them.
-        if (!bucket.Store.HasLostData(bucket.Record.DataPool))
-        {
-            return null;
-        }
-
-        BlobStore blobs = bucket.Blobs;
-        var pieces = parts.SelectMany(part => blobs.ListPieces(part).Select(piece => (Part: part, Piece: piece)));
-        foreach (var batch in pieces.Chunk(CheckBatch))
-        {
-            var checks = batch.Select(item => blobs.HasPieceAsync(item.Piece.Name, item.Piece.Bytes, token));
-            bool[] exist = await Task.WhenAll(checks);
-            int missing = Array.IndexOf(exist, false);
-            if (missing >= 0)
-            {
-                return batch[missing].Part;
-            }
-        }
-
-        return null;
-    }
-
     /// <summary>Removes the entries of some parts of a finished upload in one transaction.</summary>
     /// <param name="removeUpload">Whether the transaction also removes the upload's own entry.</param>
     private Task RemovePartsAsync(string key, string id, int[] numbers, bool removeUpload, CancellationToken token)
@@ -438,6 +408,7 @@ public readonly struct MultipartUploads(Bucket bucket)
     )
     {
         BucketStore store = bucket.Store;
+        BlobStore blobs = bucket.Blobs;
         bool isVersioned = bucket.IsVersioned;
         string uploadId = upload.Template.Id;
 
@@ -472,6 +443,7 @@ public readonly struct MultipartUploads(Bucket bucket)
                 throw new S3Exception(S3Error.OperationAborted, "A part was uploaded during the completion.");
             }
 
+            blobs.RequireNoNewLoss(content.Blobs);
             check?.Invoke(entries.GetLatest());
 
             MarkFinished(entries, upload, kept: content.Blobs);

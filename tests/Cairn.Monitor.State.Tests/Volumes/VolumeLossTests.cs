@@ -3,6 +3,9 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Losses;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Tests.Volumes;
@@ -32,6 +35,30 @@ public sealed class VolumeLossTests
         LossAcknowledge acknowledge = new() { ThroughEpoch = _cluster.World.Map.Epoch.Value };
         _cluster.World.Command(new Command { LossAcknowledge = acknowledge });
         Assert.False(MayHaveLostData("clone"));
+    }
+
+    [Fact]
+    public void A_failed_backup_is_resumed_only_after_the_loss_has_been_acknowledged()
+    {
+        _cluster.Create("v");
+        CatalogVolume volume = _cluster["v"];
+        LoseFirstObject(volume);
+        OperationRecord backup = new()
+        {
+            Id = 3,
+            Kind = OperationKind.Backup,
+            Phase = OperationPhase.Failed,
+            Request = new()
+            {
+                Volume = new() { Pool = volume.Pool, Id = volume.Record.Id },
+            },
+        };
+        HealthInput input = RemedyExamples.CreateInput(_cluster.World, "active");
+        input = input with { State = input.State with { Operations = OperationTable.Empty.With(backup) } };
+
+        string title = new OperationRemedies(input).ForFailed("3").First().Title;
+
+        Assert.Equal("Acknowledge the loss of data, and resume operation 3", title);
     }
 
     [Fact]

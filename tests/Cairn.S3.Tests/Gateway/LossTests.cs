@@ -1,10 +1,12 @@
 using System.IO.Pipelines;
+using System.Text.Json.Nodes;
 using Cairn.Buckets;
 using Cairn.Buckets.Data;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Losses;
 using Cairn.Buckets.Records;
 using Cairn.Client;
+using Cairn.Maps.Losses;
 
 namespace Cairn.S3.Tests.Gateway;
 
@@ -40,7 +42,7 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
     public async Task An_upload_fails_instead_of_storing_zeros_if_its_first_chunk_is_lost()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
-        (_, Bucket bucket) = await OpenAsync(cluster);
+        Bucket bucket = await OpenBucketAsync(cluster, new BucketOptions());
         PoolContext data = cluster.OpenPool(bucket.Record.DataPool).WithNamespace(BucketStore.Name);
         Blob blob = new() { Id = "interrupted", Size = 2 * BufferBudget.LargeBytes };
         string piece = bucket.Blobs.ListPieces(blob).First().Name;
@@ -57,6 +59,96 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal(S3Error.RequestTimeout, error.Error);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_upload_fails_and_keeps_the_previous_version_if_a_finished_piece_is_lost(bool isPart)
+    {
+        await PutAsync("key", "1");
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (_, Bucket bucket) = await OpenAsync(cluster);
+        string id = await bucket.Uploads.CreateAsync("key", new ObjectRecord(), "alice", default);
+        bucket.Record.PieceBytes = BufferBudget.SmallBytes;
+
+        Pipe body = new(new PipeOptions(pauseWriterThreshold: 1, resumeWriterThreshold: 1));
+        Payload payload = new(body.Reader.AsStream(), bucket.Record.PieceBytes + 1);
+        Task upload = isPart
+            ? bucket.Uploads.PutPartAsync("key", id, 1, payload, static () => ("etag", new()), default)
+            : bucket.PutAsync("key", payload, static () => new ObjectRecord(), check: null, default);
+
+        // The upload reads the last byte only after it has written its first piece.
+        await body.Writer.WriteAsync(new byte[payload.MaxLength]);
+        await LosePieceAsync(cluster, bucket, Assert.Single(await ListPiecesAsync(cluster)));
+        await body.Writer.CompleteAsync();
+
+        S3Exception error = await Assert.ThrowsAsync<S3Exception>(() => upload);
+        Assert.Equal(S3Error.RequestTimeout, error.Error);
+        Assert.Equal(1, await ReadValueAsync(Client, "key"));
+    }
+
+    [Fact]
+    public async Task A_piece_that_was_given_up_by_name_is_damaged_even_if_it_has_its_full_size()
+    {
+        await PutAsync("key", new string('x', 5000));
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (_, Bucket bucket) = await OpenAsync(cluster);
+        LostObject piece = new(BucketStore.Name, Assert.Single(await ListPiecesAsync(cluster)));
+
+        await using var loss = await RecordedLoss.CreateAsync(
+            S3.Cluster,
+            cluster,
+            $"{bucket.Record.DataPool}.0",
+            piece
+        );
+
+        Assert.Matches($"{Name} +key", await S3.Cluster.CairnAsync("loss", "ls"));
+    }
+
+    [Fact]
+    public async Task Maintenance_continues_after_the_loss_of_its_state()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (BucketStore store, _) = await OpenAsync(cluster);
+        await store.Pool.CreateAsync(ServiceObject.S3Maintenance.Name, exclusive: false);
+        await store.Pool.RemoveAsync(ServiceObject.S3Maintenance.Name);
+
+        Assert.NotEqual(0, await new BucketMaintenance(store).AdvanceClockAsync(default));
+    }
+
+    [Fact]
+    public async Task A_shard_from_before_its_splits_is_refused_until_the_repair_has_linked_the_newer_shards()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (BucketStore store, Bucket bucket) = await OpenAsync(cluster);
+        string root = bucket.Index.Map.GetName(ShardMap.RootId);
+        await PutAsync(Keys[^1], "1");
+        IndexShard old = await bucket.Index.Map.ReadAsync(key: "", addSteps: null, default);
+        var oldEntries = await bucket.Index.Map.ListEntriesAsync(ShardMap.RootId, prefix: "", default);
+        List<IndexShard> shards = await FillAsync(bucket);
+        await PutAsync(Keys[^1], "2");
+
+        await store.Pool.RemoveAsync(root);
+        ObjectOperation rollBack = new ObjectOperation().SetXattr(IndexShard.HeaderName, old.RawHeader);
+        await store.Pool.OperateAsync(root, rollBack.SetOmap(oldEntries));
+        string placement = await S3.Cluster.CairnAsync("osd", "map", "s3", root, "--format", "json");
+        string pg = (string)JsonNode.Parse(placement)!["pgid"]!;
+        await using var loss = await RecordedLoss.CreateAsync(S3.Cluster, cluster, pg, new("", root), isDeleted: false);
+
+        Exception? error = await Record.ExceptionAsync(() => bucket.FindAsync(Keys[0], null, default));
+        await S3.Cluster.CairnAsync("s3", "repair");
+
+        Assert.Contains("cairn s3 repair", error?.Message, StringComparison.Ordinal);
+        string[] listed = await ListKeysAsync();
+        Assert.Equal(listed.Length, (await bucket.Index.Map.GetTotalAsync(default)).Objects);
+        Assert.DoesNotContain(listed, key => IndexNames.Compare(key, shards[1].Header.Low) < 0);
+
+        // The shards in the root's PG count as rolled back too. The others keep their entries.
+        foreach (IndexShard shard in shards.Skip(1).Where(shard => !bucket.Index.Map.NeedsRepair(shard)))
+        {
+            Assert.Contains(shard.Header.Low, listed);
+        }
+    }
+
     [Fact]
     public async Task An_upload_with_a_lost_part_is_completed_only_after_that_part_has_been_uploaded_again()
     {
@@ -66,7 +158,7 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         PartRecord part = await PutPartAsync();
         string piece = bucket.Blobs.ListPieces(part.Blob).Single().Name;
 
-        await cluster.OpenPool(bucket.Record.DataPool).WithNamespace(BucketStore.Name).RemoveAsync(piece);
+        await LosePieceAsync(cluster, bucket, piece);
 
         S3Exception error = await Assert.ThrowsAsync<S3Exception>(CompleteAsync);
         Assert.Equal(S3Error.InvalidPart, error.Error);
@@ -117,6 +209,20 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal(kept.Length + 1, (await ListKeysAsync()).Length);
     }
 
+    /// <summary>Removes a piece, and has that loss recorded and acknowledged.</summary>
+    private async Task LosePieceAsync(CairnClient cluster, Bucket bucket, string piece)
+    {
+        long pool = bucket.Record.DataPool;
+        await cluster.OpenPool(pool).WithNamespace(BucketStore.Name).RemoveAsync(piece);
+        RecordedLoss loss = await RecordedLoss.CreateAsync(
+            S3.Cluster,
+            cluster,
+            $"{pool}.0",
+            new(BucketStore.Name, piece)
+        );
+        await loss.DisposeAsync();
+    }
+
     /// <summary>Writes the keys, and splits the index into at least four shards.</summary>
     private async Task<List<IndexShard>> FillAsync(Bucket bucket)
     {
@@ -134,7 +240,7 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
 
     private async Task<(BucketStore, Bucket)> OpenAsync(CairnClient cluster)
     {
-        BucketOptions options = new() { ShardWeight = 4096, HasLostData = static _ => true };
+        BucketOptions options = new() { ShardWeight = 4096, LargeBuffers = 0 };
         Bucket bucket = await OpenBucketAsync(cluster, options);
         return (bucket.Store, bucket);
     }
@@ -142,7 +248,12 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
     /// <summary>Returns what the scanner reports for the test's bucket if only one object is affected.</summary>
     private async Task<BucketLoss?> ScanAsync(BucketStore store, string affected, ObjectFate fate)
     {
-        LossOracle losses = new(GetFate, HasLossIn: static _ => true, IsAvailable: static _ => true);
+        LossOracle losses = new(
+            GetFate,
+            HasLossIn: static _ => true,
+            IsAvailable: static _ => true,
+            IsDeletedByName: static (_, _, _) => false
+        );
         List<BucketLoss> buckets = await new BucketLossScanner(store, losses).ScanAsync(default);
         return buckets.Find(bucket => bucket.Bucket == Name);
 

@@ -41,6 +41,38 @@ public sealed class MaintenanceOperationTests(GatewayFixture s3) : GatewayTestBa
     }
 
     [Fact]
+    public async Task Nothing_expires_until_a_loss_of_the_catalog_has_been_acknowledged()
+    {
+        await PutAsync("a", "x");
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        Bucket bucket = await OpenBucketAsync(cluster, new());
+        string pg = $"{bucket.Store.Pool.PoolId}.0";
+        await using (await RecordedLoss.CreateAsync(S3.Cluster, cluster, pg, new("", "catalog")))
+        {
+            await AddRuleThatExpiresEverythingAsync();
+            await ApplyRulesAsync();
+
+            Assert.Equal(["a"], await ListKeysAsync());
+            string report = await S3.Cluster.CairnAsync("loss", "ls");
+            Assert.Contains("the S3 catalog was lost", report, StringComparison.Ordinal);
+            Assert.Contains("are suspended", report, StringComparison.Ordinal);
+        }
+
+        await cluster.RefreshMapAsync();
+        await ApplyRulesAsync();
+        Assert.Empty(await ListKeysAsync());
+
+        async Task ApplyRulesAsync()
+        {
+            OperationRun run = await StartPassAsync(cluster);
+            MaintenanceCursor cursor = new() { AppliesLifecycle = true, Bucket = Name };
+            run.SetCheckpoint(new OperationCheckpoint { Cursor = cursor.ToByteString() });
+            await run.DisposeAsync();
+            await ContinueAsync(cluster, run.Id);
+        }
+    }
+
+    [Fact]
     public async Task A_damaged_bucket_fails_the_pass_which_can_be_resumed_after_the_repair()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();

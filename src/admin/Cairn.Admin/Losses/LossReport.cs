@@ -4,29 +4,26 @@ namespace Cairn.Admin.Losses;
 
 /// <summary>The data that is unavailable, or whose loss has been accepted but not acknowledged.</summary>
 /// <param name="Epoch">The epoch with which to acknowledge the accepted losses of this report.</param>
-/// <param name="S3Catalog">
-/// "intact", "blocked", "unavailable", "possibly outdated" or "given up". The catalog lists the users, keys and buckets.
-/// </param>
+/// <param name="Services">The affected objects in which services keep their own state.</param>
 public sealed record LossReport(
     uint Epoch,
     IReadOnlyList<PgLoss> Pgs,
     IReadOnlyList<VolumeLoss> Volumes,
-    string S3Catalog,
+    IReadOnlyList<ServiceLoss> Services,
     IReadOnlyList<S3BucketLoss> Buckets
 )
 {
-    /// <summary>The value of <see cref="S3Catalog"/> if no loss affects the catalog.</summary>
-    public const string Intact = "intact";
-
-    /// <summary>The value of <see cref="S3Catalog"/> if the catalog is in one of the <see cref="BlockedPgs"/>.</summary>
-    public const string Blocked = "blocked";
-
-    /// <summary>The value of <see cref="S3Catalog"/> if only its latest changes may have been given up.</summary>
-    public const string Outdated = "possibly outdated";
+    /// <summary>What the services do not do until the losses have been acknowledged, as sentences.</summary>
+    public IReadOnlyList<string> Suspensions { get; init; } = [];
 
     /// <summary>The PGs that serve no I/O for lack of OSDs, although running OSDs have all of their data.</summary>
     public IReadOnlyList<string> BlockedPgs { get; init; } = [];
 }
+
+/// <summary>An affected object in which a service keeps its own state, such as the S3 catalog.</summary>
+/// <param name="State">"blocked", "unavailable", "possibly outdated" or "given up".</param>
+/// <param name="Message">A sentence that says what has happened, and what to do.</param>
+public sealed record ServiceLoss(string Pool, string Name, string State, string Message);
 
 /// <summary>A loss in one PG.</summary>
 /// <param name="Data">"all objects", "latest writes", "objects" or "latest writes to objects".</param>

@@ -108,20 +108,43 @@ internal sealed class LossSurvey
     private async Task<LossReport> CreateReportAsync(CancellationToken token)
     {
         Epoch newestLoss = _map.Losses.Unacknowledged.LastOrDefault()?.Epoch ?? _map.Epoch;
-        LossReport report = new(newestLoss.Value, [.. _losses.Select(Describe)], [], LossReport.Intact, [])
+        List<ServiceLoss> services = [.. ServiceObject.All.Select(Examine).OfType<ServiceLoss>()];
+        LossReport report = new(newestLoss.Value, [.. _losses.Select(Describe)], Volumes: [], services, Buckets: [])
         {
             BlockedPgs = [.. _blockedPgs.Select(static blocked => $"{blocked.Pg}")],
+            Suspensions = [.. ServiceObject.DescribeSuspensions(_map)],
         };
-        Pool? indexPool = _map.FindPool(BucketStore.Name);
         if (_all.IsEmpty)
         {
-            bool isBlocked =
-                indexPool is not null && _blocked.Includes(indexPool.Id, "", BucketLossScanner.CatalogName);
-            return isBlocked ? report with { S3Catalog = LossReport.Blocked } : report;
+            return report;
         }
 
-        report = report with { Volumes = await FindVolumesAsync(token) };
-        return indexPool is null ? report : await AddBucketsAsync(report, indexPool, token);
+        return report with
+        {
+            Volumes = await FindVolumesAsync(token),
+            Buckets = await FindBucketsAsync(token),
+        };
+    }
+
+    /// <returns>Null if the object is not affected.</returns>
+    private ServiceLoss? Examine(ServiceObject candidate)
+    {
+        Pool? pool = _map.FindPool(candidate.Service.Pool);
+        if (pool is null)
+        {
+            return null;
+        }
+
+        return GetFate(pool.Id, nspace: "", candidate.Name) switch
+        {
+            ObjectFate.Blocked => Create("blocked", $"{candidate.Title} is intact, but its PG serves no I/O"),
+            ObjectFate.Unavailable => Create("unavailable", $"{candidate.Title} is unavailable"),
+            ObjectFate.GivenUp when candidate.IsMissing(_map) => Create("given up", candidate.DescribeLoss(_map)),
+            ObjectFate.GivenUp => Create("possibly outdated", candidate.DescribeLoss(_map)),
+            _ => null,
+        };
+
+        ServiceLoss Create(string state, string message) => new(pool.Name, candidate.Name, state, message);
     }
 
     private PgLoss Describe(LossRecord loss)
@@ -198,29 +221,20 @@ internal sealed class LossSurvey
         return new VolumeLoss($"{_map.Pools[volume.Pool].Name}/{volume.Record.Name}", isInTrash, ranges, labels);
     }
 
-    private async Task<LossReport> AddBucketsAsync(LossReport report, Pool indexPool, CancellationToken token)
+    private async Task<List<S3BucketLoss>> FindBucketsAsync(CancellationToken token)
     {
-        CairnClient client = await _monitors.GetClientAsync(token);
-        BucketStore store = new(client, await client.OpenPoolAsync(indexPool.Name, token), new BucketOptions());
-        BucketLossScanner scanner = new(store, new LossOracle(GetFate, _all.HasLossIn, IsAvailable));
-
-        string catalog = scanner.CatalogFate switch
+        if (_map.FindPool(BucketStore.Name) is null)
         {
-            ObjectFate.Blocked => LossReport.Blocked,
-            ObjectFate.Unavailable => "unavailable",
-            ObjectFate.GivenUp => IsCatalogDeleted(indexPool) ? "given up" : LossReport.Outdated,
-            _ => LossReport.Intact,
-        };
-        List<BucketLoss> buckets = await scanner.ScanAsync(token);
-        return report with { S3Catalog = catalog, Buckets = [.. buckets.Select(S3BucketLoss.From)] };
-    }
+            return [];
+        }
 
-    private bool IsCatalogDeleted(Pool indexPool)
-    {
-        IEnumerable<LossRecord> deletions = _map.Losses.Unacknowledged.Where(static loss =>
-            loss.Kind is LossKind.AllObjects or LossKind.DeletedObjects
-        );
-        return new LossScope(deletions).Includes(indexPool.Id, "", BucketLossScanner.CatalogName);
+        CairnClient client = await _monitors.GetClientAsync(token);
+        BucketStore store = new(client, await client.OpenPoolAsync(BucketStore.Name, token), new BucketOptions());
+        LossScope deleted = new(_map.Losses.Unacknowledged.Where(static loss => loss.Kind == LossKind.DeletedObjects));
+        BucketLossScanner scanner = new(store, new LossOracle(GetFate, _all.HasLossIn, IsAvailable, deleted.IsNamed));
+
+        List<BucketLoss> buckets = await scanner.ScanAsync(token);
+        return buckets.ConvertAll(S3BucketLoss.From);
     }
 
     private bool IsAvailable(long pool) => !_unavailable.HasLossIn(pool) && !_blocked.HasLossIn(pool);

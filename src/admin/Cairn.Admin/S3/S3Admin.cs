@@ -84,30 +84,29 @@ public sealed class S3Admin
     }
 
     /// <summary>
-    /// Replaces the lost shards of all bucket indexes with empty ones, so that their keys can be used again.
+    /// Makes the shards of all bucket indexes usable again after a loss. Those that were rolled back keep the entries
+    /// that they have left. Those that were lost are replaced with empty ones.
     /// </summary>
     /// <param name="confirm">Confirms that the objects with those keys will then appear never to have existed.</param>
     /// <returns>The buckets that have been repaired, with the key ranges that are now empty.</returns>
-    /// <exception cref="AdminException">A shard is lost, and <paramref name="confirm"/> is false.</exception>
+    /// <exception cref="AdminException">
+    /// A shard is lost, and <paramref name="confirm"/> is false. Those that were only rolled back have been repaired.
+    /// </exception>
     public Task<IReadOnlyList<S3BucketLoss>> RepairAsync(bool confirm, CancellationToken cancellationToken = default)
     {
         return RunAsync(RepairAllAsync, cancellationToken);
 
         async Task<IReadOnlyList<S3BucketLoss>> RepairAllAsync(BucketStore store)
         {
-            IndexRepairer repairer = new(store);
-            if (!confirm)
-            {
-                await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(cancellationToken))
-                {
-                    await ThrowIfAnyGapAsync(repairer, bucket, cancellationToken);
-                }
-            }
+            // The map determines which shards may have been rolled back.
+            CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+            await client.RefreshMapAsync(cancellationToken);
 
-            // This recreates the object with which the gateways coordinate their maintenance.
-            await store.Catalog.InitializeAsync(cancellationToken);
+            IndexRepairer repairer = new(store);
+            await repairer.RepairOrphansAsync(cancellationToken);
             if (!confirm)
             {
+                await RepairRollbacksAsync(repairer, store, cancellationToken);
                 return [];
             }
 
@@ -125,14 +124,24 @@ public sealed class S3Admin
         }
     }
 
-    private static async Task ThrowIfAnyGapAsync(IndexRepairer repairer, BucketRecord bucket, CancellationToken token)
+    /// <exception cref="AdminException">A bucket has lost a shard entirely.</exception>
+    private static async Task RepairRollbacksAsync(IndexRepairer repairer, BucketStore store, CancellationToken token)
     {
-        List<KeyRange> gaps = await repairer.FindGapsAsync(bucket, token);
-        if (gaps.Count > 0)
+        string? firstProblem = null;
+        await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(token))
+        {
+            List<KeyRange> gaps = await repairer.RepairRollbacksAsync(bucket, token);
+            if (gaps.Count > 0)
+            {
+                firstProblem ??= $"bucket '{bucket.Name}' has lost {gaps.Count} range(s) of keys";
+            }
+        }
+
+        if (firstProblem is not null)
         {
             throw new AdminException(
                 ErrorCode.ConfirmationRequired,
-                $"bucket '{bucket.Name}' has lost {gaps.Count} range(s) of keys, which would then appear to be empty; "
+                $"{firstProblem}, which would then appear to be empty; "
                     + "run 'cairn loss ls' to list them, and pass --yes-i-really-mean-it to proceed"
             );
         }

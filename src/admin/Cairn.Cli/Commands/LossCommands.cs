@@ -55,7 +55,7 @@ internal static class LossCommands
             return
             [
                 .. FormatBlockedPgs(report),
-                .. FormatCatalog(report),
+                .. FormatServices(report),
                 "no data is missing, and no loss is waiting to be acknowledged",
             ];
         }
@@ -66,7 +66,7 @@ internal static class LossCommands
             FormatVolumes(report.Volumes),
             FormatBuckets(report.Buckets),
             FormatObjects(report.Pgs),
-            [.. FormatBlockedPgs(report), .. FormatCatalog(report), .. FormatNotes(report)],
+            [.. FormatBlockedPgs(report), .. FormatServices(report), .. FormatNotes(report)],
         ];
         IEnumerable<string> separated = sections.Where(static s => s.Any()).SelectMany(static s => s.Prepend(""));
         return separated.Skip(1);
@@ -150,26 +150,16 @@ internal static class LossCommands
         }
     }
 
-    private static IEnumerable<string> FormatCatalog(LossReport report) =>
-        report.S3Catalog switch
-        {
-            LossReport.Intact => [],
-            LossReport.Blocked => ["the S3 catalog is intact, but no bucket can be examined until its PG serves I/O"],
-            LossReport.Outdated =>
-            [
-                "the S3 catalog may lack the latest changes to S3 users, keys and buckets; "
-                    + "repeat any recent removal of a key or a user, which may be valid again",
-            ],
-            _ => [$"the S3 catalog is {report.S3Catalog}, which affects all S3 users and buckets"],
-        };
+    private static IEnumerable<string> FormatServices(LossReport report) =>
+        [.. report.Services.Select(static service => service.Message), .. report.Suspensions];
 
     private static IEnumerable<string> FormatNotes(LossReport report)
     {
         bool hasAcceptedLoss = report.Pgs.Any(static pg => pg.AcceptedAt is not null);
         if (hasAcceptedLoss && report.Buckets.Any(static bucket => bucket.KeyRanges.Count > 0))
         {
-            yield return "a range of keys is either missing, in which case 'cairn s3 repair' lists it, "
-                + "or may lack its latest uploads and deletions";
+            yield return "a range of keys is either missing, or may lack its latest uploads and deletions; "
+                + "requests for it fail until you have run 'cairn s3 repair'";
         }
 
         if (hasAcceptedLoss && report.Buckets.Any(static bucket => bucket.Objects.Count > 0))

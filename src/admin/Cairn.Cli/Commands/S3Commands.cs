@@ -218,7 +218,7 @@ internal static class S3Commands
     private static Command DefineRepair() =>
         Define(
             "repair",
-            "Replace the lost parts of bucket indexes with empty ones, so that their keys can be used again.",
+            "Make bucket indexes usable again after a loss of data. Lost parts are replaced with empty ones.",
             Confirm("Confirm that the objects with those keys will appear never to have existed."),
             (cli, confirm) => cli.ShowAsync(cli.Admin.S3.RepairAsync(confirm, cli.Token), FormatRepairs)
         );
@@ -227,7 +227,7 @@ internal static class S3Commands
     {
         if (repaired.Count == 0)
         {
-            yield return "no bucket index has a missing shard";
+            yield return "all bucket indexes are usable, and none has a missing shard";
         }
 
         foreach (S3BucketLoss bucket in repaired)

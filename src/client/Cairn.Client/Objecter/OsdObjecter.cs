@@ -68,6 +68,9 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     /// <summary>The latest map, or null until the first one arrives.</summary>
     public OsdMap? Map => Volatile.Read(ref _map);
 
+    /// <summary>The latest epoch among the object versions in all replies. It can be later than that of the map.</summary>
+    public Epoch NewestWriteEpoch { get; private set; }
+
     /// <summary>Canceled when the client is disposed.</summary>
     public CancellationToken Closing => _closing.Token;
 
@@ -234,6 +237,10 @@ internal sealed class OsdObjecter : IMapSink, IAsyncDisposable
     private PendingOp? AcceptReply(OsdOpReply reply, int payloadBytes)
     {
         _sender.RecordSnapshotEpoch(reply.SnapshotEpoch);
+        if (reply.Version.Epoch > NewestWriteEpoch)
+        {
+            NewestWriteEpoch = reply.Version.Epoch;
+        }
 
         // A reply to an earlier attempt is equally valid, because the request is the same.
         PendingOp? op = FindInFlightOp(reply.Id);

@@ -31,6 +31,9 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
     /// <summary>Whether the loss concerns the whole PG. Peering then depends on the record.</summary>
     public bool IsOfWholePg => Kind is LossKind.AllObjects or LossKind.RecentWrites;
 
+    /// <summary>Whether objects can have older content after the loss. Otherwise they are missing.</summary>
+    public bool IsRollback => Kind is LossKind.RecentWrites or LossKind.RevertedObjects;
+
     /// <summary>
     /// Describes data that is unavailable, and would be lost if that were accepted now. Such a record is never stored.
     /// </summary>
@@ -76,5 +79,5 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
             Acknowledged = IsAcknowledged,
         };
 
-    private bool IsInPg(uint hash) => ObjectHash.StableMod(hash, PgNum, ObjectHash.GetPgNumMask(PgNum)) == Pg.Seed;
+    internal bool IsInPg(uint hash) => ObjectHash.StableMod(hash, PgNum, ObjectHash.GetPgNumMask(PgNum)) == Pg.Seed;
 }

@@ -40,7 +40,8 @@ public sealed class LossScope
     public bool Includes(long pool, string nspace, string name) =>
         IsNamed(pool, nspace, name) || IsInLostPg(pool, nspace, name);
 
-    private bool IsNamed(long pool, string nspace, string name) =>
+    /// <summary>Whether a record lists an object by its name.</summary>
+    public bool IsNamed(long pool, string nspace, string name) =>
         _objects.TryGetValue((pool, nspace), out var names) && names.Contains(name);
 
     private bool IsInLostPg(long pool, string nspace, string name)

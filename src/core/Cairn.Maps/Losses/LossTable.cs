@@ -41,6 +41,39 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
         return accepted;
     }
 
+    /// <summary>Returns the epoch of the last loss in a pool, if any, whether it has been acknowledged or not.</summary>
+    public Epoch GetLastIn(long pool)
+    {
+        Epoch last = Epoch.None;
+        foreach (LossRecord record in Records)
+        {
+            if (record.Pg.Pool == pool)
+            {
+                last = record.Epoch;
+            }
+        }
+
+        return last;
+    }
+
+    /// <summary>
+    /// Whether a loss after an epoch can have rolled an object back. Each counts for its whole PG, because the names of
+    /// the objects are not kept.
+    /// </summary>
+    public bool MayHaveRolledBack(long pool, string nspace, string name, Epoch after)
+    {
+        foreach (LossRecord record in Records)
+        {
+            bool isCandidate = record.IsRollback && record.Pg.Pool == pool && record.Epoch > after;
+            if (isCandidate && record.IsInPg(ObjectHash.Compute(nspace, name)))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
     /// <summary>Adds the newest record, and drops an older one with the same subject.</summary>
     public LossTable With(LossRecord record) => new(Records.RemoveAll(record.HasSameSubject).Add(record));
 

@@ -30,7 +30,13 @@ internal static class LossHealth
             sinceUnixMs: losses[0].UnixMs,
             findings
         );
-        checks.AddNotes("DATA_LOST", DescribeVolumes(input, static (view, volume) => view.MayHaveLostData(volume)));
+
+        IEnumerable<string> services = ServiceObject
+            .ListGivenUp(input.Map)
+            .Select(lost => lost.DescribeLoss(input.Map));
+        IEnumerable<string> suspensions = ServiceObject.DescribeSuspensions(input.Map);
+        IEnumerable<string> volumes = DescribeVolumes(input, static (view, volume) => view.MayHaveLostData(volume));
+        checks.AddNotes("DATA_LOST", [.. services, .. suspensions, .. volumes]);
     }
 
     /// <summary>Names the first volumes that some pending losses would affect.</summary>

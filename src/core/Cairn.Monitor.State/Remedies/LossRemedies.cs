@@ -137,7 +137,12 @@ internal static class LossRemedies
         bool mayAffectIndexes = losses.Any(loss => loss.Pg.Pool == indexPool?.Id);
         if (mayAffectIndexes)
         {
-            steps.Add(Run("s3 repair").Noting("Check that no bucket has lost a range of keys"));
+            steps.Add(Run("s3 repair").Noting("Make rolled-back ranges of keys usable, and check for lost ones"));
+        }
+
+        foreach (ServiceObject lost in ServiceObject.ListGivenUp(input.Map).Where(static o => o.NeedsAdministrator))
+        {
+            steps.Add(Perform(HostAction.RestoreData, $"For {lost.Title}, {lost.GetAdvice(input.Map)}"));
         }
 
         steps.Add(Perform(HostAction.RestoreData, "Restore what is affected from backups, or remove it"));

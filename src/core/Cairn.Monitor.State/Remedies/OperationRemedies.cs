@@ -24,6 +24,13 @@ internal sealed class OperationRemedies(HealthInput input)
             return [Safe($"Cancel operation {id}, and start it again", cancel, Manually("Repeat its command"))];
         }
 
+        if (operation.IsHalted && WaitsForAcknowledgment(operation))
+        {
+            RemedyStep acknowledge = Manually("Follow the remedies of DATA_LOST");
+            string title = $"Acknowledge the loss of data, and resume operation {id}";
+            return [Safe(title, acknowledge, GetResumeStep(operation)), .. Cancel(operation)];
+        }
+
         if (operation.IsHalted && LacksSpace(operation))
         {
             RemedyStep makeRoom = Manually("Follow the remedies of POOL_FULL or OSD_FULL");
@@ -61,6 +68,25 @@ internal sealed class OperationRemedies(HealthInput input)
         CatalogView view = new(input.Map, input.State.Volumes);
         CatalogVolume? volume = view.Catalog.Find(OperationTable.GetKey(operation.Request.Volume));
         return volume is not null && VolumeJobHandler.FindLossDuringJob(view, volume, operation) is not null;
+    }
+
+    /// <summary>Whether an operation would fail again, because it reads a volume with an unacknowledged loss.</summary>
+    private bool WaitsForAcknowledgment(OperationRecord operation)
+    {
+        bool readsVolume =
+            operation.Kind
+            is OperationKind.Backup
+                or OperationKind.Mirror
+                or OperationKind.Export
+                or OperationKind.Flatten;
+        if (!readsVolume || operation.Undoing || operation.Request.Volume is null)
+        {
+            return false;
+        }
+
+        CatalogView view = new(input.Map, input.State.Volumes);
+        CatalogVolume? volume = view.Catalog.Find(OperationTable.GetKey(operation.Request.Volume));
+        return volume is not null && view.MayHaveLostData(volume);
     }
 
     /// <summary>Whether an operation writes a volume in a pool that has reached its quota, or while an OSD is full.</summary>

@@ -1,4 +1,3 @@
-using Cairn.Buckets.Catalog;
 using Cairn.Common;
 using Cairn.Control;
 using Cairn.Maps.Commands;
@@ -40,6 +39,7 @@ internal sealed class MaintenancePass(
 
     private readonly Lock _failureLock = new();
     private MaintenanceCursor _cursor = new();
+    private BucketMaintenance _maintenance = null!;
     private long _bucketCount;
     private long _bucketsBegun;
 
@@ -64,6 +64,12 @@ internal sealed class MaintenancePass(
             throw new AdminException(ErrorCode.Failed, _cursor.Failure);
         }
 
+        if (_maintenance.IsSuspended)
+        {
+            run.Outcome = "stopped because data was lost; see 'cairn health detail'";
+            return;
+        }
+
         string work = _cursor.AppliesLifecycle ? "applied lifecycle rules and collected garbage" : "collected garbage";
         run.Outcome = $"{work} in {_bucketsBegun} bucket(s)";
     }
@@ -77,7 +83,7 @@ internal sealed class MaintenancePass(
 
     private async Task VisitBucketsAsync(CancellationToken token)
     {
-        BucketMaintenance maintenance = new(store)
+        _maintenance = new BucketMaintenance(store)
         {
             FirstBucket = _cursor.Bucket,
             OnStep = ReportProgress,
@@ -85,17 +91,17 @@ internal sealed class MaintenancePass(
         };
         if (_cursor.Bucket.Length == 0)
         {
-            long lastLifecycleMs = await maintenance.ReadTimeAsync(LastLifecycle, token);
+            long lastLifecycleMs = await _maintenance.ReadTimeAsync(LastLifecycle, token);
             _cursor.AppliesLifecycle = Math.Abs(nowMs - lastLifecycleMs) >= dayMs / S3MaintenanceLoop.PassesPerPeriod;
         }
 
         await CountBucketsAsync(token);
-        await maintenance.RunAsync(nowMs, bucket => BeginBucketAsync(bucket.Record, token), token);
+        await _maintenance.RunAsync(nowMs, bucket => BeginBucketAsync(bucket.Record, token), token);
 
         // The time is also stored after a failure, so that one damaged bucket does not make every pass list all others.
-        if (_cursor.AppliesLifecycle)
+        if (_cursor.AppliesLifecycle && !_maintenance.IsSuspended)
         {
-            await maintenance.WriteTimeAsync(LastLifecycle, nowMs, token);
+            await _maintenance.WriteTimeAsync(LastLifecycle, nowMs, token);
         }
     }
 
@@ -200,17 +206,21 @@ internal sealed class MaintenancePass(
     /// <returns>The number of uploads or versions that were removed.</returns>
     private async Task<long> ExpireListingAsync(BucketRecord original, ListingKind kind, CancellationToken token)
     {
+        // Most buckets have no rules, and need no further request.
+        if (!CanExpire(BucketConfig.Of(original).Lifecycle, kind))
+        {
+            return 0;
+        }
+
         long removedCount = 0;
         NoncurrentCounter counter = new();
         ListingQuery query = new(kind, PageSize, AfterKey: _cursor.AfterKey);
         while (true)
         {
             // A pass over a large bucket takes long, so the bucket and its rules are looked up again for each page.
-            S3CatalogView view = await store.Catalog.GetViewAsync();
-            BucketRecord? current = await view.FindBucketAsync(original.Name, token);
-            if (current is null || current.Id != original.Id)
+            BucketRecord? current = await _maintenance.FindForExpiryAsync(original, token);
+            if (current is null)
             {
-                // The bucket has been deleted, and possibly recreated under the same name.
                 return removedCount;
             }
 

@@ -1,5 +1,7 @@
 using System.Runtime.CompilerServices;
+using Cairn.Buckets.Losses;
 using Cairn.Common;
+using Cairn.Maps.Losses;
 
 namespace Cairn.Buckets.Catalog;
 
@@ -19,16 +21,17 @@ public sealed class S3Catalog
     internal const string Owned = "owned/";
     internal const string Orphans = "orphan/";
 
-    internal const string ObjectName = "catalog";
-
     /// <summary>Makes an await ignore the outcome of its task, and yield even if that task has already ended.</summary>
     private const ConfigureAwaitOptions IgnoreFailureAndYield =
         ConfigureAwaitOptions.SuppressThrowing
         | ConfigureAwaitOptions.ForceYielding
         | ConfigureAwaitOptions.ContinueOnCapturedContext;
 
+    internal static readonly string ObjectName = ServiceObject.S3Catalog.Name;
+
     private readonly Lock _gate = new();
     private readonly PoolContext _pool;
+    private readonly KnownLosses _losses;
 
     /// <summary>The last refresh that has begun to read. It may miss the changes that a new caller must see.</summary>
     private Task<S3CatalogView>? _running;
@@ -40,7 +43,14 @@ public sealed class S3Catalog
 
     private S3CatalogView? _view;
 
-    internal S3Catalog(PoolContext pool) => _pool = pool;
+    /// <summary>The last loss when <see cref="_view"/> was created.</summary>
+    private uint _viewLastLoss;
+
+    internal S3Catalog(PoolContext pool, KnownLosses losses)
+    {
+        _pool = pool;
+        _losses = losses;
+    }
 
     public static S3Exception CreateNoSuchBucket(string name) =>
         new(S3Error.NoSuchBucket, $"The bucket '{name}' does not exist.");
@@ -76,7 +86,6 @@ public sealed class S3Catalog
     /// </summary>
     public async Task<long> InitializeAsync(CancellationToken token)
     {
-        await _pool.CreateAsync(BucketMaintenance.ObjectName, exclusive: false, token);
         await _pool.CreateAsync(ObjectName, exclusive: false, token);
 
         byte[]? raw = await ReadAsync(Settings, token);
@@ -225,10 +234,13 @@ public sealed class S3Catalog
         await previous.ConfigureAwait(IgnoreFailureAndYield);
         MarkQueuedRefreshAsRunning();
 
-        // A view caches records, so it is kept for as long as the catalog is unchanged.
+        // A view caches records, so it is kept for as long as the catalog is unchanged. Some records can be newer
+        // than its version, so a rollback to exactly that version must discard it too.
         ObjectInfo info = await _pool.StatAsync(ObjectName);
-        if (_view is null || _view.Version != info.Version)
+        uint lastLoss = _losses.Last;
+        if (_view is null || _view.Version != info.Version || _viewLastLoss != lastLoss)
         {
+            _viewLastLoss = lastLoss;
             _view = new S3CatalogView(this, info.Version);
         }
 

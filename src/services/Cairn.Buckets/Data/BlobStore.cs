@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
+using Cairn.Buckets.Losses;
 using Cairn.Common;
 
 namespace Cairn.Buckets.Data;
@@ -16,10 +17,13 @@ namespace Cairn.Buckets.Data;
 /// The data pool. It is opened only when data is accessed, so that a bucket can be listed and emptied after its pool
 /// has been removed.
 /// </param>
-internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, BufferBudget budget)
+internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, BucketRecord bucket, BufferBudget budget)
 {
     /// <summary>The number of reads or writes that one transfer has in flight.</summary>
     private const int Window = 8;
+
+    /// <summary>The number of pieces whose existence is checked at once.</summary>
+    private const int CheckBatch = 32;
 
     /// <summary>The xattr in which a piece that is still being written has the offset of its next chunk.</summary>
     private const string NextOffsetXattr = "next";
@@ -42,6 +46,11 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         );
 
         using SegmentCipher? cipher = key is null ? null : new(key, blob.Id);
+
+        if (!blob.HasInline)
+        {
+            blob.LastLoss = losses.Last;
+        }
 
         // From here on, the size of the blob counts the bytes that have been read from the stream.
         long maxSize = blob.Size;
@@ -187,11 +196,108 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
             ObjectInfo piece = await pool.Value.StatAsync(name, token);
             return piece.Size == bytes;
         }
-        catch (ObjectNotFoundException)
+        catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
         {
             return false;
         }
     }
+
+    /// <summary>Finds a blob that lacks a piece. That takes one request for each piece.</summary>
+    public async Task<Blob?> FindIncompleteAsync(IEnumerable<Blob> blobs, CancellationToken token)
+    {
+        var pieces = blobs.SelectMany(blob => ListPieces(blob).Select(piece => (Blob: blob, Piece: piece)));
+        foreach (var batch in pieces.Chunk(CheckBatch))
+        {
+            var checks = batch.Select(item => HasPieceAsync(item.Piece.Name, item.Piece.Bytes, token));
+            bool[] exist = await Task.WhenAll(checks);
+            int missing = Array.IndexOf(exist, false);
+            if (missing >= 0)
+            {
+                return batch[missing].Blob;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Verifies the blobs that were written or last verified before a loss of data. Normally there are none, and no
+    /// request is made.
+    /// </summary>
+    /// <returns>A blob that lacks a piece. If there is none, all blobs are marked as verified.</returns>
+    public async ValueTask<Blob?> FindLostAsync(IReadOnlyList<Blob> blobs, CancellationToken token)
+    {
+        // An outdated map is not waited for, because uploads must continue while the monitors have no quorum.
+        bool isMapOutdated = losses.MayBeOutdated;
+        uint lastLoss = losses.Last;
+        if (!isMapOutdated && AreVerified(blobs, lastLoss))
+        {
+            return null;
+        }
+
+        Blob[] unverified = [.. isMapOutdated ? blobs : ExceptVerified(blobs, lastLoss)];
+        Blob? lost = await FindIncompleteAsync(unverified, token);
+        if (lost is not null)
+        {
+            return lost;
+        }
+
+        foreach (Blob blob in unverified)
+        {
+            blob.LastLoss = lastLoss;
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Refuses a commit if the cluster has lost data since <see cref="FindLostAsync"/>. A commit often waits for the index
+    /// until just then, because the same disks have held both.
+    /// </summary>
+    public void RequireNoNewLoss(IReadOnlyList<Blob> blobs)
+    {
+        if (!AreVerified(blobs, losses.Last))
+        {
+            throw new S3Exception(S3Error.SlowDown, "The cluster has lost data during the request. Send it again.");
+        }
+    }
+
+    /// <summary>
+    /// Fails a request whose commit has been applied, if its data was lost while that write was on its way. The client
+    /// still has the data, but may delete it after a success.
+    /// </summary>
+    /// <exception cref="CairnException">A blob lacks a piece.</exception>
+    public async ValueTask RequireIntactAfterCommitAsync(IReadOnlyList<Blob> blobs)
+    {
+        Blob? incomplete = await FindLostAsync(blobs, CancellationToken.None);
+        if (incomplete is null)
+        {
+            return;
+        }
+
+        // Without a loss, the object has already been replaced or deleted, and its data has been collected.
+        await losses.RefreshAsync(CancellationToken.None);
+        if (incomplete.LastLoss != losses.Last)
+        {
+            throw new CairnException(CairnStatus.IoError, $"blob {incomplete.Id} was lost during its commit");
+        }
+    }
+
+    private static bool AreVerified(IReadOnlyList<Blob> blobs, uint lastLoss)
+    {
+        for (int i = 0; i < blobs.Count; i++)
+        {
+            if (blobs[i].LastLoss != lastLoss)
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private static IEnumerable<Blob> ExceptVerified(IReadOnlyList<Blob> blobs, uint lastLoss) =>
+        blobs.Where(blob => blob.LastLoss != lastLoss);
 
     /// <summary>
     /// Returns whether the window is full, or the oldest write has ended and its result can be checked.
@@ -231,7 +337,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         {
             // Without encryption, one read fills the buffer. With encryption, each read fills one segment.
             Memory<byte> room = cipher is null ? buffer : buffer.Slice(storedBytes, SegmentCipher.PlainBytes);
-            int readBytes = await source.ReadAtLeastAsync(room, room.Length, throwOnEndOfStream: false, token);
+            int readBytes = await ReadUntilFullAsync(source, room, token);
 
             // SealSegment encrypts the bytes and returns their length with the tag. Without a cipher, it returns
             // readBytes.
@@ -246,6 +352,28 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, BucketRecord bucket, Buf
         }
 
         return (plainBytes, storedBytes);
+    }
+
+    /// <summary>
+    /// Reads until the buffer is full or the stream ends, and returns the number of bytes. Stream.ReadAtLeastAsync would
+    /// continue on the thread pool, where the simulator cannot follow.
+    /// </summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private static async ValueTask<int> ReadUntilFullAsync(Stream source, Memory<byte> buffer, CancellationToken token)
+    {
+        int total = 0;
+        while (total < buffer.Length)
+        {
+            int read = await source.ReadAsync(buffer[total..], token);
+            if (read == 0)
+            {
+                break;
+            }
+
+            total += read;
+        }
+
+        return total;
     }
 
     /// <summary>Decrypts the next segment of a read, and returns the part of it that is wanted.</summary>

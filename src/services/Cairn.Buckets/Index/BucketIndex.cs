@@ -99,6 +99,8 @@ internal sealed class BucketIndex(
             OperationResult? committed = await TryCommitAsync(shard, transaction);
             if (committed is not null)
             {
+                // The write may have waited for the shard's PG, and been applied to an older state of the shard.
+                map.RequireUsable(shard);
                 await RunPostCommitWorkAsync(shard, key, transaction, committed);
                 return result;
             }

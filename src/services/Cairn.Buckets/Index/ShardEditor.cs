@@ -48,6 +48,22 @@ internal readonly struct ShardEditor(ShardMap map)
         return map.TryAsync(id, create, token);
     }
 
+    /// <summary>Removes a shard if it has not been activated.</summary>
+    public Task RemoveIfFillingAsync(string id, CancellationToken token) =>
+        map.TryAsync(id, WhileFilling().Remove(), token);
+
+    /// <summary>
+    /// Creates the target of a shard's next split. Each header reserves an ID for that, the spare. So if an earlier
+    /// attempt has already created the target, this fails harmlessly.
+    /// </summary>
+    public Task CreateTargetAsync(IndexShard shard, CancellationToken token)
+    {
+        ObjectOperation create = new ObjectOperation()
+            .Create(exclusive: true)
+            .SetXattr(IndexShard.HeaderName, FillingHeader);
+        return map.TryAsync(shard.Header.Spare, create, token);
+    }
+
     /// <summary>Removes the index if only an empty root remains of it.</summary>
     /// <returns>Whether the index has been removed.</returns>
     public async Task<bool> TryRemoveRootAsync(CancellationToken token)
@@ -85,12 +101,7 @@ internal readonly struct ShardEditor(ShardMap map)
             return;
         }
 
-        // Each header reserves an ID, the spare, for the shard that its next split creates. So if an earlier attempt
-        // has already created that shard, this step fails harmlessly.
-        ObjectOperation createTarget = new ObjectOperation()
-            .Create(exclusive: true)
-            .SetXattr(IndexShard.HeaderName, FillingHeader);
-        await map.TryAsync(shard.Header.Spare, createTarget, token);
+        await CreateTargetAsync(shard, token);
 
         // This state makes the keys from the boundary on read-only. The last call applies it, and then moves those
         // keys.
@@ -176,6 +187,15 @@ internal readonly struct ShardEditor(ShardMap map)
         }
     }
 
+    /// <summary>Removes the entries of a key and of all later ones, without changing the shard's counters.</summary>
+    public async Task RemoveEntriesFromAsync(IndexShard shard, string key, CancellationToken token)
+    {
+        foreach (Space space in IndexNames.AllSpaces)
+        {
+            await TrimSpaceAsync(shard, space, key, token);
+        }
+    }
+
     /// <summary>Makes an operation conditional on one of the shard's counters being zero.</summary>
     private static ObjectOperation RequireZero(ObjectOperation operation, string counter) =>
         operation.CompareOmap(counter, ValueComparison.Equal, Zero);
@@ -252,6 +272,7 @@ internal readonly struct ShardEditor(ShardMap map)
         header.Generation = FillingGeneration + 1;
         header.State = ShardState.Active;
         header.Spare = map.Options.NewId();
+        header.LastLoss = map.LastLoss;
 
         operation.SetXattr(IndexShard.HeaderName, header.ToByteArray());
         usage.AddTo(operation);
@@ -359,8 +380,15 @@ internal readonly struct ShardEditor(ShardMap map)
     /// </summary>
     private async Task CopyAsync(IndexShard shard, CancellationToken token)
     {
+        uint lastLoss = map.LastLoss;
         BucketUsage? copiedUsage = await CopyEntriesAsync(shard, token);
         if (copiedUsage is null)
+        {
+            return;
+        }
+
+        // A loss may have removed entries that had already been copied, so the caller must repeat this step.
+        if (map.LastLoss != lastLoss)
         {
             return;
         }
@@ -450,8 +478,7 @@ internal readonly struct ShardEditor(ShardMap map)
         // The activation fails if another gateway was faster, so its result is ignored and the target is read back.
         await map.TryAsync(targetId, CreateTargetActivation(source, copied), token);
         IndexShard? target = await map.TryReadAsync(targetId, addSteps: null, token);
-        bool isActivated = target is not null && target.Header.State != ShardState.Filling;
-        if (isActivated)
+        if (target is not null)
         {
             return true;
         }
@@ -464,7 +491,7 @@ internal readonly struct ShardEditor(ShardMap map)
         {
             throw new CairnException(
                 CairnStatus.IoError,
-                $"the index shard {targetId}, the target of a split, is missing"
+                $"the index shard {targetId}, the target of a split, is missing; run 'cairn s3 repair'"
             );
         }
 
@@ -493,10 +520,7 @@ internal readonly struct ShardEditor(ShardMap map)
         await map.PublishAsync(shard.Id, token);
         await map.PublishAsync(shard.Header.Next, token);
 
-        foreach (Space space in IndexNames.AllSpaces)
-        {
-            await TrimSpaceAsync(shard, space, token);
-        }
+        await RemoveEntriesFromAsync(shard, shard.Header.High, token);
 
         ObjectOperation finish = shard.Change(static header =>
         {
@@ -506,17 +530,15 @@ internal readonly struct ShardEditor(ShardMap map)
         await map.TryAsync(shard.Id, finish, token);
     }
 
-    /// <summary>
-    /// Removes the entries of one kind that a split has moved, and that are now beyond the shard's range.
-    /// </summary>
-    private async Task TrimSpaceAsync(IndexShard shard, Space space, CancellationToken token)
+    /// <summary>Removes the entries of one kind that are beyond the keys that a shard keeps.</summary>
+    /// <param name="high">The first key that the shard no longer owns.</param>
+    private async Task TrimSpaceAsync(IndexShard shard, Space space, string high, CancellationToken token)
     {
-        // An entry's name is the letter of its space, its key, and a suffix. So this also selects the entries of High,
-        // which is the first key that the shard no longer owns.
+        // An entry's name is the letter of its space, its key, and a suffix. So this also selects the entries of high.
         OmapQuery beyondRange = new()
         {
             Prefix = $"{(char)space}",
-            After = $"{(char)space}{shard.Header.High}",
+            After = $"{(char)space}{high}",
             KeysOnly = true,
         };
 

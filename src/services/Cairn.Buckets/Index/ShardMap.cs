@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
+using Cairn.Buckets.Losses;
 
 namespace Cairn.Buckets.Index;
 
@@ -9,7 +10,7 @@ namespace Cairn.Buckets.Index;
 /// repaired by any gateway that finds them wrong.
 /// </summary>
 /// <remarks>Source: Lehman and Yao, "Efficient Locking for Concurrent Operations on B-Trees" (1981).</remarks>
-internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions options)
+internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string bucketId, BucketOptions options)
 {
     /// <summary>The ID of the first shard, which also holds the hints and the bucket's total usage.</summary>
     public const string RootId = "";
@@ -32,6 +33,9 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     private readonly ConcurrentDictionary<string, bool> _editing = [];
 
     public BucketOptions Options => options;
+
+    /// <summary>The epoch of the last loss of data, or zero.</summary>
+    public uint LastLoss => losses.Last;
 
     public ShardEditor Editor => new(this);
 
@@ -140,26 +144,66 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
     }
 
     /// <summary>Runs the caller's steps on a shard and reads its header, in one operation.</summary>
-    /// <returns>Null if the shard does not exist.</returns>
+    /// <returns>Null if the shard does not exist, or has not been activated.</returns>
     /// <exception cref="S3Exception">The shard is the root, and the index has been removed.</exception>
+    /// <exception cref="CairnException">The shard needs a repair.</exception>
     public async Task<IndexShard?> TryReadAsync(string id, Action<ObjectOperation>? addSteps, CancellationToken token)
+    {
+        IndexShard? shard = await TryInspectAsync(id, addSteps, token);
+        if (shard is not null)
+        {
+            RequireUsable(shard);
+        }
+        else if (id == RootId)
+        {
+            throw new S3Exception(S3Error.NoSuchBucket, "The bucket does not exist.");
+        }
+
+        return shard;
+    }
+
+    /// <summary>Like <see cref="TryReadAsync"/>, but also returns a shard that needs a repair.</summary>
+    /// <returns>Null if the shard does not exist, or has not been activated.</returns>
+    public async Task<IndexShard?> TryInspectAsync(
+        string id,
+        Action<ObjectOperation>? addSteps,
+        CancellationToken token
+    )
     {
         ObjectOperation read = new();
         addSteps?.Invoke(read);
         read.GetXattr(IndexShard.HeaderName);
 
         OperationResult? result = await TryAsync(id, read, token);
-        if (result is not null)
+        if (result is null)
         {
-            return new IndexShard(id, RawHeader: result.Steps[^1].Data, result.Version, result.Steps);
+            return null;
         }
 
-        if (id == RootId)
-        {
-            throw new S3Exception(S3Error.NoSuchBucket, "The bucket does not exist.");
-        }
+        IndexShard shard = new(id, RawHeader: result.Steps[^1].Data, result.Version, result.Steps);
+        return shard.Header.State == ShardState.Filling ? null : shard;
+    }
 
-        return null;
+    /// <summary>
+    /// Whether a loss may have rolled a shard back. Its header may then be from before a split or a merge, and claim
+    /// keys that another shard owns. <see cref="IndexRepairer"/> resolves that.
+    /// </summary>
+    public bool NeedsRepair(IndexShard shard)
+    {
+        uint known = shard.Header.LastLoss;
+        return losses.Last > known && losses.MayHaveRolledBack(pool.PoolId, GetName(shard.Id), after: known);
+    }
+
+    /// <exception cref="CairnException">The shard needs a repair.</exception>
+    public void RequireUsable(IndexShard shard)
+    {
+        if (NeedsRepair(shard))
+        {
+            throw new CairnException(
+                CairnStatus.IoError,
+                $"the index object {GetName(shard.Id)} may have lost its latest writes; run 'cairn s3 repair'"
+            );
+        }
     }
 
     /// <summary>Runs an operation on a shard.</summary>
@@ -171,7 +215,7 @@ internal sealed class ShardMap(PoolContext pool, string bucketId, BucketOptions 
             return await pool.OperateAsync(GetName(id), operation, token);
         }
         catch (CairnException e)
-            when (e.Status is CairnStatus.CompareFailed or CairnStatus.NotFound or CairnStatus.Exists)
+            when (e is ConditionFailedException || e.Status is CairnStatus.NotFound or CairnStatus.Exists)
         {
             return null;
         }

@@ -9,15 +9,9 @@ namespace Cairn.Buckets.Losses;
 /// <remarks>It reads the whole index of each bucket that has its index or its data in an affected pool.</remarks>
 public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
 {
-    /// <summary>The name of the object that holds the catalog, in the default namespace of the index pool.</summary>
-    public const string CatalogName = S3Catalog.ObjectName;
-
     private static readonly Space[] VersionSpaces = [Space.Current, Space.Noncurrent];
 
     private readonly IndexDirectory _directory = new(store.Pool);
-
-    /// <summary>The fate of the catalog, without which no bucket can be found.</summary>
-    public ObjectFate CatalogFate => GetIndexFate(CatalogName);
 
     /// <summary>Lists the affected buckets by name. There are none if the catalog is unavailable or missing.</summary>
     public async Task<List<BucketLoss>> ScanAsync(CancellationToken token)
@@ -42,7 +36,7 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
 
     private async Task<List<BucketRecord>> ListBucketsAsync(CancellationToken token)
     {
-        if (!IsReadable(CatalogName))
+        if (!IsReadable(S3Catalog.ObjectName))
         {
             return [];
         }
@@ -53,7 +47,7 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         }
         catch (ObjectNotFoundException)
         {
-            // Either S3 has not been set up, or CatalogFate reports the loss.
+            // Either S3 has not been set up, or the catalog itself is reported as lost.
             return [];
         }
     }
@@ -74,9 +68,11 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
                 ranges.Add(segment.Range);
             }
 
-            if (!segment.IsGap && losses.HasLossIn(bucket.Record.DataPool))
+            if (!segment.IsGap && (isGivenUp || losses.HasLossIn(bucket.Record.DataPool)))
             {
-                objects.AddRange(await ScanShardAsync(bucket, segment.Id, token));
+                // An older shard can list versions that have been deleted since, and whose data has been collected.
+                DataCheck check = new(bucket, MayBeCollected: isGivenUp);
+                objects.AddRange(await ScanShardAsync(check, segment.Id, token));
             }
         }
 
@@ -100,16 +96,16 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         return hints.Select(static hint => hint.Id);
     }
 
-    private async Task<List<DamagedVersion>> ScanShardAsync(Bucket bucket, string shardId, CancellationToken token)
+    private async Task<List<DamagedVersion>> ScanShardAsync(DataCheck check, string shardId, CancellationToken token)
     {
         List<DamagedVersion> damaged = [];
         foreach (Space space in VersionSpaces)
         {
-            foreach (var stored in await bucket.Index.Map.ListEntriesAsync(shardId, $"{(char)space}", token))
+            foreach (var stored in await check.Bucket.Index.Map.ListEntriesAsync(shardId, $"{(char)space}", token))
             {
                 IndexItem item = new(stored);
                 ObjectRecord version = item.Entry.Object;
-                if (version.Content is not null && await IsDamagedAsync(bucket, version.Content, token))
+                if (version.Content is not null && await IsDamagedAsync(check, version.Content, token))
                 {
                     damaged.Add(new DamagedVersion(item.Key, version.IsNull ? "null" : version.Id));
                 }
@@ -119,17 +115,28 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         return damaged;
     }
 
-    private async Task<bool> IsDamagedAsync(Bucket bucket, Content content, CancellationToken token)
+    private async Task<bool> IsDamagedAsync(DataCheck check, Content content, CancellationToken token)
     {
         // Without its manifest, nothing shows where the rest of the object is stored.
-        if (content.Manifest is not null && !await IsReadableAsync(bucket, content.Manifest, token))
+        if (content.Manifest is not null && !await IsReadableAsync(check, content.Manifest, token))
         {
             return true;
         }
 
-        foreach (Blob blob in await bucket.GetBlobsAsync(content, token))
+        IReadOnlyList<Blob> blobs;
+        try
         {
-            if (await IsDamagedAsync(bucket, blob, token))
+            blobs = await check.Bucket.GetBlobsAsync(content, token);
+        }
+        catch (CairnException e) when (e.Status is CairnStatus.NotFound or CairnStatus.IoError)
+        {
+            // The manifest was lost earlier, and that loss has been acknowledged.
+            return true;
+        }
+
+        foreach (Blob blob in blobs)
+        {
+            if (await IsDamagedAsync(check, blob, token))
             {
                 return true;
             }
@@ -138,19 +145,20 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         return false;
     }
 
-    private async Task<bool> IsDamagedAsync(Bucket bucket, Blob blob, CancellationToken token)
+    private async Task<bool> IsDamagedAsync(DataCheck check, Blob blob, CancellationToken token)
     {
-        BucketRecord record = bucket.Record;
-        foreach ((string name, long bytes) in bucket.Blobs.ListPieces(blob))
+        BucketRecord record = check.Bucket.Record;
+        foreach ((string name, long bytes) in check.Bucket.Blobs.ListPieces(blob))
         {
             ObjectFate fate = losses.GetFate(record.DataPool, BucketStore.Name, name);
-            if (fate == ObjectFate.Unavailable)
+            if (fate == ObjectFate.Unavailable || losses.IsDeletedByName(record.DataPool, BucketStore.Name, name))
             {
                 return true;
             }
 
             // A piece is only ever appended to, so one that has its full size is intact, or was written after the loss.
-            if (fate == ObjectFate.GivenUp && !await bucket.Blobs.HasPieceAsync(name, bytes, token))
+            bool mayBeMissing = fate == ObjectFate.GivenUp || (fate == ObjectFate.Unaffected && check.MayBeCollected);
+            if (mayBeMissing && !await check.Bucket.Blobs.HasPieceAsync(name, bytes, token))
             {
                 return true;
             }
@@ -159,20 +167,24 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         return false;
     }
 
-    private async Task<bool> IsReadableAsync(Bucket bucket, Blob blob, CancellationToken token)
+    private async Task<bool> IsReadableAsync(DataCheck check, Blob blob, CancellationToken token)
     {
-        foreach ((string name, _) in bucket.Blobs.ListPieces(blob))
+        foreach ((string name, _) in check.Bucket.Blobs.ListPieces(blob))
         {
-            if (losses.GetFate(bucket.Record.DataPool, BucketStore.Name, name) == ObjectFate.Blocked)
+            if (losses.GetFate(check.Bucket.Record.DataPool, BucketStore.Name, name) == ObjectFate.Blocked)
             {
                 return false;
             }
         }
 
-        return !await IsDamagedAsync(bucket, blob, token);
+        return !await IsDamagedAsync(check, blob, token);
     }
 
     private bool IsReadable(string name) => GetIndexFate(name) is not (ObjectFate.Blocked or ObjectFate.Unavailable);
 
     private ObjectFate GetIndexFate(string name) => losses.GetFate(store.Pool.PoolId, "", name);
+
+    /// <summary>The check of the data that one shard refers to.</summary>
+    /// <param name="MayBeCollected">Whether pieces can be missing even if no loss has affected them.</param>
+    private readonly record struct DataCheck(Bucket Bucket, bool MayBeCollected);
 }

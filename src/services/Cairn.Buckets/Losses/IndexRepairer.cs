@@ -3,27 +3,38 @@ using Cairn.Buckets.Index;
 namespace Cairn.Buckets.Losses;
 
 /// <summary>
-/// Replaces lost index shards with empty ones. Until then, every request for a key in their ranges fails, because an
-/// error is better than the false answer that an object does not exist.
+/// Repairs the index shards that were lost or rolled back. Until then, every request for a key in their ranges fails,
+/// because an error is better than the false answer that an object does not exist.
 /// </summary>
 /// <remarks>Each gap is closed by creating one object, so an interrupted repair can be repeated.</remarks>
 public sealed class IndexRepairer(BucketStore store)
 {
     private readonly IndexDirectory _directory = new(store.Pool);
 
-    /// <summary>Lists the key ranges that <see cref="RepairAsync"/> would replace.</summary>
-    public async Task<List<KeyRange>> FindGapsAsync(BucketRecord record, CancellationToken token)
+    /// <summary>
+    /// Makes the shards that were rolled back usable with the entries that they have left, and returns the key ranges
+    /// that <see cref="RepairAsync"/> would replace.
+    /// </summary>
+    public async Task<List<KeyRange>> RepairRollbacksAsync(BucketRecord record, CancellationToken token)
     {
-        List<IndexSegment> segments = await SurveyAsync(store.Open(record).Index.Map, token);
-        return [.. segments.Where(static segment => segment.IsGap).Select(static gap => gap.Range)];
+        Bucket bucket = store.Open(record);
+        List<IndexSegment> segments = await RepairRollbacksAsync(bucket.Index.Map, token);
+        List<KeyRange> gaps = [.. segments.Where(static segment => segment.IsGap).Select(static gap => gap.Range)];
+        if (gaps.Count == 0)
+        {
+            await FinishAsync(bucket, token);
+        }
+
+        return gaps;
     }
 
+    /// <summary>Repairs the shards that were rolled back, and replaces those that were lost with empty ones.</summary>
     /// <returns>The key ranges that are now empty.</returns>
     public async Task<List<KeyRange>> RepairAsync(BucketRecord record, CancellationToken token)
     {
         Bucket bucket = store.Open(record);
         ShardMap map = bucket.Index.Map;
-        List<IndexSegment> gaps = (await SurveyAsync(map, token)).FindAll(static segment => segment.IsGap);
+        List<IndexSegment> gaps = (await RepairRollbacksAsync(map, token)).FindAll(static segment => segment.IsGap);
         foreach (IndexSegment gap in gaps)
         {
             ShardHeader header = new()
@@ -32,10 +43,44 @@ public sealed class IndexRepairer(BucketStore store)
                 High = gap.Range.Before,
                 Next = gap.Next,
             };
+
+            // A rollback can return a shard to the time when a split was still filling it.
+            await map.Editor.RemoveIfFillingAsync(gap.Id, token);
             await map.Editor.CreateEmptyAsync(gap.Id, header, token);
         }
 
+        await FinishAsync(bucket, token);
+        return [.. gaps.Select(static gap => gap.Range)];
+    }
+
+    /// <summary>Repairs the indexes of removed buckets, which maintenance could otherwise never purge.</summary>
+    public async Task RepairOrphansAsync(CancellationToken token)
+    {
+        await foreach (OrphanRecord orphan in store.Catalog.ListOrphansAsync(token))
+        {
+            // An index without a root has been purged, or has not been created yet.
+            ShardMap map = store.Open(orphan.Bucket).Index.Map;
+            if (await map.TryInspectAsync(ShardMap.RootId, addSteps: null, token) is null)
+            {
+                continue;
+            }
+
+            try
+            {
+                await RepairAsync(orphan.Bucket, token);
+            }
+            catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
+            {
+                // Maintenance has just purged the index.
+            }
+        }
+    }
+
+    /// <summary>Completes the repair of an index that has no gaps.</summary>
+    private static async Task FinishAsync(Bucket bucket, CancellationToken token)
+    {
         // The hints make up the bucket's total usage. Those of lost shards are too high, and a lost root had them all.
+        ShardMap map = bucket.Index.Map;
         foreach ((string low, string id) in await map.ListHintsAsync(token))
         {
             if (await map.TryReadAsync(id, addSteps: null, token) is null)
@@ -44,12 +89,23 @@ public sealed class IndexRepairer(BucketStore store)
             }
         }
 
+        await foreach (IndexShard shard in map.WalkAsync(token))
+        {
+            // The target of a split may have been lost. The shard still has all entries, so they are copied again.
+            if (shard.Header.State == ShardState.Splitting)
+            {
+                await map.Editor.CreateTargetAsync(shard, token);
+                await map.Editor.FinishAsync(shard, token);
+            }
+        }
+
         await bucket.GetUsageAsync(publish: true, token);
-        return [.. gaps.Select(static gap => gap.Range)];
     }
 
-    private async Task<List<IndexSegment>> SurveyAsync(ShardMap map, CancellationToken token)
+    /// <returns>The segments of the index afterward.</returns>
+    private async Task<List<IndexSegment>> RepairRollbacksAsync(ShardMap map, CancellationToken token)
     {
+        await new RollbackRepairer(map, _directory).RunAsync(token);
         IndexSurvey survey = new(map, isReadable: static _ => true, token => _directory.ListIdsAsync(map, token));
         return await survey.WalkAsync(token).Distinct().ToListAsync(token);
     }

@@ -31,7 +31,7 @@ internal sealed class IndexSurvey(
             {
                 yield return ToSegment(shard);
 
-                // A split may have moved entries to a new shard while the caller was reading them.
+                // A split or a repair may have changed the shard's range while the caller was working on it.
                 previous = ToSegment(await TryReadAsync(id, token) ?? shard);
                 continue;
             }
@@ -79,7 +79,7 @@ internal sealed class IndexSurvey(
         foreach (string id in await listIds(token))
         {
             IndexShard? shard = await TryReadAsync(id, token);
-            if (shard is not null && shard.Header.State != ShardState.Filling)
+            if (shard is not null)
             {
                 survivors.Add(shard);
             }
@@ -96,14 +96,6 @@ internal sealed class IndexSurvey(
             return null;
         }
 
-        try
-        {
-            return await map.TryReadAsync(id, addSteps: null, token);
-        }
-        catch (S3Exception e) when (e.Error == S3Error.NoSuchBucket)
-        {
-            // The root is missing.
-            return null;
-        }
+        return await map.TryInspectAsync(id, addSteps: null, token);
     }
 }
