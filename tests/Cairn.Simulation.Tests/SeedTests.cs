@@ -51,6 +51,15 @@ public sealed class SeedTests
     public void More_runs_with_buckets_violate_no_property() => RunScenarios(new() { Buckets = true }, count: 10);
 
     [Fact]
+    public void Short_runs_with_buckets_and_permanent_losses_violate_no_property() =>
+        RunScenarios(new() { Buckets = true, Disaster = true }, count: 3);
+
+    [Fact]
+    [Soak]
+    public void More_runs_with_buckets_and_permanent_losses_violate_no_property() =>
+        RunScenarios(new() { Buckets = true, Disaster = true }, count: 20);
+
+    [Fact]
     public void Short_runs_with_locks_and_watches_violate_no_property() =>
         RunScenarios(new() { Leases = true }, count: 8);
 

@@ -130,6 +130,34 @@ internal static class LibraryScenarioGenerator
         return basis with { Workload = workload, Faults = faults };
     }
 
+    /// <summary>Creates a scenario of S3 gateways in a cluster that permanently loses data.</summary>
+    public static Scenario CreateBucketLossScenario(SeededRandom random, ScenarioOverrides limits)
+    {
+        bool drawnErasure = random.NextBool(0.3);
+        ClusterOptions cluster = CreateSmallCluster(random, limits) with
+        {
+            OsdCount = limits.Osds ?? (int)random.NextInRange(3, 5),
+            ReportsPgStats = true,
+            ReportIntervalUs = 1_000_000,
+            DownOutIntervalUs = 600_000_000,
+        };
+        if (limits.Erasure ?? drawnErasure)
+        {
+            cluster = cluster with { OsdCount = limits.Osds ?? 5, DataShards = 2, PoolSize = 4, PoolMinSize = 2 };
+        }
+
+        PermanentLossFault fault = new(meanGapUs: 4_000_000);
+        uint indexPgs = random.Pick([1u, 4u, 4u, 8u]);
+        return new Scenario
+        {
+            Cluster = cluster,
+            Workload = new BucketLossWorkload(fault, indexPgs, isVersioned: random.NextBool(0.4)),
+            Faults = [fault],
+            FaultsUs = (limits.Seconds ?? 30) * 1_000_000L,
+            IsDisaster = true,
+        };
+    }
+
     /// <summary>
     /// Creates a scenario of takeovers, moves, mirrors and publications. It has the cluster and the faults of a volume
     /// scenario, and often lasts long enough for a frozen process to outlive its handles.

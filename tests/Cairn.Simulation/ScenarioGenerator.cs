@@ -53,6 +53,11 @@ internal static class ScenarioGenerator
         }
 
         var libraryRandom = new SeededRandom(seed ^ LibrarySalt);
+        if (limits.Buckets && limits.Disaster == true)
+        {
+            return LibraryScenarioGenerator.CreateBucketLossScenario(libraryRandom, limits);
+        }
+
         if (limits.Buckets)
         {
             return LibraryScenarioGenerator.CreateBucketScenario(libraryRandom, limits);

@@ -132,6 +132,7 @@ public sealed class Simulation
             AttachmentWorkload attachments => attachments.Operations,
             LeaseWorkload leases => leases.Operations,
             BucketWorkload buckets => buckets.Operations,
+            BucketLossWorkload buckets => buckets.Operations,
             _ => _simCluster.Operations.Count,
         };
 

@@ -187,7 +187,12 @@ public sealed class PermanentLossFault(long meanGapUs) : IFault
     {
         Epoch upIn = Map.Epoch;
         long deadlineUs = NowUs + StepTimeoutUs;
-        while (!PlacementCache.ListPgs(Map).All(pg => IsActiveSince(pg, upIn) && _pgs.ListUnfound(pg).Length == 0))
+
+        // Objects become unfound one by one as their pulls are refused, so only a clean PG is known to have none.
+        while (
+            !IsClean()
+            || !PlacementCache.ListPgs(Map).All(pg => IsActiveSince(pg, upIn) && _pgs.ListUnfound(pg).Length == 0)
+        )
         {
             ThrowIfLate("all PGs serve their objects", deadlineUs);
             await ReactAsync();
