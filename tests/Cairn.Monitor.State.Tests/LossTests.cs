@@ -5,6 +5,7 @@ using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Losses;
+using Cairn.Monitor.State.Remedies;
 using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Stats;
 using Cairn.Monitor.State.Wire;
@@ -88,6 +89,7 @@ public sealed class LossTests
     [Theory]
     [InlineData("s3", "catalog", false, "the S3 catalog may lack its latest changes", "rules and garbage collection")]
     [InlineData("s3", "maintenance", true, "the S3 maintenance state was lost", "rules and garbage collection")]
+    [InlineData("s3", "index.1", false, "DATA_LOST", "rules and garbage collection")]
     [InlineData("cairn-backup", "config", true, "the backup configuration was lost", "no backup expires")]
     public void Health_names_the_object_of_a_service_and_what_is_suspended(
         string pool,
@@ -111,6 +113,24 @@ public sealed class LossTests
         string check = $"{FindCheck()}";
         Assert.Contains(loss, check, StringComparison.Ordinal);
         Assert.Contains(suspension, check, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_lost_S3_catalog_is_set_up_again_before_the_repair_that_reads_it()
+    {
+        _world.CreatePool("s3");
+        LossRecordUnfound record = new()
+        {
+            Pg = $"{_world.Map.ObjectToPg(_world.Map.FindPool("s3")!.Id, "", "catalog")}",
+            Delete = true,
+            Count = 1,
+            Objects = { new LostObject("", "catalog").ToWire() },
+        };
+        _world.Command(new Command { LossRecordUnfound = record });
+
+        Remedy remedy = LossRemedies.ForRecordedLosses(RemedyExamples.CreateInput(_world, "active")).First();
+
+        Assert.Matches("s3 setup.*repair", $"{remedy}");
     }
 
     [Fact]

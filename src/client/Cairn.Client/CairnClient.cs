@@ -219,6 +219,20 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     /// </summary>
     internal bool IsMapBehindReplies => _objecter.NewestWriteEpoch > Map.Epoch;
 
+    /// <summary>Waits until the map has caught up with the replies so far, or until some time has passed.</summary>
+    internal async Task WaitForMapOfRepliesAsync(TimeSpan limit)
+    {
+        using CancellationTokenSource timeout = new(limit, Time);
+        try
+        {
+            await WaitForMapAsync(_objecter.NewestWriteEpoch, timeout.Token).NoContext();
+        }
+        catch (OperationCanceledException) when (timeout.IsCancellationRequested)
+        {
+            // The caller continues with the map that it has.
+        }
+    }
+
     /// <inheritdoc cref="IMonitorCommandClient.RefreshAsync"/>
     internal async Task RefreshAsync(CancellationToken cancellationToken)
     {

@@ -13,12 +13,12 @@ namespace Cairn.Client;
 /// <param name="pool">The pool of the service's objects.</param>
 internal sealed class RemovalGuard(CairnClient client, long pool)
 {
-    private readonly OsdMap _initial = client.Map;
+    // In the opposite order, a loss that arrived between these two reads of the map would be missed.
+    private readonly Epoch _initialLoss = client.Map.Losses.GetLastIn(pool);
+    private readonly bool _wasSuspended = ServiceObject.IsRemovalSuspended(client.Map, pool);
 
     /// <summary>Whether the latest map that has arrived forbids removals. It then stays so for this guard.</summary>
-    public bool IsSuspended =>
-        ServiceObject.IsRemovalSuspended(_initial, pool)
-        || client.Map.Losses.GetLastIn(pool) != _initial.Losses.GetLastIn(pool);
+    public bool IsSuspended => _wasSuspended || client.Map.Losses.GetLastIn(pool) != _initialLoss;
 
     /// <summary>Fetches the current map, because a read can show the effect of a loss before its map has arrived.</summary>
     public async Task<bool> AllowsRemovalAsync(CancellationToken token)

@@ -220,7 +220,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     }
 
     /// <summary>Returns the due jobs. The one that has waited longest comes first.</summary>
-    /// <param name="guard">Was created before the jobs were listed, which has refreshed the map.</param>
+    /// <param name="guard">The guard must have been created before the jobs were listed, and the map refreshed after that.</param>
     private IEnumerable<Work> FindDueWork(List<Job> jobs, RemovalGuard guard)
     {
         var schedules = jobs.ToLookup(static job => (job.Policy.Target, job.Volume?.Id), static job => job.Schedule);
@@ -230,6 +230,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         {
             if (job.Volume is not null && job.IsDue(job.Status, NowMs))
             {
+                // A job without retention rules creates its backup, but lets none expire.
                 BackupSchedule[] retention = guard.IsSuspended
                     ? []
                     : [.. schedules[(job.Policy.Target, job.Volume.Id)]];

@@ -180,6 +180,19 @@ public readonly struct MultipartUploads(Bucket bucket)
         }
     }
 
+    /// <summary>Returns the version that an earlier completion has created, once all of its data has been found.</summary>
+    /// <exception cref="CairnException">A part, or the list of parts, is incomplete.</exception>
+    public async Task<ObjectRecord> VerifyAsync(ObjectRecord version, CancellationToken token)
+    {
+        if (version.Content.Manifest is Blob manifest)
+        {
+            await RequireCompleteAsync([manifest], token);
+        }
+
+        await RequireCompleteAsync(await bucket.GetBlobsAsync(version.Content, token), token);
+        return version;
+    }
+
     /// <summary>Aborts an open upload, and discards its parts.</summary>
     public async Task AbortAsync(string key, string id, CancellationToken token)
     {
@@ -377,6 +390,14 @@ public readonly struct MultipartUploads(Bucket bucket)
             {
                 entries.Set(Space.Upload, id, entry: null);
             }
+        }
+    }
+
+    private async Task RequireCompleteAsync(IReadOnlyList<Blob> blobs, CancellationToken token)
+    {
+        if (await bucket.Blobs.FindIncompleteAsync(blobs, token) is Blob incomplete)
+        {
+            throw new CairnException(CairnStatus.IoError, $"blob {incomplete.Id} of a completed upload is incomplete");
         }
     }
 

@@ -15,6 +15,9 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
 {
     private static readonly string[] Keys = [.. Enumerable.Range(100, 60).Select(static i => $"k{i}")];
 
+    /// <summary>The numbers of the PGs of the index pool.</summary>
+    private static readonly int[] AllPgs = [0, 1];
+
     [Fact]
     public async Task An_object_with_a_lost_piece_is_named_fails_to_read_and_can_be_written_again()
     {
@@ -87,24 +90,6 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
     }
 
     [Fact]
-    public async Task A_piece_that_was_given_up_by_name_is_damaged_even_if_it_has_its_full_size()
-    {
-        await PutAsync("key", new string('x', 5000));
-        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
-        (_, Bucket bucket) = await OpenAsync(cluster);
-        LostObject piece = new(BucketStore.Name, Assert.Single(await ListPiecesAsync(cluster)));
-
-        await using var loss = await RecordedLoss.CreateAsync(
-            S3.Cluster,
-            cluster,
-            $"{bucket.Record.DataPool}.0",
-            piece
-        );
-
-        Assert.Matches($"{Name} +key", await S3.Cluster.CairnAsync("loss", "ls"));
-    }
-
-    [Fact]
     public async Task Maintenance_continues_after_the_loss_of_its_state()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
@@ -115,24 +100,23 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.NotEqual(0, await new BucketMaintenance(store).AdvanceClockAsync(default));
     }
 
-    [Fact]
-    public async Task A_shard_from_before_its_splits_is_refused_until_the_repair_has_linked_the_newer_shards()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_shard_from_before_its_splits_is_refused_until_the_repair_links_the_newer_ones(bool inAllPgs)
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
-        (BucketStore store, Bucket bucket) = await OpenAsync(cluster);
-        string root = bucket.Index.Map.GetName(ShardMap.RootId);
+        (_, Bucket bucket) = await OpenAsync(cluster);
         await PutAsync(Keys[^1], "1");
-        IndexShard old = await bucket.Index.Map.ReadAsync(key: "", addSteps: null, default);
-        var oldEntries = await bucket.Index.Map.ListEntriesAsync(ShardMap.RootId, prefix: "", default);
+        Func<Task> rollBack = await SaveRootAsync(bucket);
         List<IndexShard> shards = await FillAsync(bucket);
         await PutAsync(Keys[^1], "2");
 
-        await store.Pool.RemoveAsync(root);
-        ObjectOperation rollBack = new ObjectOperation().SetXattr(IndexShard.HeaderName, old.RawHeader);
-        await store.Pool.OperateAsync(root, rollBack.SetOmap(oldEntries));
+        await rollBack();
+        string root = bucket.Index.Map.GetName(ShardMap.RootId);
         string placement = await S3.Cluster.CairnAsync("osd", "map", "s3", root, "--format", "json");
-        string pg = (string)JsonNode.Parse(placement)!["pgid"]!;
-        await using var loss = await RecordedLoss.CreateAsync(S3.Cluster, cluster, pg, new("", root), isDeleted: false);
+        int rootPg = ((string)JsonNode.Parse(placement)!["pgid"]!).EndsWith('0') ? 0 : 1;
+        await using RecordedLoss loss = await RecordRevertsAsync(cluster, inAllPgs ? AllPgs : [rootPg]);
 
         Exception? error = await Record.ExceptionAsync(() => bucket.FindAsync(Keys[0], null, default));
         await S3.Cluster.CairnAsync("s3", "repair");
@@ -140,13 +124,81 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Contains("cairn s3 repair", error?.Message, StringComparison.Ordinal);
         string[] listed = await ListKeysAsync();
         Assert.Equal(listed.Length, (await bucket.Index.Map.GetTotalAsync(default)).Objects);
-        Assert.DoesNotContain(listed, key => IndexNames.Compare(key, shards[1].Header.Low) < 0);
 
-        // The shards in the root's PG count as rolled back too. The others keep their entries.
-        foreach (IndexShard shard in shards.Skip(1).Where(shard => !bucket.Index.Map.NeedsRepair(shard)))
-        {
-            Assert.Contains(shard.Header.Low, listed);
-        }
+        // The newer shards keep their entries, although those in a PG with a loss count as rolled back too.
+        Assert.Equal(Keys.Where(key => IndexNames.Compare(key, shards[1].Header.Low) >= 0), listed);
+        Assert.Equal(2, await ReadValueAsync(Client, Keys[^1]));
+    }
+
+    [Fact]
+    public async Task A_shard_that_may_be_newer_than_the_owner_of_its_keys_is_removed_only_with_a_confirmation()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (_, Bucket bucket) = await OpenAsync(cluster);
+        ShardMap map = bucket.Index.Map;
+        await PutAsync("key", "1");
+        await map.Editor.CreateEmptyAsync("empty", new ShardHeader { Low = "empty" }, default);
+        await map.Editor.CreateEmptyAsync("rival", new ShardHeader { Low = "rival" }, default);
+        await map.TryAsync("rival", new BucketUsage(1, 1, 1).AddTo(new ObjectOperation()), default);
+        await using RecordedLoss loss = await RecordRevertsAsync(cluster, AllPgs);
+
+        string refusal = (await S3.Cluster.TryCairnAsync("s3", "repair")).Error;
+        IndexShard? empty = await map.TryInspectAsync("empty", addSteps: null, default);
+        IndexShard? rival = await map.TryInspectAsync("rival", addSteps: null, default);
+        await S3.Cluster.CairnAsync("s3", "repair", "--yes-i-really-mean-it");
+
+        Assert.Contains("from 'rival'", refusal, StringComparison.Ordinal);
+        Assert.Null(empty);
+        Assert.NotNull(rival);
+        Assert.Null(await map.TryInspectAsync("rival", addSteps: null, default));
+        Assert.Equal(["key"], await ListKeysAsync());
+    }
+
+    [Fact]
+    public async Task A_damaged_object_is_named_although_a_rollback_has_removed_the_link_to_its_shard()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (BucketStore store, Bucket bucket) = await OpenAsync(cluster);
+        Func<Task> rollBack = await SaveRootAsync(bucket);
+        await FillAsync(bucket);
+        await PutAsync(Keys[^1], new string('x', 5000));
+        string piece = Assert.Single(await ListPiecesAsync(cluster));
+
+        await rollBack();
+        await using RecordedLoss loss = await RecordRevertsAsync(cluster, AllPgs);
+        BucketLoss? named = await ScanAsync(store, piece, ObjectFate.Unavailable);
+        await S3.Cluster.CairnAsync("s3", "repair");
+
+        Assert.Equal(Keys[^1], Assert.Single(named?.Objects ?? []).Key);
+    }
+
+    [Fact]
+    public async Task A_shard_in_the_PG_of_a_reverted_object_is_named_and_must_be_repaired_before_the_acknowledgment()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        await PutAsync("key", "1");
+        await using RecordedLoss loss = await RecordRevertsAsync(cluster, AllPgs);
+
+        string report = await S3.Cluster.CairnAsync("loss", "ls");
+        string refusal = (await S3.Cluster.TryCairnAsync("loss", "ack", $"{loss.Epoch}")).Error;
+        await S3.Cluster.CairnAsync("s3", "repair");
+
+        Assert.Contains(Name, report, StringComparison.Ordinal);
+        Assert.Contains("cairn s3 repair", refusal, StringComparison.Ordinal);
+        Assert.DoesNotContain(Name, await S3.Cluster.CairnAsync("loss", "ls"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_repeated_completion_fails_if_a_part_has_been_lost()
+    {
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (_, Bucket bucket) = await OpenAsync(cluster);
+        var completion = await UploadPartAsync("key");
+        await Client.CompleteMultipartUploadAsync(completion);
+
+        await LosePieceAsync(cluster, bucket, Assert.Single(await ListPiecesAsync(cluster)));
+
+        Assert.Equal("ServiceUnavailable", await GetErrorAsync(Client.CompleteMultipartUploadAsync(completion)));
     }
 
     [Fact]
@@ -209,6 +261,38 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal(kept.Length + 1, (await ListKeysAsync()).Length);
     }
 
+    /// <summary>Returns a function that gives the root of an index the content that it has now.</summary>
+    private static async Task<Func<Task>> SaveRootAsync(Bucket bucket)
+    {
+        ShardMap map = bucket.Index.Map;
+        IndexShard root = await map.ReadAsync(key: "", addSteps: null, default);
+        var entries = await map.ListEntriesAsync(ShardMap.RootId, prefix: "", default);
+        return async () =>
+        {
+            await bucket.Store.Pool.RemoveAsync(map.GetName(ShardMap.RootId));
+            ObjectOperation restore = new ObjectOperation().SetXattr(IndexShard.HeaderName, root.RawHeader);
+            await map.TryAsync(ShardMap.RootId, restore.SetOmap(entries), default);
+        };
+    }
+
+    /// <summary>Records that objects were reverted in some PGs of the index pool, but not which of the shards.</summary>
+    private async Task<RecordedLoss> RecordRevertsAsync(CairnClient cluster, params int[] pgs)
+    {
+        PoolContext pool = await cluster.OpenPoolAsync(BucketStore.Name);
+        LostObject other = new("", "another object");
+        List<RecordedLoss> losses = [];
+        foreach (int pg in pgs)
+        {
+            losses.Add(
+                await RecordedLoss.CreateAsync(S3.Cluster, cluster, $"{pool.PoolId}.{pg}", other, isDeleted: false)
+            );
+        }
+
+        // The acknowledgment of the last loss includes the others.
+        await cluster.RefreshMapAsync();
+        return losses[^1];
+    }
+
     /// <summary>Removes a piece, and has that loss recorded and acknowledged.</summary>
     private async Task LosePieceAsync(CairnClient cluster, Bucket bucket, string piece)
     {
@@ -248,12 +332,7 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
     /// <summary>Returns what the scanner reports for the test's bucket if only one object is affected.</summary>
     private async Task<BucketLoss?> ScanAsync(BucketStore store, string affected, ObjectFate fate)
     {
-        LossOracle losses = new(
-            GetFate,
-            HasLossIn: static _ => true,
-            IsAvailable: static _ => true,
-            IsDeletedByName: static (_, _, _) => false
-        );
+        LossOracle losses = new(GetFate, HasLossIn: static _ => true, IsAvailable: static _ => true);
         List<BucketLoss> buckets = await new BucketLossScanner(store, losses).ScanAsync(default);
         return buckets.Find(bucket => bucket.Bucket == Name);
 

@@ -8,6 +8,8 @@ namespace Cairn.S3.Tests.Gateway;
 /// <summary>A loss that is only recorded with the monitors. Disposing it acknowledges it.</summary>
 internal sealed class RecordedLoss(InProcessCluster cluster, uint epoch) : IAsyncDisposable
 {
+    public uint Epoch => epoch;
+
     public static async Task<RecordedLoss> CreateAsync(
         InProcessCluster cluster,
         CairnClient client,

@@ -12,7 +12,6 @@ using Cairn.Simulation.Cluster;
 using Cairn.Simulation.Faults;
 using Cairn.Simulation.Randomness;
 using Cairn.Simulation.Workloads;
-using LossKind = Cairn.Maps.Wire.LossKind;
 
 namespace Cairn.Simulation.Buckets;
 
@@ -295,8 +294,7 @@ public sealed class BucketLossWorkload(PermanentLossFault fault, uint indexPgs, 
     private async Task ScanAsync(BucketStore store, OsdMap map)
     {
         LossScope givenUp = new(map.Losses.Unacknowledged);
-        LossScope deleted = new(map.Losses.Unacknowledged.Where(static loss => loss.Kind == LossKind.DeletedObjects));
-        LossOracle oracle = new(GetFate, givenUp.HasLossIn, IsAvailable: static _ => true, deleted.IsNamed);
+        LossOracle oracle = new(GetFate, givenUp.HasLossIn, IsAvailable: static _ => true);
         foreach (BucketLoss loss in await new BucketLossScanner(store, oracle).ScanAsync(default))
         {
             _cluster.Trace(

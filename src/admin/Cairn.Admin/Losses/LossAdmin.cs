@@ -1,3 +1,5 @@
+using Cairn.Common;
+using Cairn.Maps;
 using Cairn.Maps.Commands;
 
 namespace Cairn.Admin.Losses;
@@ -39,6 +41,23 @@ public sealed class LossAdmin
     }
 
     /// <summary>Ends the health check for the losses that were accepted up to <see cref="LossReport.Epoch"/>.</summary>
-    public Task<CommandOutcome> AcknowledgeAsync(uint throughEpoch, CancellationToken cancellationToken = default) =>
-        _monitors.ApplyAsync(new() { LossAcknowledge = new() { ThroughEpoch = throughEpoch } }, cancellationToken);
+    /// <exception cref="AdminException">The index of a bucket has not been repaired yet.</exception>
+    public async Task<CommandOutcome> AcknowledgeAsync(uint throughEpoch, CancellationToken cancellationToken = default)
+    {
+        string? bucket = await LossSurvey.FindUnrepairedBucketAsync(
+            _monitors,
+            new Epoch(throughEpoch),
+            cancellationToken
+        );
+        if (bucket is not null)
+        {
+            throw new AdminException(
+                ErrorCode.Refused,
+                $"requests for some keys of bucket '{bucket}' still fail because of the loss; run 'cairn s3 repair' first"
+            );
+        }
+
+        LossAcknowledge acknowledge = new() { ThroughEpoch = throughEpoch };
+        return await _monitors.ApplyAsync(new() { LossAcknowledge = acknowledge }, cancellationToken);
+    }
 }

@@ -41,6 +41,32 @@ internal sealed class LossSurvey
 
     public static async Task<LossReport> RunAsync(MonitorConnection monitors, CancellationToken token)
     {
+        LossSurvey survey = await CreateAsync(monitors, token);
+        return await survey.CreateReportAsync(token);
+    }
+
+    /// <summary>Finds a bucket whose index needs a repair, if the pool of the indexes has a loss up to an epoch.</summary>
+    /// <returns>Its name, or null if there is none.</returns>
+    public static async Task<string?> FindUnrepairedBucketAsync(
+        MonitorConnection monitors,
+        Epoch through,
+        CancellationToken token
+    )
+    {
+        OsdMap map = await monitors.GetMapAsync(token);
+        Pool? indexPool = map.FindPool(BucketStore.Name);
+        if (!map.Losses.Unacknowledged.Any(loss => loss.Pg.Pool == indexPool?.Id && loss.Epoch <= through))
+        {
+            return null;
+        }
+
+        LossSurvey survey = await CreateAsync(monitors, token);
+        BucketLossScanner scanner = await survey.CreateBucketScannerAsync(token);
+        return await scanner.FindUnrepairedAsync(token);
+    }
+
+    private static async Task<LossSurvey> CreateAsync(MonitorConnection monitors, CancellationToken token)
+    {
         // PGs only ever split, so a map that is fetched after the reports has all of their PGs, or lacks their pool.
         List<PgStat> reports = await monitors.GetPgStatsAsync(new(), token);
         OsdMap map = await monitors.GetMapAsync(token);
@@ -62,7 +88,7 @@ internal sealed class LossSurvey
             }
         }
 
-        return await new LossSurvey(monitors, map, pending, blockedPgs).CreateReportAsync(token);
+        return new LossSurvey(monitors, map, pending, blockedPgs);
     }
 
     /// <summary>Whether a PG has finished peering and has found all of its objects, but is below min_size.</summary>
@@ -228,13 +254,19 @@ internal sealed class LossSurvey
             return [];
         }
 
-        CairnClient client = await _monitors.GetClientAsync(token);
-        BucketStore store = new(client, await client.OpenPoolAsync(BucketStore.Name, token), new BucketOptions());
-        LossScope deleted = new(_map.Losses.Unacknowledged.Where(static loss => loss.Kind == LossKind.DeletedObjects));
-        BucketLossScanner scanner = new(store, new LossOracle(GetFate, _all.HasLossIn, IsAvailable, deleted.IsNamed));
-
+        BucketLossScanner scanner = await CreateBucketScannerAsync(token);
         List<BucketLoss> buckets = await scanner.ScanAsync(token);
         return buckets.ConvertAll(S3BucketLoss.From);
+    }
+
+    private async Task<BucketLossScanner> CreateBucketScannerAsync(CancellationToken token)
+    {
+        // The client's map determines which shards need a repair, and which pieces must be read.
+        CairnClient client = await _monitors.GetClientAsync(token);
+        await client.RefreshMapAsync(token);
+
+        BucketStore store = new(client, await client.OpenPoolAsync(BucketStore.Name, token), new BucketOptions());
+        return new BucketLossScanner(store, new LossOracle(GetFate, _all.HasLossIn, IsAvailable));
     }
 
     private bool IsAvailable(long pool) => !_unavailable.HasLossIn(pool) && !_blocked.HasLossIn(pool);

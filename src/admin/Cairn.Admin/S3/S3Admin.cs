@@ -87,10 +87,13 @@ public sealed class S3Admin
     /// Makes the shards of all bucket indexes usable again after a loss. Those that were rolled back keep the entries
     /// that they have left. Those that were lost are replaced with empty ones.
     /// </summary>
-    /// <param name="confirm">Confirms that the objects with those keys will then appear never to have existed.</param>
+    /// <param name="confirm">
+    /// Confirms that the objects with those keys will then appear never to have existed, and that the entries of shards
+    /// that cannot be linked again are discarded.
+    /// </param>
     /// <returns>The buckets that have been repaired, with the key ranges that are now empty.</returns>
     /// <exception cref="AdminException">
-    /// A shard is lost, and <paramref name="confirm"/> is false. Those that were only rolled back have been repaired.
+    /// A shard is lost or cannot be linked again, and <paramref name="confirm"/> is false. The others have been repaired.
     /// </exception>
     public Task<IReadOnlyList<S3BucketLoss>> RepairAsync(bool confirm, CancellationToken cancellationToken = default)
     {
@@ -106,7 +109,7 @@ public sealed class S3Admin
             await repairer.RepairOrphansAsync(cancellationToken);
             if (!confirm)
             {
-                await RepairRollbacksAsync(repairer, store, cancellationToken);
+                await RepairWithoutDiscardingAsync(repairer, store, cancellationToken);
                 return [];
             }
 
@@ -124,16 +127,23 @@ public sealed class S3Admin
         }
     }
 
-    /// <exception cref="AdminException">A bucket has lost a shard entirely.</exception>
-    private static async Task RepairRollbacksAsync(IndexRepairer repairer, BucketStore store, CancellationToken token)
+    /// <exception cref="AdminException">A bucket has lost a shard, or has one that cannot be linked again.</exception>
+    private static async Task RepairWithoutDiscardingAsync(
+        IndexRepairer repairer,
+        BucketStore store,
+        CancellationToken token
+    )
     {
         string? firstProblem = null;
         await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(token))
         {
-            List<KeyRange> gaps = await repairer.RepairRollbacksAsync(bucket, token);
-            if (gaps.Count > 0)
+            List<KeyRange> ranges = await repairer.RepairRollbacksAsync(bucket, token);
+            if (ranges.Count > 0)
             {
-                firstProblem ??= $"bucket '{bucket.Name}' has lost {gaps.Count} range(s) of keys";
+                string end = ranges[0].Before.Length == 0 ? "the end" : $"'{ranges[0].Before}'";
+                firstProblem ??=
+                    $"bucket '{bucket.Name}' has lost {ranges.Count} range(s) of keys or the links to them, "
+                    + $"such as that from '{ranges[0].From}' to {end}";
             }
         }
 
@@ -141,7 +151,7 @@ public sealed class S3Admin
         {
             throw new AdminException(
                 ErrorCode.ConfirmationRequired,
-                $"{firstProblem}, which would then appear to be empty; "
+                $"{firstProblem}, which would then appear to be empty or outdated; "
                     + "run 'cairn loss ls' to list them, and pass --yes-i-really-mean-it to proceed"
             );
         }

@@ -60,19 +60,15 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
     /// Whether a loss after an epoch can have rolled an object back. Each counts for its whole PG, because the names of
     /// the objects are not kept.
     /// </summary>
-    public bool MayHaveRolledBack(long pool, string nspace, string name, Epoch after)
-    {
-        foreach (LossRecord record in Records)
-        {
-            bool isCandidate = record.IsRollback && record.Pg.Pool == pool && record.Epoch > after;
-            if (isCandidate && record.IsInPg(ObjectHash.Compute(nspace, name)))
-            {
-                return true;
-            }
-        }
+    public bool MayHaveRolledBack(long pool, string nspace, string name, Epoch after) =>
+        HasLossInPgOf(pool, nspace, name, after, static record => record.IsRollback);
 
-        return false;
-    }
+    /// <summary>
+    /// Whether a loss after an epoch can have left an object with its full size, but with unreadable blocks. That is what
+    /// the deletion of unfound objects does to an erasure-coded one that lacks only some blocks.
+    /// </summary>
+    public bool MayHaveLostBlocks(long pool, string nspace, string name, Epoch after) =>
+        HasLossInPgOf(pool, nspace, name, after, static record => record.Kind == LossKind.DeletedObjects);
 
     /// <summary>Adds the newest record, and drops an older one with the same subject.</summary>
     public LossTable With(LossRecord record) => new(Records.RemoveAll(record.HasSameSubject).Add(record));
@@ -84,4 +80,18 @@ public sealed record LossTable(ImmutableArray<LossRecord> Records)
         wire is null ? Empty : new LossTable([.. wire.Entries.Select(LossRecord.FromWire)]);
 
     internal LossList ToWire() => new() { Entries = { Records.Select(static record => record.ToWire()) } };
+
+    private bool HasLossInPgOf(long pool, string nspace, string name, Epoch after, Func<LossRecord, bool> isOfKind)
+    {
+        foreach (LossRecord record in Records)
+        {
+            bool isCandidate = isOfKind(record) && record.Pg.Pool == pool && record.Epoch > after;
+            if (isCandidate && record.IsInPg(ObjectHash.Compute(nspace, name)))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 }

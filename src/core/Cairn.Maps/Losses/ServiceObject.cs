@@ -5,8 +5,8 @@ namespace Cairn.Maps.Losses;
 
 /// <summary>An object in which a service keeps its own state, in the default namespace of the service's pool.</summary>
 /// <remarks>
-/// A loss can bring back a rule that removes data. A service therefore removes nothing by itself while an
-/// unacknowledged loss affects any of its objects.
+/// A loss can bring back a rule that removes data, or undo the object lock that an S3 index has recorded. A service
+/// therefore removes nothing by itself while its pool has an unacknowledged loss.
 /// </remarks>
 /// <param name="Title">What messages call the object.</param>
 /// <param name="IfMissing">What an administrator must do if the object was lost entirely.</param>
@@ -19,8 +19,6 @@ public sealed record ServiceObject(
     string IfOutdated
 )
 {
-    private const string NothingToDo = "the service writes it again by itself";
-
     public static ServiceObject S3Catalog { get; } =
         new(
             ServiceKeyOwner.S3,
@@ -32,7 +30,7 @@ public sealed record ServiceObject(
         );
 
     public static ServiceObject S3Maintenance { get; } =
-        new(ServiceKeyOwner.S3, "maintenance", "the S3 maintenance state", NothingToDo, NothingToDo);
+        CreateRewritten(ServiceKeyOwner.S3, "maintenance", "the S3 maintenance state");
 
     /// <summary>The targets, including the clusters that hold mirrors, and the policies.</summary>
     public static ServiceObject BackupConfig { get; } =
@@ -46,23 +44,20 @@ public sealed record ServiceObject(
         );
 
     public static ServiceObject BackupStatus { get; } =
-        new(ServiceKeyOwner.Backup, "status", "the status of the backup policies", NothingToDo, NothingToDo);
+        CreateRewritten(ServiceKeyOwner.Backup, "status", "the status of the backup policies");
 
     public static ServiceObject BackupLocks { get; } =
-        new(ServiceKeyOwner.Backup, "locks", "the table of running backups", NothingToDo, NothingToDo);
+        CreateRewritten(ServiceKeyOwner.Backup, "locks", "the table of running backups");
 
     public static ImmutableArray<ServiceObject> All { get; } =
     [S3Catalog, S3Maintenance, BackupConfig, BackupStatus, BackupLocks];
 
     /// <summary>Whether an administrator has to do anything after a loss of the object.</summary>
-    public bool NeedsAdministrator => IfMissing != NothingToDo;
+    public bool NeedsAdministrator { get; private init; } = true;
 
     /// <summary>Whether the service that keeps its state in a pool must not remove anything by itself.</summary>
-    public static bool IsRemovalSuspended(OsdMap map, long pool)
-    {
-        LossScope losses = new(map.Losses.Unacknowledged.Where(loss => loss.Pg.Pool == pool));
-        return All.Any(candidate => candidate.IsAffected(map, losses));
-    }
+    public static bool IsRemovalSuspended(OsdMap map, long pool) =>
+        map.Losses.Unacknowledged.Any(loss => loss.Pg.Pool == pool);
 
     /// <summary>Says what the services do not do until the losses have been acknowledged.</summary>
     public static IEnumerable<string> DescribeSuspensions(OsdMap map)
@@ -110,5 +105,12 @@ public sealed record ServiceObject(
     {
         string effect = IsMissing(map) ? "was lost" : "may lack its latest changes";
         return $"{Title} {effect}; {GetAdvice(map)}";
+    }
+
+    /// <summary>Describes an object that its service writes again after a loss.</summary>
+    private static ServiceObject CreateRewritten(ServiceKeyOwner service, string name, string title)
+    {
+        const string NothingToDo = "the service writes it again by itself";
+        return new ServiceObject(service, name, title, NothingToDo, NothingToDo) { NeedsAdministrator = false };
     }
 }

@@ -133,16 +133,17 @@ internal static class LossRemedies
         LossRecord[] losses = [.. input.Map.Losses.Unacknowledged];
         List<RemedyStep> steps = [ListAffected()];
 
+        // These steps come first, because the repair of the indexes needs the S3 catalog.
+        foreach (ServiceObject lost in ServiceObject.ListGivenUp(input.Map).Where(static o => o.NeedsAdministrator))
+        {
+            steps.Add(Perform(HostAction.RestoreData, $"For {lost.Title}, {lost.GetAdvice(input.Map)}"));
+        }
+
         Pool? indexPool = input.Map.FindPool(ServiceKeyOwner.S3.Pool);
         bool mayAffectIndexes = losses.Any(loss => loss.Pg.Pool == indexPool?.Id);
         if (mayAffectIndexes)
         {
             steps.Add(Run("s3 repair").Noting("Make rolled-back ranges of keys usable, and check for lost ones"));
-        }
-
-        foreach (ServiceObject lost in ServiceObject.ListGivenUp(input.Map).Where(static o => o.NeedsAdministrator))
-        {
-            steps.Add(Perform(HostAction.RestoreData, $"For {lost.Title}, {lost.GetAdvice(input.Map)}"));
         }
 
         steps.Add(Perform(HostAction.RestoreData, "Restore what is affected from backups, or remove it"));

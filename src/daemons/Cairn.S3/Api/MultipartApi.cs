@@ -221,7 +221,8 @@ internal static class MultipartApi
             ObjectRecord? latest = await call.Bucket.FindAsync(call.Key, versionId: null, call.Token);
             if (latest is not null && latest.UploadId == uploadId && latest.Etag == etag)
             {
-                return latest;
+                // The earlier attempt may also have failed after its commit, because its data was lost meanwhile.
+                return await call.Response.KeepAliveAsync(call.Bucket.Uploads.VerifyAsync(latest, call.Token));
             }
 
             throw CreateNoSuchUpload();

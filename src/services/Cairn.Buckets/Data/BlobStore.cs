@@ -188,13 +188,20 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
         }
     }
 
-    /// <summary>Returns whether a piece exists, and has its full size.</summary>
-    public async Task<bool> HasPieceAsync(string name, long bytes, CancellationToken token)
+    /// <summary>Returns whether a piece of a blob exists, has its full size, and has lost no blocks.</summary>
+    public async Task<bool> HasPieceAsync(Blob blob, string name, long bytes, CancellationToken token)
     {
         try
         {
+            // A piece is only ever appended to, so an older version of it is shorter.
             ObjectInfo piece = await pool.Value.StatAsync(name, token);
-            return piece.Size == bytes;
+            if (piece.Size != bytes)
+            {
+                return false;
+            }
+
+            bool mayLackBlocks = losses.MayHaveLostBlocks(bucket.DataPool, name, after: blob.LastLoss);
+            return !mayLackBlocks || await IsReadableAsync(name, bytes, token);
         }
         catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
         {
@@ -202,13 +209,13 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
         }
     }
 
-    /// <summary>Finds a blob that lacks a piece. That takes one request for each piece.</summary>
+    /// <summary>Finds a blob that lacks a piece. That normally takes one request for each piece.</summary>
     public async Task<Blob?> FindIncompleteAsync(IEnumerable<Blob> blobs, CancellationToken token)
     {
         var pieces = blobs.SelectMany(blob => ListPieces(blob).Select(piece => (Blob: blob, Piece: piece)));
         foreach (var batch in pieces.Chunk(CheckBatch))
         {
-            var checks = batch.Select(item => HasPieceAsync(item.Piece.Name, item.Piece.Bytes, token));
+            var checks = batch.Select(item => HasPieceAsync(item.Blob, item.Piece.Name, item.Piece.Bytes, token));
             bool[] exist = await Task.WhenAll(checks);
             int missing = Array.IndexOf(exist, false);
             if (missing >= 0)
@@ -227,7 +234,12 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     /// <returns>A blob that lacks a piece. If there is none, all blobs are marked as verified.</returns>
     public async ValueTask<Blob?> FindLostAsync(IReadOnlyList<Blob> blobs, CancellationToken token)
     {
-        // An outdated map is not waited for, because uploads must continue while the monitors have no quorum.
+        if (losses.MayBeOutdated)
+        {
+            await losses.WaitForMapAsync();
+        }
+
+        // Uploads must continue while the monitors have no quorum, so without a current map all blobs are verified.
         bool isMapOutdated = losses.MayBeOutdated;
         uint lastLoss = losses.Last;
         if (!isMapOutdated && AreVerified(blobs, lastLoss))
@@ -251,8 +263,8 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     }
 
     /// <summary>
-    /// Refuses a commit if the cluster has lost data since <see cref="FindLostAsync"/>. A commit often waits for the index
-    /// until just then, because the same disks have held both.
+    /// Refuses a commit if a loss has been accepted since <see cref="FindLostAsync"/> verified the blobs. That is likely
+    /// if the same disks held the data and the index, because the commit then waits for the index until the acceptance.
     /// </summary>
     public void RequireNoNewLoss(IReadOnlyList<Blob> blobs)
     {
@@ -275,12 +287,14 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
             return;
         }
 
-        // Without a loss, the object has already been replaced or deleted, and its data has been collected.
         await losses.RefreshAsync(CancellationToken.None);
-        if (incomplete.LastLoss != losses.Last)
+        if (incomplete.LastLoss == losses.Last)
         {
-            throw new CairnException(CairnStatus.IoError, $"blob {incomplete.Id} was lost during its commit");
+            // There has been no loss, so the object has already been replaced or deleted, and its data collected.
+            return;
         }
+
+        throw new CairnException(CairnStatus.IoError, $"blob {incomplete.Id} was lost during its commit");
     }
 
     private static bool AreVerified(IReadOnlyList<Blob> blobs, uint lastLoss)
@@ -608,6 +622,25 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
         }
 
         return data;
+    }
+
+    /// <summary>Reads a whole piece in small chunks, and returns whether that has succeeded.</summary>
+    private async Task<bool> IsReadableAsync(string name, long bytes, CancellationToken token)
+    {
+        try
+        {
+            for (long offset = 0; offset < bytes; offset += BufferBudget.SmallBytes)
+            {
+                int length = (int)Math.Min(BufferBudget.SmallBytes, bytes - offset);
+                using ReadBuffer chunk = await pool.Value.ReadBufferAsync(name, offset, length, token);
+            }
+
+            return true;
+        }
+        catch (CairnException e) when (e.Status == CairnStatus.IoError)
+        {
+            return false;
+        }
     }
 
     private async Task RemovePieceAsync(string name, CancellationToken token)

@@ -1,3 +1,4 @@
+using Cairn.Buckets.Losses;
 using Cairn.Common;
 
 namespace Cairn.Buckets.Index;
@@ -16,6 +17,8 @@ internal sealed record IndexShard(
     public const string HeaderName = "shard";
 
     public ShardHeader Header { get; } = ShardHeader.Parser.ParseFrom(RawHeader.Span);
+
+    public KeyRange Range => new(Header.Low, Header.High);
 
     public bool IsLast => Header.High.Length == 0;
 

@@ -37,6 +37,9 @@ internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string buck
     /// <summary>The epoch of the last loss of data, or zero.</summary>
     public uint LastLoss => losses.Last;
 
+    /// <summary>Whether <see cref="NeedsRepair"/> can be true for any shard.</summary>
+    public bool MayNeedRepair => losses.HasRollbackIn(pool.PoolId);
+
     public ShardEditor Editor => new(this);
 
     /// <summary>Adds the steps that read the counters of a shard and the size of its object.</summary>

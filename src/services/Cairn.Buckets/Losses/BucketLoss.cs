@@ -19,15 +19,10 @@ public enum ObjectFate
 /// <param name="GetFate">Takes the pool, the namespace and the name of an object.</param>
 /// <param name="HasLossIn">Whether any object of a pool can be unavailable or given up.</param>
 /// <param name="IsAvailable">Whether no object of a pool is blocked or unavailable.</param>
-/// <param name="IsDeletedByName">
-/// Whether an object was unfound, and has been deleted. An erasure-coded object that lacked only some blocks then still
-/// has its full size.
-/// </param>
 public sealed record LossOracle(
     Func<long, string, string, ObjectFate> GetFate,
     Func<long, bool> HasLossIn,
-    Func<long, bool> IsAvailable,
-    Func<long, string, string, bool> IsDeletedByName
+    Func<long, bool> IsAvailable
 );
 
 /// <summary>The keys of an index shard. Nothing else records which objects they had.</summary>

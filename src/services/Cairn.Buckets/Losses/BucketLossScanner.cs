@@ -34,6 +34,25 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         return affected;
     }
 
+    /// <summary>Finds a bucket with keys that cannot be used until <see cref="IndexRepairer"/> has run.</summary>
+    /// <returns>Its name, or null if there is none.</returns>
+    public async Task<string?> FindUnrepairedAsync(CancellationToken token)
+    {
+        foreach (BucketRecord record in await ListBucketsAsync(token))
+        {
+            List<IndexSegment> segments = await ListSegmentsAsync(store.Open(record).Index.Map, token);
+            if (segments.Exists(static segment => segment.IsRefused))
+            {
+                return record.Name;
+            }
+        }
+
+        return null;
+    }
+
+    private Task<List<IndexSegment>> ListSegmentsAsync(ShardMap map, CancellationToken token) =>
+        new IndexSurvey(map, IsReadable, token => ListShardIdsAsync(map, token)).ListAllAsync(token);
+
     private async Task<List<BucketRecord>> ListBucketsAsync(CancellationToken token)
     {
         if (!IsReadable(S3Catalog.ObjectName))
@@ -58,12 +77,11 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         List<KeyRange> ranges = [];
         List<DamagedVersion> objects = [];
 
-        IndexSurvey survey = new(map, IsReadable, token => ListShardIdsAsync(map, token));
-        await foreach (IndexSegment segment in survey.WalkAsync(token))
+        foreach (IndexSegment segment in await ListSegmentsAsync(map, token))
         {
             // A shard that was given up but exists is an older version, or an empty replacement.
             bool isGivenUp = GetIndexFate(map.GetName(segment.Id)) == ObjectFate.GivenUp;
-            if (segment.IsGap || isGivenUp)
+            if (segment.IsGap || segment.IsRefused || isGivenUp)
             {
                 ranges.Add(segment.Range);
             }
@@ -151,14 +169,13 @@ public sealed class BucketLossScanner(BucketStore store, LossOracle losses)
         foreach ((string name, long bytes) in check.Bucket.Blobs.ListPieces(blob))
         {
             ObjectFate fate = losses.GetFate(record.DataPool, BucketStore.Name, name);
-            if (fate == ObjectFate.Unavailable || losses.IsDeletedByName(record.DataPool, BucketStore.Name, name))
+            if (fate == ObjectFate.Unavailable)
             {
                 return true;
             }
 
-            // A piece is only ever appended to, so one that has its full size is intact, or was written after the loss.
             bool mayBeMissing = fate == ObjectFate.GivenUp || (fate == ObjectFate.Unaffected && check.MayBeCollected);
-            if (mayBeMissing && !await check.Bucket.Blobs.HasPieceAsync(name, bytes, token))
+            if (mayBeMissing && !await check.Bucket.Blobs.HasPieceAsync(blob, name, bytes, token))
             {
                 return true;
             }

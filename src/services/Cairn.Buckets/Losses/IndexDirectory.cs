@@ -8,16 +8,18 @@ namespace Cairn.Buckets.Losses;
 /// </summary>
 internal sealed class IndexDirectory(PoolContext pool)
 {
-    private List<string>? _names;
+    /// <summary>The names of the pool's objects, by what precedes their last dot. For a shard, that is its root.</summary>
+    private ILookup<string, string>? _namesByRoot;
 
     /// <summary>Lists the IDs of an index's shards, apart from the root.</summary>
     public async Task<IEnumerable<string>> ListIdsAsync(ShardMap map, CancellationToken token)
     {
-        _names ??= await pool.ListObjectsAsync(token).Select(static listed => listed.Name).ToListAsync(token);
+        _namesByRoot ??= await pool.ListObjectsAsync(token)
+            .Select(static listed => listed.Name)
+            .Where(static name => name.Contains('.', StringComparison.Ordinal))
+            .ToLookupAsync(static name => name[..name.LastIndexOf('.')], StringComparer.Ordinal, token);
 
-        string prefix = map.GetName(ShardMap.RootId) + ".";
-        return _names
-            .Where(name => name.StartsWith(prefix, StringComparison.Ordinal))
-            .Select(name => name[prefix.Length..]);
+        string root = map.GetName(ShardMap.RootId);
+        return _namesByRoot[root].Select(name => name[(root.Length + 1)..]);
     }
 }

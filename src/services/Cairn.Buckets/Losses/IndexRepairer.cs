@@ -11,30 +11,40 @@ public sealed class IndexRepairer(BucketStore store)
 {
     private readonly IndexDirectory _directory = new(store.Pool);
 
-    /// <summary>
-    /// Makes the shards that were rolled back usable with the entries that they have left, and returns the key ranges
-    /// that <see cref="RepairAsync"/> would replace.
-    /// </summary>
+    /// <summary>Makes the shards that were rolled back usable with the entries that they have left.</summary>
+    /// <returns>
+    /// The key ranges that still need <see cref="RepairAsync"/>, because their shard is lost, or because a shard that no
+    /// link leads to has entries for them.
+    /// </returns>
     public async Task<List<KeyRange>> RepairRollbacksAsync(BucketRecord record, CancellationToken token)
     {
         Bucket bucket = store.Open(record);
-        List<IndexSegment> segments = await RepairRollbacksAsync(bucket.Index.Map, token);
-        List<KeyRange> gaps = [.. segments.Where(static segment => segment.IsGap).Select(static gap => gap.Range)];
-        if (gaps.Count == 0)
+        ShardMap map = bucket.Index.Map;
+        List<KeyRange> remaining = await new RollbackRepairer(map, _directory).RunAsync(
+            mayDiscardEntries: false,
+            token
+        );
+        List<IndexSegment> gaps = await FindGapsAsync(map, token);
+        remaining.AddRange(gaps.Select(static gap => gap.Range));
+        if (remaining.Count == 0)
         {
             await FinishAsync(bucket, token);
         }
 
-        return gaps;
+        return remaining;
     }
 
-    /// <summary>Repairs the shards that were rolled back, and replaces those that were lost with empty ones.</summary>
+    /// <summary>
+    /// Repairs the shards that were rolled back, removes those of them that no link leads to, and replaces the shards that
+    /// were lost with empty ones.
+    /// </summary>
     /// <returns>The key ranges that are now empty.</returns>
     public async Task<List<KeyRange>> RepairAsync(BucketRecord record, CancellationToken token)
     {
         Bucket bucket = store.Open(record);
         ShardMap map = bucket.Index.Map;
-        List<IndexSegment> gaps = (await RepairRollbacksAsync(map, token)).FindAll(static segment => segment.IsGap);
+        await new RollbackRepairer(map, _directory).RunAsync(mayDiscardEntries: true, token);
+        List<IndexSegment> gaps = await FindGapsAsync(map, token);
         foreach (IndexSegment gap in gaps)
         {
             ShardHeader header = new()
@@ -102,11 +112,9 @@ public sealed class IndexRepairer(BucketStore store)
         await bucket.GetUsageAsync(publish: true, token);
     }
 
-    /// <returns>The segments of the index afterward.</returns>
-    private async Task<List<IndexSegment>> RepairRollbacksAsync(ShardMap map, CancellationToken token)
+    private async Task<List<IndexSegment>> FindGapsAsync(ShardMap map, CancellationToken token)
     {
-        await new RollbackRepairer(map, _directory).RunAsync(token);
         IndexSurvey survey = new(map, isReadable: static _ => true, token => _directory.ListIdsAsync(map, token));
-        return await survey.WalkAsync(token).Distinct().ToListAsync(token);
+        return await survey.WalkAsync(token).Where(static segment => segment.IsGap).Distinct().ToListAsync(token);
     }
 }

@@ -6,11 +6,12 @@ namespace Cairn.Buckets.Losses;
 /// <summary>A shard of an index, or the gap that one or more consecutive missing shards have left.</summary>
 /// <param name="Id">The ID of the shard, or of the first missing one.</param>
 /// <param name="Next">The ID of the following shard, or an empty string if there is none.</param>
-internal sealed record IndexSegment(string Id, KeyRange Range, string Next, bool IsGap);
+/// <param name="IsRefused">Whether requests for the range fail until the index has been repaired.</param>
+internal sealed record IndexSegment(string Id, KeyRange Range, string Next, bool IsGap, bool IsRefused);
 
 /// <summary>Walks an index in key order without changing it, and continues after any shards that are missing.</summary>
 /// <param name="isReadable">Whether a read of an index object would be answered. If not, it counts as missing.</param>
-/// <param name="listIds">Lists shards that may exist. It is called only to find the end of a gap.</param>
+/// <param name="listIds">Lists shards that may exist. It is called only if the links are not enough.</param>
 internal sealed class IndexSurvey(
     ShardMap map,
     Func<string, bool> isReadable,
@@ -48,8 +49,22 @@ internal sealed class IndexSurvey(
         }
     }
 
-    private static IndexSegment ToSegment(IndexShard shard) =>
-        new(shard.Id, new KeyRange(shard.Header.Low, shard.Header.High), shard.Header.Next, IsGap: false);
+    /// <summary>Lists every segment, followed by the shards to which a rollback may have removed the link.</summary>
+    public async Task<List<IndexSegment>> ListAllAsync(CancellationToken token)
+    {
+        List<IndexSegment> linked = await WalkAsync(token).ToListAsync(token);
+        if (!map.MayNeedRepair)
+        {
+            return linked;
+        }
+
+        _survivors ??= await ReadSurvivorsAsync(token);
+        IEnumerable<string> linkedIds = linked.Select(static segment => segment.Id);
+        return [.. linked, .. _survivors.ExceptBy(linkedIds, static shard => shard.Id).Select(ToSegment)];
+    }
+
+    private IndexSegment ToSegment(IndexShard shard) =>
+        new(shard.Id, shard.Range, shard.Header.Next, IsGap: false, IsRefused: map.NeedsRepair(shard));
 
     /// <summary>A merge removes a shard only after the link to it has changed. Otherwise it was lost.</summary>
     private async Task<bool> HasLinkChangedAsync(IndexSegment? previous, CancellationToken token)
@@ -69,7 +84,10 @@ internal sealed class IndexSurvey(
     {
         _survivors ??= await ReadSurvivorsAsync(token);
         IndexShard? next = _survivors.Find(shard => IndexNames.Compare(shard.Header.Low, from) > 0);
-        return new IndexSegment(id, new KeyRange(from, next?.Header.Low ?? ""), next?.Id ?? "", IsGap: true);
+        KeyRange range = new(from, next?.Header.Low ?? "");
+
+        // Requests for a shard that is only unavailable wait instead of failing.
+        return new IndexSegment(id, range, next?.Id ?? "", IsGap: true, IsRefused: isReadable(map.GetName(id)));
     }
 
     /// <summary>Reads the headers of the shards that own keys, and sorts them by their first keys.</summary>

@@ -10,40 +10,85 @@ namespace Cairn.Buckets.Losses;
 /// stay in use.
 /// </para>
 /// <para>
-/// The repair follows the links, and ends the range of each rolled-back shard where the next current one begins. It then
-/// removes the rolled-back shards that no link has led to. Each step can be repeated after an interruption.
+/// The repair follows the links, and ends the range of each rolled-back shard where the next shard begins that is known
+/// to be newer. It then removes the rolled-back shards that no link has led to. Each step can be repeated after an
+/// interruption.
 /// </para>
 /// </remarks>
 internal sealed class RollbackRepairer(ShardMap map, IndexDirectory directory)
 {
-    public async Task RunAsync(CancellationToken token)
+    /// <param name="mayDiscardEntries">
+    /// Whether to remove unlinked shards that have entries. Nothing shows whether those are older or newer than the
+    /// entries of the shard that owns their keys.
+    /// </param>
+    /// <returns>The ranges of the unlinked shards that have been kept.</returns>
+    public async Task<List<KeyRange>> RunAsync(bool mayDiscardEntries, CancellationToken token)
     {
-        List<IndexShard> shards = await InspectAllAsync(token);
-        List<IndexShard> rolledBack = shards.FindAll(map.NeedsRepair);
-        List<IndexShard> current = [.. shards.Except(rolledBack)];
-        current.Sort(static (a, b) => IndexNames.Compare(a.Header.Low, b.Header.Low));
-        if (rolledBack.Count == 0)
+        if (!map.MayNeedRepair)
         {
-            return;
+            return [];
         }
 
+        List<IndexShard> shards = await InspectAllAsync(token);
+        shards.Sort(static (a, b) => IndexNames.Compare(a.Header.Low, b.Header.Low));
+        List<IndexShard> rolledBack = shards.FindAll(map.NeedsRepair);
+        if (rolledBack.Count == 0)
+        {
+            return [];
+        }
+
+        HashSet<string> linked = [];
         IndexSurvey survey = new(map, isReadable: static _ => true, token => directory.ListIdsAsync(map, token));
         await foreach (IndexSegment segment in survey.WalkAsync(token))
         {
-            await RepairAsync(segment.Id, current, token);
+            linked.Add(segment.Id);
+            await RepairAsync(segment.Id, shards, token);
         }
 
-        // The guard spares the shards that have just been repaired.
-        foreach (IndexShard shard in rolledBack)
+        List<KeyRange> kept = [];
+        foreach (IndexShard unlinked in rolledBack.Where(shard => !linked.Contains(shard.Id)))
         {
-            await map.TryAsync(shard.Id, shard.Guard().Remove(), token);
+            if (mayDiscardEntries || ShardMap.GetUsage(unlinked).Weight == 0)
+            {
+                // The removal is conditional on the header, in case another repair has linked the shard meanwhile.
+                await map.TryAsync(unlinked.Id, unlinked.Guard().Remove(), token);
+            }
+            else
+            {
+                kept.Add(unlinked.Range);
+            }
         }
+
+        return kept;
     }
 
-    /// <summary>Returns the first current shard that begins within a shard's range, or at its end.</summary>
-    private static IndexShard? FindSuccessor(IndexShard shard, List<IndexShard> current)
+    /// <summary>
+    /// Returns the IDs of the shards that have been split from a shard since it had its present header. The first of those
+    /// splits has activated the header's spare, and each later one has put its target on the links that lead to the spare.
+    /// </summary>
+    /// <param name="shards">All shards, in key order.</param>
+    private static HashSet<string> FindLaterSplits(IndexShard shard, List<IndexShard> shards)
     {
-        IndexShard? next = current.Find(other => IndexNames.Compare(other.Header.Low, shard.Header.Low) > 0);
+        HashSet<string> later = [shard.Header.Spare];
+        foreach (IndexShard other in Enumerable.Reverse(shards))
+        {
+            if (later.Contains(other.Header.Next))
+            {
+                later.Add(other.Id);
+            }
+        }
+
+        return later;
+    }
+
+    /// <summary>Returns the first newer shard that begins within a rolled-back shard's range, or at its end.</summary>
+    /// <param name="shards">All shards, in key order.</param>
+    private IndexShard? FindSuccessor(IndexShard shard, List<IndexShard> shards)
+    {
+        HashSet<string> laterSplits = FindLaterSplits(shard, shards);
+        IndexShard? next = shards
+            .Where(other => IndexNames.Compare(other.Header.Low, shard.Header.Low) > 0)
+            .FirstOrDefault(other => !map.NeedsRepair(other) || laterSplits.Contains(other.Id));
         if (next is null)
         {
             return null;
@@ -59,7 +104,7 @@ internal sealed class RollbackRepairer(ShardMap map, IndexDirectory directory)
         IEnumerable<string> ids = await directory.ListIdsAsync(map, token);
         foreach (string id in ids.Prepend(ShardMap.RootId))
         {
-            IndexShard? shard = await map.TryInspectAsync(id, addSteps: null, token);
+            IndexShard? shard = await map.TryInspectAsync(id, ShardMap.ReadUsage, token);
             if (shard is not null)
             {
                 shards.Add(shard);
@@ -70,8 +115,8 @@ internal sealed class RollbackRepairer(ShardMap map, IndexDirectory directory)
     }
 
     /// <summary>Gives a shard that needs a repair a new header, and removes and recounts its entries to match.</summary>
-    /// <param name="current">The shards that need no repair, in key order.</param>
-    private async Task RepairAsync(string id, List<IndexShard> current, CancellationToken token)
+    /// <param name="shards">All shards as they were before the repair, in key order.</param>
+    private async Task RepairAsync(string id, List<IndexShard> shards, CancellationToken token)
     {
         while (true)
         {
@@ -82,13 +127,20 @@ internal sealed class RollbackRepairer(ShardMap map, IndexDirectory directory)
                 return;
             }
 
-            ShardHeader header = CreateHeader(shard, FindSuccessor(shard, current), lastLoss);
+            ShardHeader header = CreateHeader(shard, FindSuccessor(shard, shards), lastLoss);
             if (header.High.Length > 0)
             {
                 await map.Editor.RemoveEntriesFromAsync(shard, header.High, token);
             }
 
-            // The write fails if entries have been removed above, or a late commit has arrived, and the loop repeats.
+            // The entries are counted only once there is nothing left to remove.
+            IndexShard? trimmed = await map.TryInspectAsync(id, addSteps: null, token);
+            if (trimmed?.Version != shard.Version)
+            {
+                continue;
+            }
+
+            // If a late commit arrives meanwhile, the write fails, and the loop repeats.
             BucketUsage correction = await CountAsync(id, token) - ShardMap.GetUsage(shard);
             ObjectOperation write = new ObjectOperation()
                 .AssertVersion(shard.Version)
