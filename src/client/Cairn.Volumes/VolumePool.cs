@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using Cairn.Client;
+using Cairn.Maps.Commands;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Operations;
@@ -468,6 +469,14 @@ public sealed class VolumePool
     internal static VolumeDescription GetDescription(VolumeReply reply) =>
         reply.Volumes.FirstOrDefault()
         ?? throw new VolumeNotFoundException("the command succeeded, but the volume has since been removed");
+
+    /// <summary>Whether the monitors know the pool's volumes. After their recovery, other calls wait until they do.</summary>
+    internal async Task<bool> IsCatalogLoadedAsync(CancellationToken cancellationToken)
+    {
+        VolumeCommand list = new() { Volumes = { GetTarget(volume: default) }, List = new VolumeList() };
+        CommandResult result = await Catalog.SubmitAsync(list, cancellationToken).NoContext();
+        return result.Code != ErrorCode.VolumeCatalogLoading;
+    }
 
     /// <summary>Lists the volumes that match a filter, and fetches them from the monitors page by page.</summary>
     internal async IAsyncEnumerable<VolumeDescription> ListAsync(

@@ -157,6 +157,36 @@ public sealed class VolumeLossTests
         Assert.True(MayHaveLostData("clone"));
     }
 
+    [Fact]
+    public void A_catalog_that_is_loaded_from_a_rolled_back_directory_is_named_and_causes_no_removal()
+    {
+        _cluster.Create("v");
+        _cluster.Begin("v", VolumeJobKind.Shrink);
+        CatalogWorld.Ok(_cluster.Finish(_cluster["v"]));
+        VolumeMirrorState standby = new() { Id = _cluster["v"].Record.Id, Role = VolumeMirrorRole.Standby };
+        CatalogWorld.Ok(_cluster.Run("v", new() { SetMirror = new() { Mirror = standby } }));
+        Dictionary<string, byte[]> directory = _cluster.Save(CatalogWorld.Vms);
+        _cluster.Recover(MonitorState.Empty);
+
+        LoseUnlistedObjects(CatalogWorld.Vms);
+        _cluster.Load(directory);
+
+        string health = _cluster.GetHealth("DATA_LOST");
+        Assert.Contains("the volume catalog of pool 'vms' may lack", health, StringComparison.Ordinal);
+        Assert.Equal(VolumeMirrorRole.Ready, _cluster["v"].Record.Mirror.Role);
+        Assert.Equal(0UL, _cluster["v"].Record.PreviousSize);
+    }
+
+    [Fact]
+    public void The_loss_of_a_directory_does_not_affect_a_catalog_that_the_monitors_have()
+    {
+        _cluster.Create("v");
+
+        LoseUnlistedObjects(CatalogWorld.Vms);
+
+        Assert.DoesNotContain("volume catalog", _cluster.GetHealth("DATA_LOST"), StringComparison.Ordinal);
+    }
+
     /// <summary>Reverts objects whose names are not recorded, in every PG of a pool.</summary>
     private void LoseUnlistedObjects(long pool)
     {

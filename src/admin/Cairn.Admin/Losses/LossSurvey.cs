@@ -145,9 +145,24 @@ internal sealed class LossSurvey
             return report;
         }
 
+        // A listing would wait for a pool whose catalog is not loaded, and so for the data that is unavailable.
+        List<VolumePool> loaded = [];
+        foreach (Pool pool in _map.Pools.Values.Where(static pool => pool.Flags.HasFlag(PoolFlags.VolumeCatalog)))
+        {
+            VolumePool volumes = await new VolumeAdmin(_monitors).OpenPoolAsync(pool.Name, token);
+            if (await volumes.IsCatalogLoadedAsync(token))
+            {
+                loaded.Add(volumes);
+                continue;
+            }
+
+            services.Add(DescribeLoadingCatalog(pool));
+        }
+
         return report with
         {
-            Volumes = await FindVolumesAsync(token),
+            Services = [.. services, .. VolumeCatalogLoss.List(_map).Select(DescribeLostCatalog)],
+            Volumes = await FindVolumesAsync(loaded, token),
             Buckets = await FindBucketsAsync(token),
         };
     }
@@ -173,6 +188,26 @@ internal sealed class LossSurvey
         ServiceLoss Create(string state, string message) => new(pool.Name, candidate.Name, state, message);
     }
 
+    private ServiceLoss DescribeLoadingCatalog(Pool pool)
+    {
+        if (_unavailable.Includes(pool.Id, nspace: "", VolumeDirectory.ObjectName))
+        {
+            string risk = VolumeCatalogLoss.DescribeRisk(pool.Name);
+            return new ServiceLoss(pool.Name, VolumeDirectory.ObjectName, "unavailable", risk);
+        }
+
+        string message =
+            $"the volumes of pool '{pool.Name}' are not listed, because the monitors are still loading them";
+        return new ServiceLoss(pool.Name, VolumeDirectory.ObjectName, "blocked", message);
+    }
+
+    private ServiceLoss DescribeLostCatalog(LossRecord loss)
+    {
+        string pool = _map.Pools[loss.Pg.Pool].Name;
+        string state = loss.IsRollback ? "possibly outdated" : "given up";
+        return new ServiceLoss(pool, VolumeDirectory.ObjectName, state, VolumeCatalogLoss.Describe(_map, loss));
+    }
+
     private PgLoss Describe(LossRecord loss)
     {
         string data = loss.Kind switch
@@ -196,12 +231,11 @@ internal sealed class LossSurvey
     }
 
     /// <summary>Examines the volumes of all pools, because a clone can be in another pool than its parent.</summary>
-    private async Task<List<VolumeLoss>> FindVolumesAsync(CancellationToken token)
+    private async Task<List<VolumeLoss>> FindVolumesAsync(List<VolumePool> pools, CancellationToken token)
     {
         List<VolumeLoss> affected = [];
-        foreach (Pool pool in _map.Pools.Values.Where(static pool => pool.Flags.HasFlag(PoolFlags.VolumeCatalog)))
+        foreach (VolumePool volumes in pools)
         {
-            VolumePool volumes = await new VolumeAdmin(_monitors).OpenPoolAsync(pool.Name, token);
             IAsyncEnumerable<VolumeDescription> live = volumes.ListAsync(new VolumeList(), token);
             IAsyncEnumerable<VolumeDescription> trashed = volumes.ListAsync(new VolumeList { Trash = true }, token);
             await foreach (VolumeDescription volume in live.Concat(trashed).Where(static volume => !volume.Purging))

@@ -28,6 +28,12 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
     /// <summary>Whether an administrator has dealt with the consequences, so that health no longer reports it.</summary>
     public bool IsAcknowledged { get; init; }
 
+    /// <summary>
+    /// Whether the loss includes the pool's volume directory while recovered monitors were waiting to load it, so that
+    /// the catalog itself is outdated or empty. At any other time, the monitors simply write the directory again.
+    /// </summary>
+    public bool AffectsVolumeCatalog { get; init; }
+
     /// <summary>Whether the loss concerns the whole PG. Peering then depends on the record.</summary>
     public bool IsOfWholePg => Kind is LossKind.AllObjects or LossKind.RecentWrites;
 
@@ -61,6 +67,7 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
             Objects = [.. wire.Objects.Select(LostObject.FromWire)],
             HasUnlistedObjects = wire.HasUnlistedObjects,
             IsAcknowledged = wire.Acknowledged,
+            AffectsVolumeCatalog = wire.AffectsVolumeCatalog,
         };
     }
 
@@ -77,6 +84,7 @@ public sealed record LossRecord(PgId Pg, uint PgNum, LossKind Kind)
             Objects = { Objects.Select(static lost => lost.ToWire()) },
             HasUnlistedObjects = HasUnlistedObjects,
             Acknowledged = IsAcknowledged,
+            AffectsVolumeCatalog = AffectsVolumeCatalog,
         };
 
     internal bool IsInPg(uint hash) => ObjectHash.StableMod(hash, PgNum, ObjectHash.GetPgNumMask(PgNum)) == Pg.Seed;

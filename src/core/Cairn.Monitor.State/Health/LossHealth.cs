@@ -34,9 +34,12 @@ internal static class LossHealth
         IEnumerable<string> services = ServiceObject
             .ListGivenUp(input.Map)
             .Select(lost => lost.DescribeLoss(input.Map));
+        IEnumerable<string> catalogs = VolumeCatalogLoss
+            .List(input.Map)
+            .Select(loss => VolumeCatalogLoss.Describe(input.Map, loss));
         IEnumerable<string> suspensions = ServiceObject.DescribeSuspensions(input.Map);
         IEnumerable<string> volumes = DescribeVolumes(input, static (view, volume) => view.MayHaveLostData(volume));
-        checks.AddNotes("DATA_LOST", [.. services, .. suspensions, .. volumes]);
+        checks.AddNotes("DATA_LOST", [.. catalogs, .. services, .. suspensions, .. volumes]);
     }
 
     /// <summary>Names the first volumes that some pending losses would affect.</summary>

@@ -41,10 +41,10 @@ internal static class LossHandler
                 return refusal;
             }
 
-            records.Add(CreateRecord(draft, pg, kind));
+            records.Add(CheckForCatalog(draft, CreateRecord(draft, pg, kind)));
         }
 
-        string consequences = DescribeConsequences(records);
+        string consequences = DescribeConsequences(draft.Map, records);
         if (!command.Confirm)
         {
             return ChangeResult.Refused(
@@ -93,7 +93,7 @@ internal static class LossHandler
             HasUnlistedObjects = earlier.HasUnlistedObjects || !isListComplete,
         };
 
-        Store(draft, [record]);
+        Store(draft, [CheckForCatalog(draft, record)]);
         return ChangeResult.Ok($"recorded the loss of {command.Count} unfound object(s) in pg {pg}");
     }
 
@@ -174,7 +174,19 @@ internal static class LossHandler
             NewestSnapshot = draft.Map.NewestSnapshot,
         };
 
-    private static string DescribeConsequences(List<LossRecord> records)
+    /// <summary>Returns a complete record, with <see cref="LossRecord.AffectsVolumeCatalog"/> set.</summary>
+    private static LossRecord CheckForCatalog(Draft draft, LossRecord record)
+    {
+        Pool pool = draft.Map.Pools[record.Pg.Pool];
+        bool isCatalogAwaited = pool.Flags.HasFlag(PoolFlags.VolumeCatalog) && !draft.Volumes.IsLoaded(pool.Id);
+        bool losesCatalog = isCatalogAwaited && VolumeCatalogLoss.IncludesDirectory(record);
+
+        // The record replaces any with the same subject, whose warning must stay until it is acknowledged.
+        bool replacesCatalogLoss = VolumeCatalogLoss.List(draft.Map).Any(record.HasSameSubject);
+        return record with { AffectsVolumeCatalog = losesCatalog || replacesCatalogLoss };
+    }
+
+    private static string DescribeConsequences(OsdMap map, List<LossRecord> records)
     {
         List<string> parts = [];
         foreach (IGrouping<LossKind, LossRecord> group in records.GroupBy(static record => record.Kind))
@@ -182,6 +194,11 @@ internal static class LossHandler
             string lost = group.Key == LossKind.AllObjects ? "all objects" : "the latest writes";
             string pgs = group.Count() == 1 ? $"pg {group.First().Pg}" : $"{group.Count()} PGs";
             parts.Add($"{lost} of {pgs}");
+        }
+
+        foreach (LossRecord record in records.Where(static record => record.AffectsVolumeCatalog))
+        {
+            parts.Add($"the only copy of the volume catalog of pool '{map.Pools[record.Pg.Pool].Name}'");
         }
 
         return string.Join(" and ", parts);

@@ -146,6 +146,11 @@ internal static class LossRemedies
             steps.Add(Run("s3 repair").Noting("Make rolled-back ranges of keys usable, and check for lost ones"));
         }
 
+        foreach (LossRecord loss in VolumeCatalogLoss.List(input.Map))
+        {
+            steps.Add(Perform(HostAction.RestoreData, $"Note that {VolumeCatalogLoss.Describe(input.Map, loss)}"));
+        }
+
         steps.Add(Perform(HostAction.RestoreData, "Restore what is affected from backups, or remove it"));
         steps.Add(Run("loss ack", $"{losses[^1].Epoch.Value}"));
         yield return Safe("Restore what was lost, and acknowledge the loss", [.. steps]);

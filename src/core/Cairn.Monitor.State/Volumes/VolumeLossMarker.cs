@@ -38,7 +38,7 @@ internal static class VolumeLossMarker
             bool hasUnknownAncestors = editor.HasAncestorInLoadingPool(volume);
             if (hasUnknownAncestors || editor.CreateLossMapper(volume, scope, share).IsAnythingAffected())
             {
-                Mark(editor, volume, losses);
+                Mark(editor, volume, losses, isRecordOutdated: false);
             }
         }
 
@@ -67,9 +67,10 @@ internal static class VolumeLossMarker
             LossScope scope = new(missed);
             foreach (CatalogVolume volume in group)
             {
-                if (editor.CreateLossMapper(volume, scope, share).IsAnythingAffected())
+                bool isRecordOutdated = IsRecordOutdated(volume, missed);
+                if (isRecordOutdated || editor.CreateLossMapper(volume, scope, share).IsAnythingAffected())
                 {
-                    Mark(editor, volume, missed);
+                    Mark(editor, volume, missed, isRecordOutdated);
                 }
             }
         }
@@ -85,8 +86,31 @@ internal static class VolumeLossMarker
     private static long GetShare(int volumeCount) =>
         Math.Clamp(MaxScannedObjects / Math.Max(1, volumeCount), 1, VolumeLossMapper.DefaultMaxScannedObjects);
 
+    /// <summary>Whether a volume has been loaded from a directory that one of these losses has rolled back.</summary>
+    private static bool IsRecordOutdated(CatalogVolume volume, LossRecord[] losses) =>
+        losses.Any(loss => loss.AffectsVolumeCatalog && !loss.IsAcknowledged && loss.Pg.Pool == volume.Pool);
+
+    /// <summary>
+    /// A standby whose record is outdated may have been promoted and written since. As a copy that is ready, it becomes a
+    /// standby again only if it has no changes of its own, and is never overwritten otherwise.
+    /// </summary>
+    private static void ProtectPossiblyPromotedStandby(VolumeRecord record)
+    {
+        if (record.Mirror?.Role == VolumeMirrorRole.Standby)
+        {
+            record.Mirror.Role = VolumeMirrorRole.Ready;
+            record.Mirror.Version = record.Version;
+        }
+    }
+
     /// <param name="losses">Oldest first.</param>
-    private static void Mark(CatalogEditor editor, CatalogVolume volume, IReadOnlyList<LossRecord> losses)
+    /// <param name="isRecordOutdated">Whether the record itself may lack changes, so that it must not cause any removal.</param>
+    private static void Mark(
+        CatalogEditor editor,
+        CatalogVolume volume,
+        IReadOnlyList<LossRecord> losses,
+        bool isRecordOutdated
+    )
     {
         // A move gives the snapshots new IDs, so the earlier mark can name a later snapshot than a missed loss does.
         ulong markedSnapshot = volume.Record.LastLoss?.NewestSnapshot ?? 0;
@@ -102,7 +126,12 @@ internal static class VolumeLossMarker
         CatalogVolume marked = editor.Update(volume, record =>
         {
             record.LastLoss = mark;
-            if (mayBringBackObjects)
+            if (isRecordOutdated)
+            {
+                // The volume may also have grown since, so the data beyond its recorded end stays.
+                ProtectPossiblyPromotedStandby(record);
+            }
+            else if (mayBringBackObjects)
             {
                 SizeHistory.MarkShrinksUnfinished(record);
             }
