@@ -4,6 +4,7 @@ using Cairn.Cli.Shell;
 using Cairn.Client;
 using Cairn.Common;
 using Cairn.Configuration;
+using Cairn.Erasure;
 using Cairn.Hosting.Certificates;
 using Cairn.Hosting.Options;
 using Cairn.Monitor.Hosting;
@@ -121,6 +122,14 @@ public sealed class InProcessCluster : IAsyncDisposable
         await RunMonitorToolAsync([.. arguments, "--map", mapFile]);
         await StartMonitorAsync();
     }
+
+    /// <summary>Makes a range unreadable in every replica or shard of the objects with a name.</summary>
+    /// <param name="range">The bytes, counted within each replica or shard.</param>
+    /// <remarks>
+    /// The read that finds the damage makes the PG inconsistent. That can outlast the object until the next deep scrub,
+    /// which a test cannot request, so do not use this on a shared cluster.
+    /// </remarks>
+    public void Damage(string name, ByteRange range) => _osds!.Damage(name, range);
 
     /// <summary>Returns the data, omap values and xattrs of a pool's objects, with a character for each byte.</summary>
     public async Task<string> DumpPoolAsync(string name)

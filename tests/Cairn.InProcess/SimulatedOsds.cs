@@ -2,15 +2,18 @@ using System.Net;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Daemons;
+using Cairn.Erasure;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.Wire;
+using Cairn.Objects;
 using Cairn.Security;
 using Cairn.Simulation.Cluster;
 using Cairn.Simulation.History;
+using Cairn.Simulation.Stores;
 using Cairn.Simulation.Time;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Builder;
@@ -109,6 +112,18 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
         return update.ToByteArray();
     }
 
+    /// <inheritdoc cref="InProcessCluster.Damage"/>
+    public void Damage(string name, ByteRange range)
+    {
+        _simulator.Post(cluster =>
+        {
+            foreach (SimOsd osd in cluster.Osds)
+            {
+                AddBadRange(osd.Disk.Store, name, range);
+            }
+        });
+    }
+
     public void OnMap(OsdMap map)
     {
         _map = map;
@@ -134,6 +149,17 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
         }
 
         _administrator.Dispose();
+    }
+
+    private static void AddBadRange(ModelStore store, string name, ByteRange range)
+    {
+        foreach (PgId pg in store.ListCollections())
+        {
+            foreach (ObjectId id in store.Content[pg].Objects.Keys.Where(id => id.Name == name))
+            {
+                store.AddBadRange(pg, id, range);
+            }
+        }
     }
 
     private string? GetRefusalReason(Credential peer) =>
