@@ -159,7 +159,7 @@ internal static class LossCommands
         if (hasAcceptedLoss && report.Buckets.Any(static bucket => bucket.KeyRanges.Count > 0))
         {
             yield return "a range of keys is either missing, or may lack its latest uploads and deletions; "
-                + "requests for it fail until you have run 'cairn s3 repair'";
+                + "'cairn s3 repair' makes it usable, and it stays in this list until the loss is acknowledged";
         }
 
         if (hasAcceptedLoss && report.Buckets.Any(static bucket => bucket.Objects.Count > 0))

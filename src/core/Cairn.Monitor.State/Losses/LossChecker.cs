@@ -80,6 +80,15 @@ internal static class LossChecker
             );
         }
 
+        if (view.States.HasFlag(PgStates.Stale))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.PgUnavailable,
+                $"pg {view.Pg} is stale, so no OSD can report its loss. Nothing was changed; start one of its OSDs or, if "
+                    + "their disks are permanently lost, mark them lost and out, so that another OSD takes over the PG"
+            );
+        }
+
         return ChangeResult.Refused(
             ErrorCode.PgUnavailable,
             $"pg {view.Pg} is {view.State}, and reports no loss that could be accepted. Nothing was changed"

@@ -26,7 +26,9 @@ internal sealed class OperationRemedies(HealthInput input)
 
         if (operation.IsHalted && WaitsForAcknowledgment(operation))
         {
-            RemedyStep acknowledge = Manually("Follow the remedies of DATA_LOST");
+            RemedyStep acknowledge = Manually(
+                "Follow the remedies of DATA_LOST. Unless you restore the volume first, the copy will contain its damage"
+            );
             string title = $"Acknowledge the loss of data, and resume operation {id}";
             return [Safe(title, acknowledge, GetResumeStep(operation)), .. Cancel(operation)];
         }

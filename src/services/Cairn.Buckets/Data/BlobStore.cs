@@ -200,7 +200,9 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
                 return false;
             }
 
-            bool mayLackBlocks = losses.MayHaveLostBlocks(bucket.DataPool, name, after: blob.LastLoss);
+            // A map that is known to be outdated may not show the loss yet.
+            bool mayLackBlocks =
+                losses.MayBeOutdated || losses.MayHaveLostBlocks(bucket.DataPool, name, after: blob.LastLoss);
             return !mayLackBlocks || await IsReadableAsync(name, bytes, token);
         }
         catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
