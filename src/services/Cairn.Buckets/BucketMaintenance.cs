@@ -299,6 +299,10 @@ public sealed class BucketMaintenance(BucketStore store)
         {
             // The bucket has just been removed.
         }
+        catch (FencedException)
+        {
+            // Data has been lost since the index was read. A later pass reads it again.
+        }
         catch (Exception e)
             when (e is CairnException or S3Exception or InvalidProtocolBufferException or InvariantException)
         {

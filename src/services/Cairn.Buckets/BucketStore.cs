@@ -71,7 +71,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     public Bucket Open(BucketRecord record, UserRecord? owner = null)
     {
         Lazy<PoolContext> dataPool = new(() => client.OpenPool(record.DataPool).WithNamespace(Name));
-        BlobStore blobs = new(dataPool, new KnownLosses(client), record, _buffers);
+        BlobStore blobs = new(dataPool, new KnownLosses(client), record, _buffers) { OpenedIn = client.Map.Epoch };
         return new Bucket(this, record, owner, GetMap(record), blobs);
     }
 

@@ -202,6 +202,22 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
     }
 
     [Fact]
+    public async Task Data_is_not_removed_because_of_an_index_that_was_read_before_a_loss()
+    {
+        string body = new('x', 5000);
+        await PutAsync("key", body);
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (BucketStore store, Bucket stalled) = await OpenAsync(cluster);
+        ObjectRecord? version = await stalled.FindAsync("key", versionId: null, default);
+        LostObject lost = new(Namespace: "", "another object");
+        RecordedLoss loss = await RecordedLoss.CreateAsync(S3.Cluster, cluster, $"{store.Pool.PoolId}.0", lost);
+        await loss.DisposeAsync();
+        await cluster.WaitForEpochAsync(loss.Epoch, default);
+
+        await Assert.ThrowsAsync<FencedException>(() => stalled.Blobs.RemoveAsync(version!.Content.Blobs[0], default));
+    }
+
+    [Fact]
     public async Task An_upload_with_a_lost_part_is_completed_only_after_that_part_has_been_uploaded_again()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();

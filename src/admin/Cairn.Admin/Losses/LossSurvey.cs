@@ -61,6 +61,15 @@ internal sealed class LossSurvey
         }
 
         LossSurvey survey = await CreateAsync(monitors, token);
+        if (!survey.IsAvailable(indexPool!.Id))
+        {
+            throw new AdminException(
+                ErrorCode.PgUnavailable,
+                $"cannot check whether the bucket indexes need a repair: some PGs of pool '{indexPool.Name}' are "
+                    + "unavailable. Nothing was changed; first follow the remedies of 'cairn health detail'"
+            );
+        }
+
         BucketLossScanner scanner = await survey.CreateBucketScannerAsync(token);
         return await scanner.FindUnrepairedAsync(token);
     }

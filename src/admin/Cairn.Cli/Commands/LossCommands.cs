@@ -158,7 +158,8 @@ internal static class LossCommands
         bool hasAcceptedLoss = report.Pgs.Any(static pg => pg.AcceptedAt is not null);
         if (hasAcceptedLoss && report.Buckets.Any(static bucket => bucket.KeyRanges.Count > 0))
         {
-            yield return "a range of keys is either missing, or may lack its latest uploads and deletions; "
+            yield return "a range of keys is either missing, or may lack its latest uploads, deletions, locks, ACLs and tags, "
+                + "so repeat those before the acknowledgment lets lifecycle rules run again; "
                 + "'cairn s3 repair' makes it usable, and it stays in this list until the loss is acknowledged";
         }
 

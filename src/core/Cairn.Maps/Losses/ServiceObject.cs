@@ -59,6 +59,23 @@ public sealed record ServiceObject(
     public static bool IsRemovalSuspended(OsdMap map, long pool) =>
         map.Losses.Unacknowledged.Any(loss => loss.Pg.Pool == pool);
 
+    /// <summary>
+    /// Whether the removal of an object rests on an S3 index from before a loss. A rollback can have made the object's
+    /// data current again, and a gateway can stall for any time after its last check, so the OSDs enforce this.
+    /// </summary>
+    /// <param name="nspace">The object's namespace. That of S3 data has the same name as the pool of the indexes.</param>
+    /// <param name="startedIn">The epoch that the gateway had before it read the index.</param>
+    public static bool IsRemovalOutdated(OsdMap map, string nspace, Epoch startedIn)
+    {
+        if (map.Losses.LastEpoch <= startedIn || nspace != ServiceKeyOwner.S3.Pool)
+        {
+            return false;
+        }
+
+        Pool? indexPool = map.FindPool(ServiceKeyOwner.S3.Pool);
+        return indexPool is not null && map.Losses.GetLastIn(indexPool.Id) > startedIn;
+    }
+
     /// <summary>Says what the services do not do until the losses have been acknowledged.</summary>
     public static IEnumerable<string> DescribeSuspensions(OsdMap map)
     {

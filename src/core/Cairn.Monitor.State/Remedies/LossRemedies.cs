@@ -144,6 +144,12 @@ internal static class LossRemedies
         if (mayAffectIndexes)
         {
             steps.Add(Run("s3 repair").Noting("Make rolled-back ranges of keys usable, and check for lost ones"));
+            steps.Add(
+                Perform(
+                    HostAction.RestoreData,
+                    "Repeat the recent uploads, deletions, object locks, ACLs and tags in the listed ranges of keys"
+                )
+            );
         }
 
         foreach (LossRecord loss in VolumeCatalogLoss.List(input.Map))

@@ -1,5 +1,6 @@
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Losses;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Objects;
@@ -64,7 +65,8 @@ public static class ClientAuthorizer
     }
 
     /// <summary>
-    /// Rejects a write to the monitors' volume directory, or to a namespace from which the client is fenced.
+    /// Rejects a write to the monitors' volume directory or to a namespace from which the client is fenced, and a
+    /// removal of S3 data that was decided before a loss.
     /// </summary>
     private static OsdOpReply? CheckWrite(OsdMap map, ClientPermissions client, OsdOp op)
     {
@@ -81,6 +83,11 @@ public static class ClientAuthorizer
                 OpStatus.PermissionDenied,
                 "the name 'volumes' is reserved for the monitors in a pool with volumes; use another name"
             );
+        }
+
+        if (ServiceObject.IsRemovalOutdated(map, target.Namespace, op.StartEpoch) && op.Steps is [RemoveOp])
+        {
+            return CreateRejection(op, OpStatus.Fenced, $"the S3 indexes have lost data since epoch {op.StartEpoch}");
         }
 
         string? reason = map.GetFenceReason(op.Pg.Pool, target.Namespace, client.Entity, op.Id.Client, op.StartEpoch);

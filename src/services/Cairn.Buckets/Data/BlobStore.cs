@@ -3,6 +3,7 @@ using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using Cairn.Buckets.Losses;
 using Cairn.Common;
+using Cairn.Maps;
 
 namespace Cairn.Buckets.Data;
 
@@ -27,6 +28,9 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
 
     /// <summary>The xattr in which a piece that is still being written has the offset of its next chunk.</summary>
     private const string NextOffsetXattr = "next";
+
+    /// <summary>The epoch in which the bucket was opened, which was before anything was read from its index.</summary>
+    public required Epoch OpenedIn { get; init; }
 
     /// <summary>Reads a stream to its end, and stores it one chunk at a time.</summary>
     /// <remarks>
@@ -170,6 +174,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     }
 
     /// <summary>Removes the pieces of a blob that exist, from the first to the last.</summary>
+    /// <exception cref="FencedException">The indexes have lost data since the bucket was opened.</exception>
     public async Task RemoveAsync(Blob blob, CancellationToken token)
     {
         foreach (string[] batch in ListPieces(blob).Select(static piece => piece.Name).Chunk(Window))
@@ -649,7 +654,7 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
     {
         try
         {
-            await pool.Value.RemoveAsync(name, token);
+            await pool.Value.AsOfEpoch(OpenedIn.Value).RemoveAsync(name, token);
         }
         catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
         {
