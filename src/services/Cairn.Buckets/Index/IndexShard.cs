@@ -49,12 +49,12 @@ internal sealed record IndexShard(
         return Guard().SetXattr(HeaderName, next.ToByteArray());
     }
 
-    /// <summary>Returns whether a change of state is a step of a split or a merge.</summary>
+    /// <summary>Returns whether a change of state is a step of a split or a merge, or cancels a split.</summary>
     private static bool IsStep(ShardState from, ShardState to) =>
         from switch
         {
             ShardState.Active => to is ShardState.Splitting or ShardState.Retired or ShardState.Merging,
-            ShardState.Splitting => to == ShardState.Trimming,
+            ShardState.Splitting => to is ShardState.Trimming or ShardState.Active,
             ShardState.Trimming or ShardState.Merging => to == ShardState.Active,
             _ => false,
         };

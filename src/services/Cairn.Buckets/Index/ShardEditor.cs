@@ -187,6 +187,33 @@ internal readonly struct ShardEditor(ShardMap map)
         }
     }
 
+    /// <summary>
+    /// Finishes a split whose target is active. Any other is canceled, because the shard still has all of its entries.
+    /// </summary>
+    /// <remarks>
+    /// A lost target is never created again under its ID. A gateway that had begun to copy would activate it without the
+    /// entries that it had written before.
+    /// </remarks>
+    public async Task FinishOrCancelSplitAsync(IndexShard shard, CancellationToken token)
+    {
+        await RemoveIfFillingAsync(shard.Header.Spare, token);
+        IndexShard? target = await map.TryReadAsync(shard.Header.Spare, addSteps: null, token);
+        if (target is not null)
+        {
+            await FinishAsync(shard, token);
+            return;
+        }
+
+        string newSpare = map.Options.NewId();
+        ObjectOperation cancel = shard.Change(header =>
+        {
+            header.State = ShardState.Active;
+            header.Boundary = "";
+            header.Spare = newSpare;
+        });
+        await map.TryAsync(shard.Id, cancel, token);
+    }
+
     /// <summary>Removes the entries of a key and of all later ones, without changing the shard's counters.</summary>
     public async Task RemoveEntriesFromAsync(IndexShard shard, string key, CancellationToken token)
     {

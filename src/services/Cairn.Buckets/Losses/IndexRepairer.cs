@@ -101,11 +101,10 @@ public sealed class IndexRepairer(BucketStore store)
 
         await foreach (IndexShard shard in map.WalkAsync(token))
         {
-            // The target of a split may have been lost. The shard still has all entries, so they are copied again.
+            // The target of a split may have been lost, or some of the entries that had been copied to it.
             if (shard.Header.State == ShardState.Splitting)
             {
-                await map.Editor.CreateTargetAsync(shard, token);
-                await map.Editor.FinishAsync(shard, token);
+                await map.Editor.FinishOrCancelSplitAsync(shard, token);
             }
         }
 
