@@ -640,7 +640,7 @@ public sealed class Bucket
             return;
         }
 
-        await Blobs.RemoveAsync(blob, token);
+        await Blobs.RemoveUncommittedAsync(blob, token);
         await Index.ForCleanup.UpdateAsync(key, entryNames, RemoveGarbageEntry, token);
 
         GarbageRecord LeaveToCollector(KeyTransaction entries) => SetGarbage(entries, blob, isPending: false);
@@ -686,8 +686,20 @@ public sealed class Bucket
         {
             if (!TryKeepAsGarbage(data))
             {
-                await BucketMaintenance.CollectAsync(this, key, data.Id, data.Garbage, CancellationToken.None);
+                await CollectAtOnceAsync(key, data);
             }
+        }
+    }
+
+    private async Task CollectAtOnceAsync(string key, KeyTransaction.DiscardedData data)
+    {
+        try
+        {
+            await BucketMaintenance.CollectAsync(this, key, data.Id, data.Garbage, CancellationToken.None);
+        }
+        catch (FencedException)
+        {
+            // A loss may have undone the commit. If it has not, the garbage entry remains for the collector.
         }
     }
 

@@ -218,6 +218,25 @@ public sealed class LossTests(GatewayFixture s3) : GatewayTestBase(s3)
     }
 
     [Fact]
+    public async Task An_upload_that_fails_after_a_loss_still_removes_its_own_data()
+    {
+        await PutAsync("other", "inline");
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        (BucketStore store, Bucket stalled) = await OpenAsync(cluster);
+        LostObject lost = new(Namespace: "", "another object");
+        RecordedLoss loss = await RecordedLoss.CreateAsync(S3.Cluster, cluster, $"{store.Pool.PoolId}.0", lost);
+        await loss.DisposeAsync();
+        await cluster.WaitForEpochAsync(loss.Epoch, default);
+        Payload payload = new(new MemoryStream(new byte[5000]), 5000, null);
+
+        await Assert.ThrowsAsync<S3Exception>(() => stalled.PutAsync("key", payload, Refuse, check: null, default));
+
+        Assert.Empty(await ListPiecesAsync(cluster));
+
+        static ObjectRecord Refuse() => throw new S3Exception(S3Error.InvalidPart, "The upload is refused.");
+    }
+
+    [Fact]
     public async Task An_upload_with_a_lost_part_is_completed_only_after_that_part_has_been_uploaded_again()
     {
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();

@@ -175,13 +175,11 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
 
     /// <summary>Removes the pieces of a blob that exist, from the first to the last.</summary>
     /// <exception cref="FencedException">The indexes have lost data since the bucket was opened.</exception>
-    public async Task RemoveAsync(Blob blob, CancellationToken token)
-    {
-        foreach (string[] batch in ListPieces(blob).Select(static piece => piece.Name).Chunk(Window))
-        {
-            await Task.WhenAll(batch.Select(name => RemovePieceAsync(name, token)));
-        }
-    }
+    public Task RemoveAsync(Blob blob, CancellationToken token) => RemovePiecesAsync(blob, OpenedIn, token);
+
+    /// <summary>Removes the pieces of a blob that was never committed. No rollback can make an index refer to it.</summary>
+    public Task RemoveUncommittedAsync(Blob blob, CancellationToken token) =>
+        RemovePiecesAsync(blob, Epoch.None, token);
 
     /// <summary>Lists the names and the sizes of a blob's pieces. A blob that is stored in the index has none.</summary>
     public IEnumerable<(string Name, long Bytes)> ListPieces(Blob blob)
@@ -650,11 +648,20 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
         }
     }
 
-    private async Task RemovePieceAsync(string name, CancellationToken token)
+    /// <param name="decidedIn">The epoch after which a loss fences the removal, or none for the current one.</param>
+    private async Task RemovePiecesAsync(Blob blob, Epoch decidedIn, CancellationToken token)
+    {
+        foreach (string[] batch in ListPieces(blob).Select(static piece => piece.Name).Chunk(Window))
+        {
+            await Task.WhenAll(batch.Select(name => RemovePieceAsync(name, decidedIn, token)));
+        }
+    }
+
+    private async Task RemovePieceAsync(string name, Epoch decidedIn, CancellationToken token)
     {
         try
         {
-            await pool.Value.AsOfEpoch(OpenedIn.Value).RemoveAsync(name, token);
+            await pool.Value.AsOfEpoch(decidedIn.Value).RemoveAsync(name, token);
         }
         catch (CairnException e) when (e is ObjectNotFoundException or PoolNotFoundException)
         {
