@@ -128,7 +128,11 @@ public sealed class PermanentLossFault(long meanGapUs) : IFault
         }
 
         SimOsd[] outdated = [.. members.Take(osdsPerCopy)];
-        Array.ForEach(outdated, static osd => osd.Stop());
+        foreach (SimOsd osd in outdated)
+        {
+            osd.Stop();
+        }
+
         await WaitUntilAsync("the stopped OSDs are down", () => !outdated.Any(IsUp));
         await _administrator.DelayAsync(_random.NextInRange(OutdatedMinUs, OutdatedMaxUs));
         if (cause == LossCause.InterruptedRecovery)
@@ -137,14 +141,22 @@ public sealed class PermanentLossFault(long meanGapUs) : IFault
         }
 
         SimOsd[] destroyed = LoseDisks(ListMembers(pg).Except(outdated));
-        Array.ForEach(outdated, static osd => osd.Start());
+        foreach (SimOsd osd in outdated)
+        {
+            osd.Start();
+        }
+
         return destroyed;
     }
 
     private async Task<SimOsd[]> InterruptRecoveryAsync(PgId pg, SimOsd[] outdated)
     {
         await RequireAsync(SimCommands.SetFlag(NoRecover));
-        Array.ForEach(outdated, static osd => osd.Start());
+        foreach (SimOsd osd in outdated)
+        {
+            osd.Start();
+        }
+
         await WaitUntilAsync("the outdated OSDs are up", () => outdated.All(IsUp));
 
         Epoch upIn = Map.Epoch;
@@ -252,7 +264,11 @@ public sealed class PermanentLossFault(long meanGapUs) : IFault
             LossRecord[] added = [.. Map.Losses.Records.Where(record => record.Epoch > lastLoss)];
             if (added.Length > 0)
             {
-                Array.ForEach(added, CountLoss);
+                foreach (LossRecord loss in added)
+                {
+                    CountLoss(loss);
+                }
+
                 Accepted?.Invoke(added);
             }
 

@@ -106,7 +106,11 @@ internal sealed class CatalogObserver
             expectation.Dispose();
         }
 
-        _volumes.ForEach(CaptureNewSnapshots);
+        foreach (TrackedVolume volume in _volumes)
+        {
+            CaptureNewSnapshots(volume);
+        }
+
         FindNamedVolumes();
     }
 
