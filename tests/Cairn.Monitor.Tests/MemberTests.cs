@@ -60,6 +60,20 @@ public sealed class MemberTests
         Assert.Equal(osds, (await quorum.SubmitAsync(TestQuorum.CreateOsd(Guid.NewGuid()))).Osd);
     }
 
+    /// <summary>An administrator who sees all monitors in the quorum may stop the leader at once.</summary>
+    [Fact]
+    public async Task A_monitor_is_reported_in_quorum_only_when_it_can_vote()
+    {
+        using TestQuorum quorum = await TestQuorum.StartSubsetAsync(first: 1, count: 2);
+        Assert.Equal(CommandStatus.Ok, (await quorum.AddAsync("b")).Status);
+        quorum.Start("b");
+
+        await quorum.WaitUntilReportedInQuorumAsync("b");
+
+        ProbeReply reply = await quorum.GetClient("b").ProbeAsync(new ProbeRequest());
+        Assert.False(reply.IsNew);
+    }
+
     /// <summary>
     /// Simulates a host with an outdated file: the other monitors have moved, and only mon_host was kept up to date.
     /// </summary>

@@ -232,6 +232,23 @@ internal sealed class TestQuorum : IDisposable
         }
     }
 
+    /// <summary>Waits until the status that an administrator sees has a monitor in the quorum.</summary>
+    public async Task WaitUntilReportedInQuorumAsync(string name)
+    {
+        using CancellationTokenSource limit = new(Hang.Limit);
+        MonitorService.MonitorServiceClient client = GetClient(Names[0]);
+        while (true)
+        {
+            MonStatReply stat = await client.MonStatAsync(new MonStatRequest(), cancellationToken: limit.Token);
+            if (stat.Monitors.Any(monitor => monitor.Name == name && monitor.InQuorum))
+            {
+                return;
+            }
+
+            await Task.Delay(5, limit.Token);
+        }
+    }
+
     /// <summary>Returns null if a monitor has a leader and exactly these members, and otherwise its answer.</summary>
     private async Task<string?> FindDisagreementAsync(string name, string[] members)
     {

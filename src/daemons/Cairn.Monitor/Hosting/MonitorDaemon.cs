@@ -103,7 +103,8 @@ internal sealed class MonitorDaemon(
         Proposer proposer = CreateProposer(node, featureLevels, historyGuard, clock);
         ClusterBootstrapGuard bootstrap = new(gateway, members, settings, feed, _logger);
         gateway.Advice = () => bootstrap.Advice;
-        return new CoreComponents(node, clock, gateway, featureLevels, historyGuard, proposer, bootstrap);
+        VoterTracker voters = new(node, gateway, settings, time);
+        return new CoreComponents(node, voters, clock, gateway, featureLevels, historyGuard, proposer, bootstrap);
     }
 
     /// <summary>
@@ -180,6 +181,7 @@ internal sealed class MonitorDaemon(
         QuorumLossRecorder quorumLoss = new(core.Node, core.Proposer, core.Gateway, members, feed, core.Clock);
         MonStatRpcHandler monitors = new(
             core.Node,
+            core.Voters,
             feed,
             settings,
             members,
@@ -194,7 +196,17 @@ internal sealed class MonitorDaemon(
         MonitorStatPoller statPoller = new(core.Node, core.Gateway, members, settingsProvider, statCollector, time);
         ExitReportRegistry exitReports = new(feed, members, time);
         HealthHistory history = new();
-        MonitorJoinTask joins = new(core.Node, core.Proposer, members, core.Gateway, feed, settings, time, _logger);
+        MonitorJoinTask joins = new(
+            core.Node,
+            core.Voters,
+            core.Proposer,
+            members,
+            core.Gateway,
+            feed,
+            settings,
+            time,
+            _logger
+        );
         return new ObserverComponents(
             leaders,
             quorumLoss,
@@ -270,7 +282,7 @@ internal sealed class MonitorDaemon(
     )
     {
         return new HealthReportBuilder(
-            core.Node,
+            core.Voters,
             leaderState,
             core.HistoryGuard,
             settingsProvider,
@@ -299,6 +311,7 @@ internal sealed class MonitorDaemon(
     {
         MembershipRpcHandler membershipRpcHandler = new(
             core.Node,
+            core.Voters,
             core.Proposer,
             core.Gateway,
             members,
@@ -362,6 +375,7 @@ internal sealed class MonitorDaemon(
             core.Node.CloseLeaderConnectionsAsync,
             new RaftMembershipUpdater(core.Node, members, feed, time, _logger).RunAsync,
             new NewMonitorGuard(core.Node, core.Gateway, members, core.Bootstrap, settings, time, _logger).RunAsync,
+            core.Voters.RunAsync,
             core.Bootstrap.RunAsync,
             new MembershipProber(
                 core.Node,
@@ -662,6 +676,7 @@ internal sealed class MonitorDaemon(
     /// <summary>The components that route requests to the leader and commit its changes.</summary>
     private sealed record CoreComponents(
         RaftNode Node,
+        VoterTracker Voters,
         ClusterClock Clock,
         LeaderGateway Gateway,
         FeatureLevelNegotiator FeatureLevels,

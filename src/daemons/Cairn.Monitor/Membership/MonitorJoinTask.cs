@@ -23,6 +23,7 @@ namespace Cairn.Monitor.Membership;
 /// <remarks>It also commits the addresses of a <see cref="MonitorRelocation"/>.</remarks>
 internal sealed class MonitorJoinTask(
     RaftNode node,
+    VoterTracker voters,
     Proposer proposer,
     MonitorMembership members,
     LeaderGateway gateway,
@@ -195,7 +196,7 @@ internal sealed class MonitorJoinTask(
     /// <returns>The reason why the membership change would put the quorum at risk, or null if it is safe.</returns>
     private string? ValidateQuorum(MonitorEntry joiner, MonitorMap monitors)
     {
-        string[] inQuorum = [.. node.InQuorum.Select(static m => m.Name)];
+        string[] inQuorum = [.. voters.InQuorum.Select(static m => m.Name)];
         return IsMoving(joiner, monitors)
             ? MembershipPolicy.ValidateRemoval(monitors, joiner.Name, inQuorum)
             : MembershipPolicy.ValidateJoin(monitors, inQuorum);

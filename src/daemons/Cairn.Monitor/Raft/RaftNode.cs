@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using System.Net;
 using System.Net.Sockets;
@@ -40,6 +41,8 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
     private readonly RaftMembershipStorage _members;
     private readonly ReadBarrier _readBarrier;
     private readonly ElectionPacer _pacer;
+    private readonly ConcurrentDictionary<EndPoint, long> _contactNumbers = new();
+    private long _lastContactNumber;
     private volatile ImmutableDictionary<EndPoint, MonitorPeer> _peers;
     private CancellationTokenSource _leaderChange = new();
     private long _leaderTerm;
@@ -67,9 +70,13 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         StateMachine = machine;
         log.CanBecomeLeader = () => !_isHandingOver && IsMembershipCurrent;
         log.RunElectionWrite = pacer.RunElectionWriteAsync;
-        cluster.MemberAdded += (_, added) => pacer.ApplyRequestTimeout(added.Member);
+        cluster.MemberAdded += (_, added) => OnMemberAdded(added.Member);
+        cluster.MemberRemoved += (_, removed) => _contactNumbers.TryRemove(removed.Member.EndPoint, out long _);
         cluster.LeaderChanged += (_, leader) => OnLeaderChanged(leader);
     }
+
+    /// <summary>Raised when the result of <see cref="GetContacts"/> may have changed.</summary>
+    public event Action? ContactsChanged;
 
     public RaftCluster Cluster { get; }
 
@@ -97,10 +104,6 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 
     /// <summary>The index of the last entry that is known to be on a majority of the monitors.</summary>
     public long CommitIndex => _log.LastCommittedEntryIndex;
-
-    /// <summary>The monitors that the leader replicates to, including itself. Valid only on the leader.</summary>
-    public IEnumerable<MonitorPeer> InQuorum =>
-        Cluster.Members.Where(IsSelfOrAvailable).Select(FindPeer).OfType<MonitorPeer>();
 
     /// <summary>Whether Raft counts this monitor among its members.</summary>
     public bool IsMember => Cluster.Members.Any(static m => !m.IsRemote);
@@ -227,8 +230,27 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         await Cluster.StartAsync(cancellationToken);
         foreach (RaftClusterMember member in Cluster.Members)
         {
-            _pacer.ApplyRequestTimeout(member);
+            OnMemberAdded(member);
         }
+    }
+
+    /// <summary>
+    /// Returns a contact for each monitor that the leader replicates to, including itself. Valid only on the leader.
+    /// </summary>
+    public RaftContact[] GetContacts()
+    {
+        List<RaftContact> contacts = [];
+        foreach (RaftClusterMember member in Cluster.Members.Where(IsSelfOrAvailable))
+        {
+            MonitorPeer? peer = FindPeer(member);
+            if (peer is not null)
+            {
+                long number = _contactNumbers.GetValueOrDefault(member.EndPoint);
+                contacts.Add(new RaftContact(peer, LeaderTerm, number));
+            }
+        }
+
+        return [.. contacts];
     }
 
     /// <summary>
@@ -335,6 +357,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 
         _peers = peers;
         _membersVersion = version;
+        ContactsChanged?.Invoke();
     }
 
     /// <summary>Tries again to resolve the addresses of the <see cref="Unresolved"/> members.</summary>
@@ -446,6 +469,19 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
         await _log.DisposeAsync();
     }
 
+    private void OnMemberAdded(RaftClusterMember member)
+    {
+        _pacer.ApplyRequestTimeout(member);
+        member.MemberStatusChanged += _ => RenumberContact(member);
+        RenumberContact(member);
+    }
+
+    private void RenumberContact(RaftClusterMember member)
+    {
+        _contactNumbers[member.EndPoint] = Interlocked.Increment(ref _lastContactNumber);
+        ContactsChanged?.Invoke();
+    }
+
     private void OnLeaderChanged(RaftClusterMember? leader)
     {
         _log.HasLeader = leader is not null;
@@ -458,6 +494,7 @@ internal sealed class RaftNode : ILeaderView, IAsyncDisposable
 
         CancellationTokenSource previous = Interlocked.Exchange(ref _leaderChange, new CancellationTokenSource());
         _ = previous.CancelAsync();
+        ContactsChanged?.Invoke();
 
         if (leader is { IsRemote: true })
         {

@@ -4,7 +4,6 @@ using Cairn.Metrics;
 using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Leadership;
 using Cairn.Monitor.Membership;
-using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Health;
 using Cairn.Monitor.State.Metrics;
@@ -16,7 +15,7 @@ namespace Cairn.Monitor.Service;
 
 /// <summary>Collects the leader's data on cluster health, and builds health reports and metrics from it.</summary>
 internal sealed class HealthReportBuilder(
-    RaftNode node,
+    VoterTracker voters,
     LeaderState leaderState,
     MapHistoryGuard historyGuard,
     MonitorSettingsProvider settings,
@@ -119,7 +118,7 @@ internal sealed class HealthReportBuilder(
     )
     {
         string[] monitors = [.. members.Members.Select(m => m.Name)];
-        string[] quorum = [.. node.InQuorum.Select(m => m.Name).Order(StringComparer.Ordinal)];
+        string[] quorum = [.. voters.InQuorum.Select(m => m.Name).Order(StringComparer.Ordinal)];
         return new HealthInput(
             state,
             map,

@@ -17,6 +17,7 @@ namespace Cairn.Monitor.Service;
 /// <summary>Handles the leader's part of adding and removing monitors.</summary>
 internal sealed class MembershipRpcHandler(
     RaftNode node,
+    VoterTracker voters,
     Proposer proposer,
     LeaderGateway gateway,
     MonitorMembership members,
@@ -163,7 +164,7 @@ internal sealed class MembershipRpcHandler(
     /// </summary>
     private async Task<string[]> GetReachableMonitorsAsync(CancellationToken cancellationToken)
     {
-        MonitorPeer[] candidates = [.. node.InQuorum];
+        MonitorPeer[] candidates = [.. voters.InQuorum];
         bool[] isReachable = await Task.WhenAll(candidates.Select(m => IsReachableAsync(m, cancellationToken)));
         return [.. candidates.Where((_, i) => isReachable[i]).Select(static m => m.Name)];
     }

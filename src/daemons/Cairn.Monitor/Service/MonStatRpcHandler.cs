@@ -15,6 +15,7 @@ namespace Cairn.Monitor.Service;
 /// <summary>Handles queries about the monitors themselves, even without a leader.</summary>
 internal sealed class MonStatRpcHandler(
     RaftNode node,
+    VoterTracker voters,
     StateFeed feed,
     MonitorSettings settings,
     MonitorMembership members,
@@ -120,7 +121,7 @@ internal sealed class MonStatRpcHandler(
 
         if (node.IsLeader)
         {
-            return [.. node.InQuorum.Select(m => m.Name)];
+            return [.. voters.InQuorum.Select(m => m.Name)];
         }
 
         // Only the leader communicates with all monitors. Any other monitor can only confirm itself and the leader.
