@@ -459,6 +459,7 @@ public sealed class RevocationListTests
     public void A_token_ends_with_the_rights_of_the_gateway_that_created_it(string change)
     {
         const string Gateway = "client.gateway";
+        const string ActsForAdmin = "profile gateway user=client.admin";
         Assert.Null(
             _world
                 .Command(
@@ -467,7 +468,7 @@ public sealed class RevocationListTests
                         AuthAdd = new()
                         {
                             Entity = Gateway,
-                            Caps = new() { Mon = "profile gateway user=client.admin" },
+                            Caps = new() { Mon = $"{ActsForAdmin}, profile gateway-admin user=client.admin" },
                         },
                     }
                 )
@@ -484,7 +485,7 @@ public sealed class RevocationListTests
                     AuthCaps = new()
                     {
                         Entity = Gateway,
-                        Caps = new() { Mon = "allow r" },
+                        Caps = new() { Mon = ActsForAdmin },
                     },
                 },
                 _ => new Command { ChangeFlags = new() { Set = { "noout" } } },

@@ -189,6 +189,35 @@ public sealed class AuthTests
     }
 
     [Fact]
+    public async Task A_gateway_grants_rights_for_an_administrator_only_with_a_capability_that_names_it()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(1);
+        string leader = await quorum.WaitForLeaderAsync();
+        await RunAsync(quorum, leader, AddClient("client.plain", ""));
+        await RunAsync(quorum, leader, AddClient("client.wild", ", profile gateway-admin user=client.*"));
+        await RunAsync(quorum, leader, AddClient("client.named", ", profile gateway-admin user=client.admin"));
+        Command grant = AddClient("client.back", "");
+
+        ErrorAssert.Mentions(await GetDenialAsync(() => Submit("client.plain", grant)), "profile gateway-admin");
+        ErrorAssert.Mentions(await GetDenialAsync(() => Submit("client.wild", grant)), "profile gateway-admin");
+        Assert.Equal(CommandStatus.Ok, (await Submit("client.plain", NoOut)).Status);
+        Assert.Equal(CommandStatus.Ok, (await Submit("client.named", grant)).Status);
+
+        static Command AddClient(string entity, string otherGrants)
+        {
+            Capabilities caps = new() { Mon = "profile gateway user=client.admin" + otherGrants };
+            AuthAdd add = new() { Entity = entity, Caps = caps };
+            return new Command { AuthAdd = add };
+        }
+
+        AsyncUnaryCall<CommandResult> Submit(string gateway, Command command)
+        {
+            CallOptions asAdministrator = default(CallOptions).ForUser("client.admin");
+            return quorum.GetClient(leader, gateway).SubmitCommandAsync(TestQuorum.WithId(command), asAdministrator);
+        }
+    }
+
+    [Fact]
     public async Task A_new_CA_must_be_signed_with_the_key_of_the_current_CA()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);

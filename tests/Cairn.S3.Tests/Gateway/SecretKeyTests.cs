@@ -75,12 +75,19 @@ public sealed class SecretKeyTests : IAsyncLifetime
     public async Task Access_to_all_pools_gives_the_key_neither_directly_nor_in_a_monitor_backup()
     {
         await AddClientAsync("client.app", "allow rw", "allow rw");
-        await AddClientAsync("client.console", "profile gateway user=client.web-*", "");
+        await AddClientAsync("client.gw", "profile gateway user=client.web-*", "");
+        await AddClientAsync(
+            "client.console",
+            "profile gateway user=client.web-*, profile gateway-admin user=client.web-*",
+            ""
+        );
         await _cluster.CairnAsync("auth", "add", "client.web-s3", "mon", "profile viewer", "osd", "allow rw pool=s3");
         await _cluster.CairnAsync("auth", "add", "client.web-all", "mon", "profile viewer", "osd", "allow rw");
         string[] create = ["s3", "key", "create", "alice"];
 
         await _cluster.CairnAsync([.. create, "--id", "console", "--as", "client.web-s3"]);
+        CliResult refusedGateway = await _cluster.TryCairnAsync([.. create, "--id", "gw", "--as", "client.web-s3"]);
+        ErrorAssert.Printed(ErrorCode.PermissionDenied, refusedGateway.Error, "profile gateway-admin");
         CliResult refusedUser = await _cluster.TryCairnAsync([.. create, "--id", "console", "--as", "client.web-all"]);
         ErrorAssert.Printed(ErrorCode.PermissionDenied, refusedUser.Error, "allow rw pool=s3");
         ErrorAssert.Printed(

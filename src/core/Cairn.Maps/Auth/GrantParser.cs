@@ -18,7 +18,7 @@ internal static class GrantParser
     private const string ProfileSyntax =
         "'profile volumes pool=NAME [volume=NAME]' "
         + "(or volumes-read-only, volumes-backup or volumes-admin) "
-        + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, "
+        + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, gateway-admin, "
         + "volume-host and volume-host-issuer";
 
     /// <summary>
@@ -76,7 +76,17 @@ internal static class GrantParser
     private static bool IsRoleProfile(string profile) =>
         profile is "osd-host" or "viewer" or "operator" or "pool-owner" or "volume-host" || TakesUserArgument(profile);
 
-    private static bool TakesUserArgument(string profile) => profile is "gateway" or "volume-host-issuer";
+    private static bool TakesUserArgument(string profile) => GetUserRole(profile) != Role.None;
+
+    /// <summary>Returns the role of a profile that names a user, or none for any other profile.</summary>
+    private static Role GetUserRole(string profile) =>
+        profile switch
+        {
+            "gateway" => Role.Gateway,
+            "gateway-admin" => Role.GatewayAdmin,
+            "volume-host-issuer" => Role.VolumeHostIssuer,
+            _ => Role.None,
+        };
 
     /// <summary>Parses <c>allow PERMISSIONS [RESTRICTION...]</c>.</summary>
     private static Grant? ParseAllow(ReadOnlySpan<string> words, bool allowRestrictions, ref string error)
@@ -218,7 +228,7 @@ internal static class GrantParser
         };
     }
 
-    /// <summary>Parses <c>profile gateway user=NAME</c> or <c>profile volume-host-issuer user=NAME</c>.</summary>
+    /// <summary>Parses a profile that names a user, such as <c>profile gateway user=NAME</c>.</summary>
     private static Grant? ParseUserProfile(ReadOnlySpan<string> words, ref string error)
     {
         string profile = words[1];
@@ -229,8 +239,7 @@ internal static class GrantParser
             return null;
         }
 
-        Role role = profile == "gateway" ? Role.Gateway : Role.VolumeHostIssuer;
-        return new Grant(Access.None) { Role = role, User = user };
+        return new Grant(Access.None) { Role = GetUserRole(profile), User = user };
     }
 
     /// <summary>Whether the text is a client's name, or a pattern with a trailing <c>*</c> that matches one.</summary>

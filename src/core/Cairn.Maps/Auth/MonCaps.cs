@@ -111,10 +111,7 @@ public sealed record MonCaps(Access Access)
             return map.Monitors.FindMember(name.Id) is null ? $"{gateway} is not a monitor in this cluster" : null;
         }
 
-        MonCaps userCaps = Parse(ClientCaps.Get(map, user).Mon);
-        MonCaps gatewayCaps = Parse(ClientCaps.Get(map, gateway).Mon);
-        bool isAdministrator = userCaps.Allows(Access.All);
-        if (gatewayCaps.Covers(Role.Gateway, user, allowWildcard: !isAdministrator))
+        if (HasRoleForUser(map, gateway, Role.Gateway, user))
         {
             return null;
         }
@@ -124,12 +121,35 @@ public sealed record MonCaps(Access Access)
     }
 
     /// <summary>
+    /// Returns the reason why a gateway cannot create credentials or grant rights for a user, or null if it can. These
+    /// would outlast the revocation of the gateway's key. A wildcard never matches an administrator.
+    /// </summary>
+    public static string? GetGrantAsDenial(OsdMap map, string gateway, string user)
+    {
+        if (HasRoleForUser(map, gateway, Role.GatewayAdmin, user))
+        {
+            return null;
+        }
+
+        return $"{gateway} is not allowed to create credentials or grant rights for {user}; use that client's own key, "
+            + $"or give {gateway} the mon capability 'profile gateway-admin user={user}'";
+    }
+
+    /// <summary>
     /// Whether this client can issue the identity of a client that has, or is about to get, these capabilities.
     /// </summary>
     public bool CanIssueVolumeHost(string client, ClientCaps caps) =>
         caps == ClientCaps.VolumeHost && Covers(Role.VolumeHostIssuer, client, allowWildcard: true);
 
     public bool Allows(Access required) => (Access & required) == required;
+
+    private static bool HasRoleForUser(OsdMap map, string gateway, Role role, string user)
+    {
+        MonCaps userCaps = Parse(ClientCaps.Get(map, user).Mon);
+        MonCaps gatewayCaps = Parse(ClientCaps.Get(map, gateway).Mon);
+        bool isAdministrator = userCaps.Allows(Access.All);
+        return gatewayCaps.Covers(role, user, allowWildcard: !isAdministrator);
+    }
 
     /// <summary>Returns the access to all volumes that follows from <see cref="Access"/> alone.</summary>
     private VolumeAccess GetGeneralVolumeAccess()

@@ -56,6 +56,9 @@ public sealed class OsdCaps
         return named.Allows(required, pool, ns: null, name: null);
     }
 
+    /// <summary>Whether a grant is restricted to the pool with this name.</summary>
+    public bool NamesPool(string pool) => _grants.Any(grant => grant.Pool == pool);
+
     /// <summary>Whether a grant is a role's profile.</summary>
     public bool HasRole => _grants.Any(static g => g.Role != Role.None);
 

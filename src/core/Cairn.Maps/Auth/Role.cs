@@ -38,4 +38,9 @@ public enum Role
     /// Reads the volumes of a pool, and manages the snapshots of backups (<c>profile volumes-backup pool=NAME</c>).
     /// </summary>
     VolumeBackup = 128,
+
+    /// <summary>
+    /// Lets a gateway create credentials and grant rights for a user who can (<c>profile gateway-admin user=NAME</c>).
+    /// </summary>
+    GatewayAdmin = 256,
 }

@@ -154,6 +154,33 @@ public static class CommandPolicy
         command.ActionCase is Action.AuthRedeemToken or Action.AuthRenew;
 
     /// <summary>
+    /// Whether a command creates a credential or grants a right, for which a gateway needs a separate capability.
+    /// </summary>
+    public static bool GrantsAccess(OsdMap map, Command command) =>
+        command.ActionCase switch
+        {
+            Action.AuthAdd
+            or Action.AuthCaps
+            or Action.AuthCreateToken
+            or Action.AuthIssue
+            or Action.AuthSetTrustedCas
+            or Action.HostGrant
+            or Action.MonAdd
+            or Action.BlocklistRemove => true,
+            Action.EncryptionSet => command.EncryptionSet.HasRecoveryKey,
+            Action.ServiceKeyCreate => command.ServiceKeyCreate.Owner == ServiceKeyOwner.S3.Name,
+            Action.Volume => command.Volume.Publish is not null,
+            Action.PoolRename => IsNamedInCapabilities(map, command.PoolRename.NewName),
+            _ => false,
+        };
+
+    /// <summary>Capabilities refer to pools by name, so they apply to any pool that gets this name.</summary>
+    private static bool IsNamedInCapabilities(OsdMap map, string pool) =>
+        map.Auth.Values.Any(caps =>
+            MonCaps.Parse(caps.Mon).HasVolumeGrant(pool) || OsdCaps.Parse(caps.Osd).NamesPool(pool)
+        );
+
+    /// <summary>
     /// Whether a client can send a command, because of its access, its identity, or one of its roles.
     /// </summary>
     public static bool Allows(MonitorState state, string client, MonCaps caps, Command command)

@@ -77,7 +77,7 @@ internal static class JoinTokenHandler
     {
         // An orphan is a daemon's token whose parent, the token of its host, no longer exists.
         JoinTokenEntry? token = FindUnexpiredToken(draft, command);
-        if (token is null || !IsCreatorAuthorized(draft.Map, token) || IsOrphan(draft.Map, token))
+        if (token is null || !IsCreatorAuthorized(draft, token) || IsOrphan(draft.Map, token))
         {
             return ChangeResult.NotFound(
                 ErrorCode.TokenInvalid,
@@ -211,7 +211,7 @@ internal static class JoinTokenHandler
         !token.ParentHash.IsEmpty && !map.Revocations.JoinTokens.Any(parent => parent.TokenHash == token.ParentHash);
 
     /// <summary>Whether the creator of the token would still be allowed to create it.</summary>
-    private static bool IsCreatorAuthorized(OsdMap map, JoinTokenEntry token)
+    private static bool IsCreatorAuthorized(Draft draft, JoinTokenEntry token)
     {
         // Only clients have capabilities that can be taken away.
         if (!token.CreatedBy.StartsWith("client.", StringComparison.Ordinal))
@@ -219,18 +219,23 @@ internal static class JoinTokenHandler
             return true;
         }
 
-        return IsGatewayAuthorized(map, token) && CanCreatorIssueIdentity(map, token);
+        return IsGatewayAuthorized(draft, token) && CanCreatorIssueIdentity(draft.Map, token);
     }
 
-    /// <summary>Whether the gateway through which a token was created, if any, can still act for the creator.</summary>
-    private static bool IsGatewayAuthorized(OsdMap map, JoinTokenEntry token)
+    /// <summary>Whether the gateway through which a token was created, if any, could still create it.</summary>
+    private static bool IsGatewayAuthorized(Draft draft, JoinTokenEntry token)
     {
         if (token.Via.Length == 0)
         {
             return true;
         }
 
-        string? denial = MonCaps.GetActAsDenial(map, gateway: token.Via, user: token.CreatedBy);
+        string? denial = MonCaps.GetActAsDenial(draft.Map, gateway: token.Via, user: token.CreatedBy);
+        if (!draft.IsFromRelease01)
+        {
+            denial ??= MonCaps.GetGrantAsDenial(draft.Map, gateway: token.Via, user: token.CreatedBy);
+        }
+
         return denial is null;
     }
 

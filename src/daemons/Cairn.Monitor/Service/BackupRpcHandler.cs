@@ -41,5 +41,5 @@ internal sealed class BackupRpcHandler(RaftNode node, StateFeed feed, TimeProvid
 
     /// <summary>Whether a service's key would be sealed in the backup, or the caller may read it anyway.</summary>
     private static bool CanIncludeKey(ServiceKeyOwner owner, OsdMap map, RpcCaller caller) =>
-        BackupFile.SealsSecrets(map) || owner.IsAccessibleTo(map, $"{caller.Name}");
+        BackupFile.SealsSecrets(map) || SecretRpcHandler.GetServiceKeyDenial(caller, map, owner) is null;
 }

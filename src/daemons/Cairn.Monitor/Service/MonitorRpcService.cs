@@ -74,8 +74,7 @@ internal sealed class MonitorRpcService(
             }
         }
 
-        Access required = CommandPolicy.GetRequiredAccess(request);
-        await RequireAccessAsync(context, required, caps => AllowsCommand(caller, caps, request));
+        await RequireAsync(context, () => GetCommandDenial(caller, request));
 
         CommandResult result = await leader.RouteToLeaderAsync(
             context,
@@ -332,10 +331,7 @@ internal sealed class MonitorRpcService(
 
         // If the caller could not submit the command, the preview shows that as the command's refusal.
         RpcCaller caller = LeaderGateway.GetCaller(context);
-        Access required = CommandPolicy.GetRequiredAccess(request);
-        string? denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, required, caps =>
-            AllowsCommand(caller, caps, request)
-        );
+        string? denial = GetCommandDenial(caller, request);
         if (denial is not null)
         {
             return new PreviewReply { Refusal = denial };
@@ -501,26 +497,43 @@ internal sealed class MonitorRpcService(
     /// <exception cref="RpcException">
     /// PermissionDenied, with the actual and required capabilities, or Unavailable if no leader responded.
     /// </exception>
-    private async Task RequireAccessAsync(
-        ServerCallContext context,
-        Access required,
-        Func<MonCaps, bool>? alternative = null
-    )
+    private Task RequireAccessAsync(ServerCallContext context, Access required, Func<MonCaps, bool>? alternative = null)
     {
         RpcCaller caller = LeaderGateway.GetCaller(context);
-        string? denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, required, alternative);
-        if (denial is null)
+        return RequireAsync(context, () =>
+            RpcAuthorizer.GetDenialReason(caller, feed.State.Map, required, alternative)
+        );
+    }
+
+    private async Task RequireAsync(ServerCallContext context, Func<string?> getDenial)
+    {
+        if (getDenial() is null)
         {
             return;
         }
 
         await CatchUpWithLeaderAsync(context);
 
-        denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, required, alternative);
+        string? denial = getDenial();
         if (denial is not null)
         {
-            throw RpcAuthorizer.CreateDeniedException(caller, feed.State.Map, denial);
+            throw RpcAuthorizer.CreateDeniedException(LeaderGateway.GetCaller(context), feed.State.Map, denial);
         }
+    }
+
+    private string? GetCommandDenial(RpcCaller caller, Command command)
+    {
+        OsdMap? map = feed.State.Map;
+        Access required = CommandPolicy.GetRequiredAccess(command);
+        string? denial = RpcAuthorizer.GetDenialReason(caller, map, required, caps =>
+            AllowsCommand(caller, caps, command)
+        );
+        if (denial is not null || map is null)
+        {
+            return denial;
+        }
+
+        return CommandPolicy.GrantsAccess(map, command) ? RpcAuthorizer.GetGrantDenial(caller, map) : null;
     }
 
     private Task RequireMapAccessAsync(ServerCallContext context) =>

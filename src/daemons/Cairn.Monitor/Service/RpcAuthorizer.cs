@@ -140,6 +140,13 @@ internal static class RpcAuthorizer
     }
 
     /// <summary>
+    /// Returns the reason why the caller's gateway cannot create credentials or grant rights, or null if it can or
+    /// there is no gateway.
+    /// </summary>
+    public static string? GetGrantDenial(RpcCaller caller, OsdMap map) =>
+        caller.User is null ? null : MonCaps.GetGrantAsDenial(map, caller.Via, caller.Name.ToString());
+
+    /// <summary>
     /// Terminates a stream if its certificate was revoked or its client lost the capability after it was opened.
     /// </summary>
     /// <param name="isMapStream">

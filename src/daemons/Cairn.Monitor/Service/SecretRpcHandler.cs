@@ -66,6 +66,19 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         return new GetServiceKeyReply { Key = key?.Value ?? ByteString.Empty };
     }
 
+    /// <summary>Returns the reason why the caller cannot read a service's key, or null if it can.</summary>
+    public static string? GetServiceKeyDenial(RpcCaller caller, OsdMap map, ServiceKeyOwner owner)
+    {
+        if (!owner.IsAccessibleTo(map, $"{caller.Name}"))
+        {
+            return $"{caller.Name} cannot access {owner.Secrets}; "
+                + $"that requires the OSD capability 'allow rw pool={owner.Pool}', or the mon capability 'allow *'";
+        }
+
+        // The holder of the S3 service key can create access keys, which are credentials.
+        return owner == ServiceKeyOwner.S3 ? RpcAuthorizer.GetGrantDenial(caller, map) : null;
+    }
+
     private static void RequireServiceKeyAccess(RpcCaller caller, OsdMap map, ServiceKeyOwner owner)
     {
         string? rejection = RpcAuthorizer.GetDenialReason(caller, map, Access.None);
@@ -74,11 +87,9 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
             throw RpcAuthorizer.CreateDeniedException(caller, map, rejection);
         }
 
-        if (!owner.IsAccessibleTo(map, $"{caller.Name}"))
+        string? denial = GetServiceKeyDenial(caller, map, owner);
+        if (denial is not null)
         {
-            string denial =
-                $"{caller.Name} cannot access {owner.Secrets}; "
-                + $"that requires the OSD capability 'allow rw pool={owner.Pool}', or the mon capability 'allow *'";
             throw RpcAuthorizer.CreateDeniedException(caller, map, denial);
         }
     }
