@@ -320,11 +320,11 @@ groups:
           command: "cairn host ls; cairn host maintenance exit HOST"
       - alert: CairnClientsRejected
         expr: >-
-          (ceph_health_detail{name=~"CLIENT_CONNECTIONS_REJECTED"} == 1) unless on (cluster, name) cairn_health_muted
+          (ceph_health_detail{name=~"CLIENT_CONNECTIONS_REJECTED|CLIENT_EXCEEDS_LIMITS"} == 1) unless on (cluster, name) cairn_health_muted
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Daemons are rejecting clients because another client is exhausting their resources"
+          summary: "Daemons are rejecting or delaying clients because one is exhausting their resources"
           command: "cairn health detail"
       - alert: CairnHostLossNotTolerated
         expr: >-

@@ -214,7 +214,7 @@ internal static class RemedyExamples
             "CLIENT_CERTIFICATE_EXPIRING" or "SECRET_STORE_FULL" => [Client],
             "SERVICE_CERTIFICATE_EXPIRING" => [Service, Client],
             "SERVICE_DOWN" => [Service],
-            "DAEMON_METRICS_UNAVAILABLE" => [Osd, Client],
+            "DAEMON_METRICS_UNAVAILABLE" or "CLIENT_EXCEEDS_LIMITS" => [Osd, Client],
             "OSDMAP_FLAGS" => [Subject(HealthSubjectKind.ClusterFlag, "noout")],
             "VOLUME_DAMAGED" => [Subject(HealthSubjectKind.Volume, "vms/db")],
             "RECENT_CRASH" => [Subject(HealthSubjectKind.Crash, "osd.1-20261222-111238")],

@@ -65,6 +65,7 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
             rejectionLog.Record(
                 $"{client.Name} has reached the limit of {MaxBytesPerClient >> 20} MiB of gRPC requests in flight"
             );
+            rejectionLog.RecordExcess(client.Name, "memory for gRPC requests");
             GrpcClientLimiter.Reject(call);
             return;
         }

@@ -126,6 +126,7 @@ public sealed class RemedyCatalog
             "BACKUP_SERVICE_DOWN" => ServiceRemedies.ForMissingBackupService(),
             "DAEMON_METRICS_UNAVAILABLE" => ForEach(check.Subjects, ServiceRemedies.ForUnavailableMetrics),
             "CLIENT_CONNECTIONS_REJECTED" => ServiceRemedies.ForRejectedClients(),
+            "CLIENT_EXCEEDS_LIMITS" => ForEach(check.Subjects, ServiceRemedies.ForExcessiveClient),
 
             "DAEMON_CERTIFICATE_EXPIRING" or "CLIENT_CERTIFICATE_EXPIRING" or "SERVICE_CERTIFICATE_EXPIRING" => ForEach(
                 check.Subjects,

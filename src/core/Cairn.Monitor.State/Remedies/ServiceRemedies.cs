@@ -66,6 +66,33 @@ internal sealed class ServiceRemedies(HealthInput input)
         return [Safe(title, Run("config set", daemon.Name, "metrics_addr", Placeholder("HOST:PORT")))];
     }
 
+    public static IEnumerable<Remedy> ForExcessiveClient(HealthSubject client)
+    {
+        string name = client.Name;
+        yield return Safe($"Reduce the load of {name}", Manually("Slow down or stop the program that uses this key"));
+
+        // The administrator cannot be locked out.
+        if (name == ClientCaps.Administrator)
+        {
+            yield break;
+        }
+
+        if (client.Kind != HealthSubjectKind.Client)
+        {
+            RemedyStep revokeDaemon = Run("auth revoke", name, Confirmation);
+            yield return Risky(RemedyRisk.LosesData, $"Revoke the keys of {name}", revokeDaemon)
+                .If("its key has been stolen");
+            yield break;
+        }
+
+        RemedyStep block = Run("osd blocklist add", name, Option("--ttl", "10m"));
+        yield return Risky(RemedyRisk.InterruptsIo, $"Keep {name} off the OSDs for ten minutes", block)
+            .If("an OSD reports it, and you cannot stop the program");
+
+        yield return Risky(RemedyRisk.InterruptsIo, $"Revoke the keys of {name}", Run("auth revoke", name))
+            .If("its key has been stolen");
+    }
+
     public static IEnumerable<Remedy> ForRejectedClients() =>
         [
             Risky(RemedyRisk.InterruptsIo, "Block the top consumer", Run("auth revoke", Placeholder("client.NAME")))

@@ -32,6 +32,7 @@ internal sealed class MonitorStatCollector(
             CaExpiryUnixMs = identity.CaExpiresUnixMs,
             LacksCaKey = issuer.LacksCaKey,
             RejectionReasons = { rejectionLog.Reasons },
+            ClientExcesses = { rejectionLog.Excesses },
             Version = ReleaseVersion.Text,
             MetricsAddress = metrics.Address,
             MetricsProblem = metrics.Problem,

@@ -60,6 +60,7 @@ internal sealed class OsdStatCollector(
             Version = ReleaseVersion.Text,
             FeatureLevel = FeatureLevel.Latest,
             RejectionReasons = { network.RejectionLog.Reasons },
+            ClientExcesses = { network.RejectionLog.Excesses },
             CertificateExpiryUnixMs = identity.ExpiresUnixMs,
             CaExpiryUnixMs = identity.CaExpiresUnixMs,
             OrphanedPgs = (uint)shards.Sum(static s => s.Stats.Orphans),

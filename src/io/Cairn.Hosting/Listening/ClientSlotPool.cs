@@ -55,6 +55,7 @@ public sealed class ClientSlotPool<T>(
             if (needsCapabilities && !hasCapabilities(client))
             {
                 rejectionLog.Record($"{client.Name} has no capabilities and cannot open more {resourceName}");
+                rejectionLog.RecordExcess(client.Name, resourceName);
                 return false;
             }
 
@@ -131,6 +132,7 @@ public sealed class ClientSlotPool<T>(
         rejectionLog.Record(
             $"the limit of {max} {resourceName} from clients has been reached; top consumer: {topClient.Name}"
         );
+        rejectionLog.RecordExcess(topClient.Name, resourceName);
         if (hasCapabilities(topClient) && held.Count <= requesterSlotCount + 1)
         {
             return false;
