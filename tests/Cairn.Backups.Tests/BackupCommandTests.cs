@@ -250,7 +250,7 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
 
     [Fact]
     [Soak]
-    public async Task A_move_needs_room_and_takes_the_backup_chain_and_the_services_access_along()
+    public async Task A_move_needs_room_and_takes_the_backup_chain_along_but_grants_nothing()
     {
         await Cluster.CreatePoolAsync(_name);
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
@@ -262,10 +262,15 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
             (await Cluster.TryCairnAsync("volume", "move", Volume, _name)).Error
         );
         await Cluster.CairnAsync("pool", "set", _name, "quota_max_bytes", "1G");
-        await Cluster.CairnAsync("volume", "move", Volume, _name);
+        CliResult moved = await Cluster.TryCairnAsync("volume", "move", Volume, _name);
         await Cluster.CairnAsync("backup", "policy", "rm", _name);
 
-        Assert.Contains($"volumes-backup pool={_name}", await Cluster.CairnAsync("auth", "get", "client.cairn-backup"));
+        Assert.Equal(0, moved.ExitCode);
+        Assert.Contains($"cairn backup grant {_name}", moved.Error);
+        Assert.Contains(
+            $"client.cairn-backup gains mon 'profile volumes-backup pool={_name}'",
+            await Cluster.CairnAsync("backup", "grant", _name)
+        );
         Assert.Contains("incremental backup", await Cluster.CairnAsync("backup", "create", _name, $"{_name}/{_name}"));
         Assert.Contains("2 of 2 backups", await Cluster.CairnAsync("backup", "verify", _name));
     }

@@ -34,7 +34,15 @@ public sealed class CairnAdmin : IAsyncDisposable
     /// <param name="notify">
     /// Receives warnings and progress messages for the user, such as that the monitors have no quorum.
     /// </param>
-    public CairnAdmin(CairnClientOptions options, Action<string>? notify = null) => _connection = new(options, notify);
+    /// <param name="onCapabilityChange">
+    /// Receives each change of a client's capabilities as soon as any method has made it, even if that method then
+    /// fails. If it is null, <paramref name="notify"/> receives the changes as text.
+    /// </param>
+    public CairnAdmin(
+        CairnClientOptions options,
+        Action<string>? notify = null,
+        Action<CapabilityChange>? onCapabilityChange = null
+    ) => _connection = new(options, notify) { OnCapabilityChange = onCapabilityChange };
 
     private CairnAdmin(MonitorConnection connection) => _connection = connection;
 

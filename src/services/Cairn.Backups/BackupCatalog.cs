@@ -230,15 +230,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         return [.. sorted.Select(static entry => Describe(entry.Key, entry.Value))];
     }
 
-    /// <summary>
-    /// Returns the pools in which the policies' volumes are now, each with whether the policy's target is a cluster.
-    /// </summary>
-    public async Task<IReadOnlySet<(string Pool, bool IsMirrored)>> ListPoolsAsync(CancellationToken token = default)
+    /// <summary>Returns the pools in which the policies' volumes are now.</summary>
+    public async Task<IReadOnlySet<string>> ListPoolsAsync(CancellationToken token = default)
     {
         BackupConfig config = await ReadAsync(token);
         await client.RefreshMapAsync(token);
 
-        HashSet<(string Pool, bool IsMirrored)> pools = [];
+        HashSet<string> pools = [];
         foreach (PolicyRecord policy in config.Policies.Values)
         {
             foreach (PolicyRecord.Types.Source source in policy.Sources)
@@ -246,8 +244,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
                 string? poolName = await FindPoolNameAsync(source, token);
                 if (poolName is not null)
                 {
-                    TargetRecord target = RequireTarget(config, policy.Target);
-                    pools.Add((poolName, IsCluster(target)));
+                    pools.Add(poolName);
                 }
             }
         }

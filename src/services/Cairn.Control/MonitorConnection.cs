@@ -41,6 +41,9 @@ internal sealed class MonitorConnection(
     /// <summary>The client on whose behalf all calls are made, or null.</summary>
     public string? User { get; private init; }
 
+    /// <summary>Receives each change of capabilities that a command makes. If it is null, they become notices.</summary>
+    public Action<CapabilityChange>? OnCapabilityChange { get; init; }
+
     public CairnConfig Config => Gateway?.Config ?? GetOrCreate(ref _config, LoadConfig);
 
     public EntityIdentity Identity =>
@@ -64,13 +67,19 @@ internal sealed class MonitorConnection(
     public void Notify(string message) => notify?.Invoke(message);
 
     /// <summary>Creates a connection to the same cluster with another identity, which it disposes.</summary>
-    public MonitorConnection WithIdentity(EntityIdentity other) => new(options with { Config = Config }, notify, other);
+    public MonitorConnection WithIdentity(EntityIdentity other) =>
+        new(options with { Config = Config }, notify, other) { OnCapabilityChange = OnCapabilityChange };
 
     /// <summary>Creates a view of this connection that makes all calls on behalf of a user.</summary>
     public MonitorConnection ActAs(string user)
     {
         ThrowIfActingForUser("act for another client");
-        return new(options, notify) { User = user, Gateway = this };
+        return new(options, notify)
+        {
+            User = user,
+            Gateway = this,
+            OnCapabilityChange = OnCapabilityChange,
+        };
     }
 
     /// <summary>Refuses an action for which the user's capabilities would not be checked.</summary>
@@ -149,8 +158,16 @@ internal sealed class MonitorConnection(
     }
 
     /// <summary>Submits a command. The caller must check the result for a rejection.</summary>
-    public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken) =>
-        await AwaitAsync(Session.SubmitCommandAsync(command, User, cancellationToken));
+    public async Task<CommandResult> SubmitAsync(Command command, CancellationToken cancellationToken)
+    {
+        CommandResult result = await AwaitAsync(Session.SubmitCommandAsync(command, User, cancellationToken));
+        foreach (CapabilityChange change in CapabilityChange.From(result))
+        {
+            Report(change);
+        }
+
+        return result;
+    }
 
     /// <summary>Applies a change.</summary>
     /// <exception cref="AdminException">The cluster rejected the command. The message gives the reason.</exception>
@@ -303,6 +320,20 @@ internal sealed class MonitorConnection(
     private static bool KnowsLeader(MonStatReply status)
     {
         return status.Leader.Length > 0;
+    }
+
+    private void Report(CapabilityChange change)
+    {
+        if (OnCapabilityChange is not null)
+        {
+            OnCapabilityChange(change);
+            return;
+        }
+
+        foreach (string line in change.FormatLines())
+        {
+            Notify(line);
+        }
     }
 
     private CairnConfig LoadConfig() =>

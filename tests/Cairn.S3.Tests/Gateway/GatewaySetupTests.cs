@@ -33,7 +33,11 @@ public sealed class GatewaySetupTests
         await PutAsync("old");
 
         await cluster.CairnAsync("auth", "rm", "client.s3", "--yes-i-really-mean-it");
-        await cluster.CairnAsync("s3", "setup", "--output-dir", keys[0]);
+
+        // The gateways can write the catalog, so the pool that it names is granted only if the command names it too.
+        CliResult refused = await cluster.TryCairnAsync("s3", "setup", "--output-dir", keys[0]);
+        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, refused.Error, "--data-pool");
+        await cluster.CairnAsync("s3", "setup", "--data-pool", "first", "--output-dir", keys[0]);
         await Hang.UntilAsync(async () => await Record.ExceptionAsync(() => PutAsync("new")) is null);
         string token = await cluster.CairnAsync("auth", "token", "client.s3", "--keep-old");
         await cluster.CairnAsync("auth", "join", token.Trim(), "--output-dir", keys[1]);

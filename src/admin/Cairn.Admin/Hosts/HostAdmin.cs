@@ -318,6 +318,9 @@ public sealed record HostJoinOptions
 /// <param name="Daemons">The monitor and the existing OSDs for which it also yields keys.</param>
 public sealed record HostToken(string Host, string Token, IReadOnlyList<string> Daemons)
 {
+    /// <summary>The grants that the host's client has received. It is empty if the client already had them.</summary>
+    public IReadOnlyList<CapabilityChange> CapabilityChanges { get; init; } = [];
+
     /// <summary>Returns the lines that show an administrator how to use the token.</summary>
     /// <param name="command">The command that reads the token.</param>
     public IEnumerable<string> FormatInstructions(string command, TimeSpan lifetime)

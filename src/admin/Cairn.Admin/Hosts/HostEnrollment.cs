@@ -38,6 +38,7 @@ internal static class HostEnrollment
         OsdMap map = await monitors.GetMapAsync(cancellationToken);
         await JoinTokens.WarnIfCaKeyIsMissingAsync(monitors, cancellationToken);
         List<Enrollment> enrollments = [];
+        IReadOnlyList<CapabilityChange> changes;
         try
         {
             // All tokens are created before anything is granted, because the monitors can refuse any of them.
@@ -58,7 +59,7 @@ internal static class HostEnrollment
                 await AddDaemonClaimsAsync(monitors, enrollment, options.Lifetime, cancellationToken);
             }
 
-            await GrantAccessAsync(monitors, hosts, options.Pools, enrollments, cancellationToken);
+            changes = await GrantAccessAsync(monitors, hosts, options.Pools, enrollments, cancellationToken);
         }
         catch (AdminException e) when (IsDefiniteFailure(e))
         {
@@ -67,7 +68,7 @@ internal static class HostEnrollment
             throw;
         }
 
-        return [.. enrollments.Select(ToHostToken)];
+        return [.. enrollments.Select(enrollment => ToHostToken(enrollment, changes))];
     }
 
     private static async Task WithdrawTokensAsync(
@@ -167,16 +168,20 @@ internal static class HostEnrollment
     private static bool IsDefiniteFailure(AdminException exception) =>
         exception.Status is not (CairnStatus.Unreachable or CairnStatus.TimedOut or CairnStatus.OutcomeUnknown);
 
-    private static HostToken ToHostToken(Enrollment enrollment)
+    private static HostToken ToHostToken(Enrollment enrollment, IReadOnlyList<CapabilityChange> changes)
     {
         IEnumerable<string> daemons = enrollment.Daemons.Select(static daemon => $"{daemon}");
-        return new HostToken(enrollment.Host, JoinTokens.Format(enrollment.Token), [.. daemons]);
+        string client = $"{GetClient(enrollment.Host)}";
+        return new HostToken(enrollment.Host, JoinTokens.Format(enrollment.Token), [.. daemons])
+        {
+            CapabilityChanges = [.. changes.Where(change => change.Client == client)],
+        };
     }
 
     /// <summary>
     /// Creates the hosts' clients with access to the pools, and records the epoch of that in each token.
     /// </summary>
-    private static async Task GrantAccessAsync(
+    private static async Task<IReadOnlyList<CapabilityChange>> GrantAccessAsync(
         MonitorConnection monitors,
         string[] hosts,
         IReadOnlyList<string> pools,
@@ -195,6 +200,8 @@ internal static class HostEnrollment
         {
             enrollment.Token.Epoch = result.Epoch;
         }
+
+        return CapabilityChange.From(result);
     }
 
     /// <summary>

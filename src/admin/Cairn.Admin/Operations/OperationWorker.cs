@@ -68,19 +68,13 @@ internal static class OperationWorker
             return;
         }
 
-        BackupAdmin backups = new(owner);
         if (!VolumeOperations.CanContinue(operation))
         {
-            await backups.ContinueAsync(operation, run, stop);
+            await new BackupAdmin(owner).ContinueAsync(operation, run, stop);
             return;
         }
 
         CairnClient client = await owner.GetClientAsync(stop);
         await VolumeOperations.ContinueAsync(client, operation, run, progress: null, stop);
-        if (operation.Kind == OperationKind.Move)
-        {
-            string newPool = await owner.GetPoolNameAsync(operation.Request.Volume.Pool, stop);
-            await backups.FollowMoveAsync(newPool, stop);
-        }
     }
 }

@@ -47,7 +47,8 @@ public sealed class S3Admin
 
     /// <summary>
     /// Creates whatever the S3 gateways need and do not have yet: the pools, the bucket catalog, the identity that they
-    /// all authenticate as (the gateway client), and its certificate for this host.
+    /// all authenticate as (the gateway client), and its certificate for this host. The client gets access only to
+    /// <paramref name="dataPool"/> or the default pool, never to one that the catalog names, because it can write that.
     /// </summary>
     /// <param name="dataPool">
     /// An existing pool, which can be erasure-coded, for the data of buckets that are created from now on.
@@ -77,7 +78,18 @@ public sealed class S3Admin
         long configuredDataPoolId = await store.Catalog.InitializeAsync(cancellationToken);
         dataContext ??= await OpenDataPoolAsync(client, configuredDataPoolId, cancellationToken);
 
-        await GrantGatewayAccessAsync(auth, store, dataContext.PoolId, cancellationToken);
+        string grantedPool = dataPool ?? DefaultDataPool;
+        if (dataContext.PoolName == grantedPool)
+        {
+            await GrantGatewayAccessAsync(auth, [grantedPool], cancellationToken);
+        }
+        else
+        {
+            await ThrowIfDataPoolIsNotGrantedAsync(dataContext.PoolName, cancellationToken);
+            await GrantGatewayAccessAsync(auth, dataPools: [], cancellationToken);
+        }
+
+        await NotifyOfInaccessibleBucketsAsync(store, cancellationToken);
         await SaveSettingsAsync(store, dataContext.PoolId, isNewClient: !wasSetUpBefore, cancellationToken);
         IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
         return new S3Setup(BucketStore.Name, dataContext.PoolName, Client, issued.TlsDirectory);
@@ -187,14 +199,17 @@ public sealed class S3Admin
     }
 
     /// <summary>Creates or updates the gateways' client. It keeps the OSD grants that it already has.</summary>
-    private async Task GrantGatewayAccessAsync(
+    private static async Task GrantGatewayAccessAsync(
         AuthAdmin auth,
-        BucketStore store,
-        long dataPoolId,
+        string[] dataPools,
         CancellationToken cancellationToken
     )
     {
-        List<string> grants = await GetOsdGrantsAsync(store, dataPoolId, cancellationToken);
+        string[] grants =
+        [
+            $"allow rw pool={BucketStore.Name}",
+            .. dataPools.Select(static pool => $"allow rw pool={pool} namespace={BucketStore.Name}"),
+        ];
         await auth.EditGrantsAsync(
             Client,
             editMon: static _ => ["allow rx"],
@@ -498,27 +513,46 @@ public sealed class S3Admin
         return client.OpenPool(poolId);
     }
 
-    /// <summary>Returns the grants that the gateways need for the index pool and for all data pools.</summary>
-    private async Task<List<string>> GetOsdGrantsAsync(BucketStore store, long dataPoolId, CancellationToken token)
+    private async Task ThrowIfDataPoolIsNotGrantedAsync(string pool, CancellationToken token)
     {
-        // Older buckets may be in other pools than the current data pool.
-        HashSet<long> dataPoolIds = [dataPoolId];
+        OsdMap map = await _monitors.GetMapAsync(token);
+        if (!CanGatewaysUse(map, pool))
+        {
+            throw new AdminException(
+                ErrorCode.ConfirmationRequired,
+                $"the catalog names '{pool}' as the data pool, but {Client} has no access to it; "
+                    + "name the pool that you have chosen with --data-pool"
+            );
+        }
+    }
+
+    /// <summary>Older buckets may be in other pools than the current data pool.</summary>
+    private async Task NotifyOfInaccessibleBucketsAsync(BucketStore store, CancellationToken token)
+    {
+        HashSet<long> dataPoolIds = [];
         await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(token).WithCancellation(token))
         {
             dataPoolIds.Add(bucket.DataPool);
         }
 
         OsdMap map = await _monitors.GetMapAsync(token);
-        List<string> grants = [$"allow rw pool={BucketStore.Name}"];
         foreach (Pool pool in map.Pools.Values)
         {
-            if (dataPoolIds.Contains(pool.Id))
+            if (dataPoolIds.Contains(pool.Id) && !CanGatewaysUse(map, pool.Name))
             {
-                grants.Add($"allow rw pool={pool.Name} namespace={BucketStore.Name}");
+                _monitors.Notify(
+                    $"a bucket names '{pool.Name}' as its data pool, but {Client} has no access to it; if you once "
+                        + $"chose that pool, run 'cairn s3 setup --data-pool {pool.Name}', and then this command again "
+                        + "with the present data pool"
+                );
             }
         }
+    }
 
-        return grants;
+    private static bool CanGatewaysUse(OsdMap map, string pool)
+    {
+        OsdCaps caps = OsdCaps.Parse(ClientCaps.Get(map, Client).Osd);
+        return caps.Allows(Access.Read | Access.Write, pool, BucketStore.Name, name: null);
     }
 
     private static S3Credentials CreateCredentials(string user)

@@ -164,7 +164,8 @@ public sealed class BackupAdmin
     }
 
     /// <summary>
-    /// Creates the service's client, gives it access to the policies' pools, and issues its certificate for this host.
+    /// Creates the service's client, and issues its certificate for this host. It grants no access to volumes, because
+    /// the service can write the policies. It only sends a notice for each of their pools that the service cannot read.
     /// </summary>
     /// <param name="tlsDirectory">The directory for the certificate, or null for the configured one.</param>
     public async Task<IssuedCertificate> SetUpAsync(
@@ -173,8 +174,14 @@ public sealed class BackupAdmin
     )
     {
         BackupCatalog catalog = await OpenAsync(create: true, cancellationToken);
-        IReadOnlySet<(string Pool, bool IsMirrored)> pools = await catalog.ListPoolsAsync(cancellationToken);
-        await GrantAsync([.. pools], cancellationToken);
+        await GrantAsync(pools: [], isMirrored: false, cancellationToken);
+
+        IReadOnlySet<string> pools = await catalog.ListPoolsAsync(cancellationToken);
+        foreach (string pool in pools)
+        {
+            await NotifyIfInaccessibleAsync(pool, cancellationToken);
+        }
+
         return await new AuthAdmin(_monitors).IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
     }
 
@@ -192,7 +199,20 @@ public sealed class BackupAdmin
         await catalog.AddPolicyAsync(policy, replace, GrantPoolsAsync, cancellationToken);
 
         Task GrantPoolsAsync(IEnumerable<string> pools, bool isMirrored) =>
-            GrantAsync([.. pools.Select(pool => (pool, isMirrored))], cancellationToken);
+            GrantAsync([.. pools], isMirrored, cancellationToken);
+    }
+
+    /// <summary>Gives the service the profile <c>volumes-backup</c> for an existing pool.</summary>
+    /// <param name="isMirrored">Whether to add the profile <c>volumes</c>, which a cluster target needs.</param>
+    public async Task GrantPoolAsync(
+        string pool,
+        bool isMirrored = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        CairnClient client = await _monitors.GetClientAsync(cancellationToken);
+        PoolContext existing = await client.OpenPoolAsync(pool, cancellationToken);
+        await GrantAsync([existing.PoolName], isMirrored, cancellationToken);
     }
 
     /// <summary>
@@ -275,36 +295,27 @@ public sealed class BackupAdmin
     }
 
     /// <summary>
-    /// Notifies the user of each policy that will no longer select a volume. That is done when a move begins, because
-    /// the user may have left when it ends.
+    /// Notifies the user of each policy that will no longer select a volume, and if the service cannot follow it. That
+    /// is done when a move begins, because the user may have left when it ends. A failure only sends a notice.
     /// </summary>
     /// <param name="before">The volume in its old pool.</param>
     /// <param name="after">The volume in its new pool.</param>
-    internal Task AnnounceMoveAsync(VolumeInfo before, VolumeInfo after, CancellationToken token)
+    internal async Task AnnounceMoveAsync(VolumeInfo before, VolumeInfo after, CancellationToken token)
     {
-        return TryWithCatalogAsync(CheckPoliciesAsync, token);
-
-        async Task CheckPoliciesAsync(BackupCatalog catalog)
+        try
         {
+            BackupCatalog catalog = await OpenAsync(create: false, token);
             IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(token);
             foreach (BackupPolicy policy in policies)
             {
                 NotifyIfNoLongerSelected(policy, before, after);
             }
-        }
-    }
 
-    /// <summary>Gives the backup service access to the pool to which a volume has moved, if a policy needs that.</summary>
-    internal Task FollowMoveAsync(string newPool, CancellationToken token) =>
-        TryWithCatalogAsync(catalog => GrantAccessIfBackedUpAsync(catalog, newPool, token), token);
-
-    /// <summary>Runs a step of a move that concerns backups. A failure only sends a notice.</summary>
-    private async Task TryWithCatalogAsync(Func<BackupCatalog, Task> step, CancellationToken token)
-    {
-        try
-        {
-            BackupCatalog catalog = await OpenAsync(create: false, token);
-            await step(catalog);
+            IReadOnlySet<string> pools = await catalog.ListPoolsAsync(token);
+            if (pools.Contains(before.Pool))
+            {
+                await NotifyIfInaccessibleAsync(after.Pool, token);
+            }
         }
         catch (AdminException e) when (e.Reason == ErrorCode.NotFound)
         {
@@ -313,7 +324,8 @@ public sealed class BackupAdmin
         catch (CairnException e)
         {
             _monitors.Notify(
-                $"cannot check the backup policies; if one names the volume, run 'cairn backup setup': {e.Message}"
+                "cannot check the backup policies; if one names the volume, "
+                    + $"run 'cairn backup grant {after.Pool}': {e.Message}"
             );
         }
     }
@@ -342,14 +354,16 @@ public sealed class BackupAdmin
         }
     }
 
-    /// <summary>Gives the backup service access to a pool, if a policy needs that.</summary>
-    private async Task GrantAccessIfBackedUpAsync(BackupCatalog catalog, string pool, CancellationToken token)
+    private async Task NotifyIfInaccessibleAsync(string pool, CancellationToken token)
     {
-        IReadOnlySet<(string Pool, bool IsMirrored)> pools = await catalog.ListPoolsAsync(token);
-        (string Pool, bool IsMirrored)[] needed = [.. pools.Where(p => p.Pool == pool)];
-        if (needed.Length > 0)
+        OsdMap map = await _monitors.GetMapAsync(token);
+        MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, Client).Mon);
+        if (!caps.HasVolumeGrant(pool))
         {
-            await GrantAsync(needed, token);
+            _monitors.Notify(
+                $"the backup service cannot read pool '{pool}'; if its volumes are meant to be backed up, "
+                    + $"run 'cairn backup grant {pool}', with --mirror if the target is a cluster"
+            );
         }
     }
 
@@ -381,14 +395,16 @@ public sealed class BackupAdmin
     }
 
     /// <summary>
-    /// Adds grants that let the service back up the volumes of the pools, and write to those of the mirrored ones.
+    /// Adds grants that let the service back up the volumes of the pools, and write to them if they are mirrored. The
+    /// pools must come from the caller's arguments, never from the catalog, which the service can write.
     /// </summary>
-    private Task GrantAsync((string Pool, bool IsMirrored)[] pools, CancellationToken token)
+    private Task GrantAsync(string[] pools, bool isMirrored, CancellationToken token)
     {
+        string[] writablePools = isMirrored ? pools : [];
         string[] GetGrants(string profile) =>
             [
-                .. pools.Select(p => $"profile {profile} pool={p.Pool}"),
-                .. pools.Where(static p => p.IsMirrored).Select(static p => $"profile volumes pool={p.Pool}"),
+                .. pools.Select(pool => $"profile {profile} pool={pool}"),
+                .. writablePools.Select(static pool => $"profile volumes pool={pool}"),
             ];
 
         string[] monGrants = ["allow rx", .. GetGrants("volumes-backup")];

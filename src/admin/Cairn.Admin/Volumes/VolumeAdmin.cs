@@ -566,11 +566,7 @@ public sealed class VolumeAdmin
         async Task<VolumeInfo> RunAsync(TransferCounter count, CancellationToken token)
         {
             VolumeReply reply = await move.RunAsync(count.CountData(), token);
-            VolumeInfo moved = destination.ToInfo(reply);
-
-            // Backup policies and their grants refer to pools, so they may be affected by the move.
-            await new BackupAdmin(_monitors).FollowMoveAsync(moved.Pool, token);
-            return moved;
+            return destination.ToInfo(reply);
         }
     }
 

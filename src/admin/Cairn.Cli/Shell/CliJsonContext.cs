@@ -93,6 +93,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<BackupTarget>))]
 [JsonSerializable(typeof(IReadOnlyList<BackupVerification>))]
 [JsonSerializable(typeof(BackupAdoption))]
+[JsonSerializable(typeof(IReadOnlyList<CapabilityChange>))]
 [JsonSerializable(typeof(IReadOnlyList<CentralOption>))]
 [JsonSerializable(typeof(IReadOnlyList<ClientInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<CrashInfo>))]

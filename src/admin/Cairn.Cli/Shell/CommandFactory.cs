@@ -140,12 +140,14 @@ internal static class CommandFactory
             }
 
             await run(cli);
+            cli.NotifyUnprintedChanges();
 
             // A handler can report a failure without throwing, or pass on the exit status of a program that it ran.
             return cli.HasFailed ? ExitCode.Failed : cli.ExitStatus;
         }
         catch (Exception e)
         {
+            cli.NotifyUnprintedChanges();
             return ErrorPrinter.Write(e, cli.Error, cli.IsJson, cancellationToken);
         }
     }

@@ -1,6 +1,7 @@
 using System.CommandLine.Parsing;
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
 using Cairn.Admin;
 using Cairn.Client;
@@ -20,6 +21,9 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
             Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
         }
     );
+
+    /// <summary>The changes of capabilities that are waiting to be printed with a JSON result.</summary>
+    private readonly List<CapabilityChange> _unprintedChanges = [];
 
     private CairnAdmin? _admin;
     private CairnAdmin? _userAdmin;
@@ -124,7 +128,7 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
             ConfigFile = ConfigFile,
             Settings = GetConfigOverrides(),
         };
-        return new CairnAdmin(options, notify);
+        return new CairnAdmin(options, notify, ReportCapabilityChange);
     }
 
     public static string ToJson<T>(T result)
@@ -153,7 +157,7 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     /// <returns>A completed task, for commands that do nothing else.</returns>
     public Task Show<T>(T result, Func<T, IEnumerable<string>> format)
     {
-        IEnumerable<string> lines = IsJson ? [ToJson(result)] : format(result);
+        IEnumerable<string> lines = IsJson ? [AddCapabilityChanges(ToJson(result))] : format(result);
         foreach (string line in lines)
         {
             Output.WriteLine(line);
@@ -172,6 +176,20 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     /// <summary>Prints the cluster's response to a change.</summary>
     public Task ShowAsync(Task<CommandOutcome> change) => ShowAsync(change, FormatOutcome);
 
+    /// <summary>
+    /// Prints the changes of capabilities that no JSON result has included, as notices. That concerns a command that has
+    /// failed after the change, or whose result is a list.
+    /// </summary>
+    public void NotifyUnprintedChanges()
+    {
+        foreach (string line in _unprintedChanges.SelectMany(static change => change.FormatLines()))
+        {
+            Notify(line);
+        }
+
+        _unprintedChanges.Clear();
+    }
+
     public async ValueTask DisposeAsync()
     {
         if (_userAdmin is not null)
@@ -187,6 +205,35 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
 
     private static IEnumerable<string> FormatOutcome(CommandOutcome outcome) =>
         [outcome.Message.Length > 0 ? outcome.Message : $"applied in epoch {outcome.Epoch}"];
+
+    /// <summary>Prints a change of capabilities at once, unless it has to become part of a JSON result.</summary>
+    private void ReportCapabilityChange(CapabilityChange change)
+    {
+        if (IsJson)
+        {
+            _unprintedChanges.Add(change);
+            return;
+        }
+
+        foreach (string line in change.FormatLines())
+        {
+            Output.WriteLine(line);
+        }
+    }
+
+    /// <summary>Moves the unprinted changes of capabilities into a result, if that is a JSON object.</summary>
+    private string AddCapabilityChanges(string json)
+    {
+        if (_unprintedChanges.Count == 0 || !json.StartsWith('{'))
+        {
+            return json;
+        }
+
+        JsonNode result = JsonNode.Parse(json)!;
+        result["capability_changes"] = JsonNode.Parse(ToJson<IReadOnlyList<CapabilityChange>>(_unprintedChanges));
+        _unprintedChanges.Clear();
+        return result.ToJsonString(Json.Options);
+    }
 
     /// <summary>Parses the values of --option. If a name is given more than once, its last value wins.</summary>
     private Dictionary<string, string> GetConfigOverrides()

@@ -74,6 +74,7 @@ internal static class BackupCommands
             Targets,
             Policies,
             DefineSetup(),
+            DefineGrant(),
             DefineCreate(),
             DefineStatus(),
             DefineList(),
@@ -286,6 +287,21 @@ internal static class BackupCommands
         cli.ShowAsync(cli.Admin.Backups.SetUpAsync(directory, cli.Token), static certificate =>
             [$"the certificate of {certificate.Entity} is in {certificate.TlsDirectory}"]
         );
+
+    private static Command DefineGrant() =>
+        Define(
+            "grant",
+            "Allow the service to back up the volumes of a pool, for example after a rename or a move.",
+            Text("pool", "Pool name."),
+            Flag("--mirror", "Also allow it to write to them, which a policy with a cluster as its target needs."),
+            GrantAsync
+        );
+
+    private static async Task GrantAsync(Invocation cli, string pool, bool isMirrored)
+    {
+        await cli.Admin.Backups.GrantPoolAsync(pool, isMirrored, cli.Token);
+        await Show(cli, $"the service can back up the volumes of pool {pool}");
+    }
 
     private static Command DefineCreate() =>
         Define(

@@ -436,7 +436,8 @@ internal static class VolumeCommands
         VolumePool pool = await OpenAsync(cli, path);
         VolumePublication publication = new(client, readOnly, shared);
         VolumeInfo volume = await pool.Provisioning.PublishAsync(path.Name, publication, cli.Token);
-        await Show(cli, volume, $"published volume {volume} to {client}");
+        string access = readOnly ? "read" : "read and write";
+        await Show(cli, volume, $"published volume {volume} to {client}, which can now {access} it");
     }
 
     private static Command DefineUnpublish() =>
@@ -463,7 +464,9 @@ internal static class VolumeCommands
         string message;
         if (client is null)
         {
-            message = $"unpublished volume {volume} from all clients";
+            string hosts = string.Join(", ", volume.Publications.Select(static publication => publication.Host));
+            string list = hosts.Length > 0 ? $": {hosts}" : "";
+            message = $"unpublished volume {volume} from all clients{list}";
         }
         else if (volume.Publications.Any(publication => publication.Host == client))
         {

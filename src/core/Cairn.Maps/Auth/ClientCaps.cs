@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+
 namespace Cairn.Maps.Auth;
 
 /// <summary>
@@ -46,4 +48,28 @@ public sealed record ClientCaps(string Mon, string Osd)
     }
 
     public static bool Exists(OsdMap map, string entity) => entity == Administrator || map.Auth.ContainsKey(entity);
+
+    /// <summary>Splits a mon or osd capability into its clauses, each with single spaces between its words.</summary>
+    public static IEnumerable<string> ListGrants(string caps)
+    {
+        StringSplitOptions withoutBlanks = StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries;
+        foreach (string clause in caps.Split([',', ';'], withoutBlanks))
+        {
+            // A null separator splits at any white space.
+            string[] words = clause.Split((char[]?)null, withoutBlanks);
+            yield return string.Join(' ', words);
+        }
+    }
+
+    /// <summary>Returns the clauses of a mon or osd capability that name a pool.</summary>
+    public static IEnumerable<string> SelectGrantsForPool(string caps, string pool) =>
+        ListGrants(caps).Where(clause => GetPool(clause) == pool);
+
+    /// <summary>Returns the pool that a clause names, or null if it names none.</summary>
+    private static string? GetPool(string clause)
+    {
+        // Every profile that names a pool is valid in an osd capability, so one syntax covers both kinds.
+        GrantParser.TryParse(clause, allowRestrictions: true, out ImmutableArray<Grant> grants, out _);
+        return grants.FirstOrDefault()?.Pool;
+    }
 }

@@ -37,6 +37,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The reply to an operation command, or null.</summary>
     public OperationReply? OperationReply { get; init; }
 
+    /// <summary>The grants that the command has changed, or null if there are none.</summary>
+    public CapabilityReport? Capabilities { get; init; }
+
     /// <summary>The epoch that contains the change, or the current epoch if nothing had to change.</summary>
     public uint Epoch { get; init; }
 
@@ -93,6 +96,7 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
             ErrorNumber = (uint)(Code ?? 0),
             Volume = Volume,
             OperationReply = OperationReply,
+            Capabilities = Capabilities,
         };
 
     /// <summary>Returns the form in which the result is kept for retries of its command.</summary>
@@ -116,6 +120,7 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
             Epoch = result.Epoch,
             Volume = result.Volume,
             OperationReply = result.OperationReply,
+            Capabilities = result.Capabilities,
             Operation = result.Operation,
             Generation = result.Generation,
             RedeemedEntity = result.RedeemedEntity,

@@ -508,7 +508,7 @@ internal sealed class EntryApplier
             string entity = sender?.Entity ?? "";
             ChangeResult result = RunHandler(draft, command, entity, sender);
             OsdOperationHandler.TrackCaRotation(draft, map.Revocations.TrustedCas, entity);
-            return result;
+            return WithCapabilityReport(result, draft, map, command);
         }
         catch (CrushException refused)
         {
@@ -516,6 +516,20 @@ internal sealed class EntryApplier
             Invariant.Require(ReferenceEquals(map, draft.Map), "a refused command must not change the map");
             return ChangeResult.Refused(refused.Code, refused.Message);
         }
+    }
+
+    /// <summary>Adds the grants that a command has changed to its result. Release 0.1 stored results without them.</summary>
+    private static ChangeResult WithCapabilityReport(ChangeResult result, Draft draft, OsdMap before, Command command)
+    {
+        if (result.Status != CommandStatus.Ok || draft.IsFromRelease01 || ReferenceEquals(before, draft.Map))
+        {
+            return result;
+        }
+
+        return result with
+        {
+            Capabilities = CapabilityDiff.Compute(before, draft.Map, command),
+        };
     }
 
     private static ChangeResult RunHandler(Draft draft, Command command, string entity, Sender? sender)
