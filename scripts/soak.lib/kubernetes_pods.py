@@ -168,7 +168,7 @@ def check_quorum_recovery(values):
 
 
 def check_revoked_key(values):
-    cairn("auth", "revoke", "client.osd-hosts")
+    cairn("auth", "revoke", "client.osd-hosts", "--since", "now")
     kubectl("delete", "secret/cairn-host")
     install(values, *WAIT_FOR_JOBS)
     wait("the new key is in use", lambda: are_all_ready("-lapp in (cairn-mon, cairn-ok-to-stop)"))

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Admin;
 using Cairn.Admin.Auth;
@@ -21,6 +22,32 @@ namespace Cairn.Cluster.Tests;
 /// <summary>Tests key revocation, join tokens, renewal and CA rotation with real daemons.</summary>
 public sealed class KeyTests
 {
+    [Fact]
+    public async Task Replacing_a_stolen_administrator_key_locks_out_the_clients_that_the_thief_has_enrolled()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 0);
+        await cluster.CairnAsync("auth", "add", "client.web", "mon", "allow r");
+        await cluster.CairnAsync("auth", "issue", "client.web");
+
+        // The thief enrolls one administrator with the stolen key, and a second with the key of the first.
+        string theft = DateTimeOffset.UtcNow.ToString("O", CultureInfo.InvariantCulture);
+        string thiefConf = Path.Combine(cluster.DataDirectory, "thief", "cairn.conf");
+        await cluster.CairnAsync("auth", "add", "client.first", "mon", "allow *");
+        await cluster.CairnAsync("auth", "add", "client.second", "mon", "allow *");
+        await AuthAdmin.JoinAsync(await cluster.CairnAsync("auth", "token", "client.first"), thiefConf);
+        string token = await cluster.CairnAsync("auth", "token", "client.second", "--id", "first", "--conf", thiefConf);
+        await AuthAdmin.JoinAsync(token, thiefConf);
+        Assert.Contains("obtained through client.first", await cluster.CairnAsync("auth", "get", "client.second"));
+
+        ProcessResult preview = await cluster.TryCairnAsync("auth", "issue", "client.admin", "--since", theft);
+        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, preview.Error, "client.first, client.second");
+        await cluster.CairnAsync("auth", "issue", "client.admin", "--since", theft, "--yes-i-really-mean-it");
+
+        ProcessResult ofThief = await cluster.TryCairnAsync("auth", "ls", "--id", "second", "--conf", thiefConf);
+        ErrorAssert.Printed(ErrorCode.CertificateRejected, ofThief.Error, "client.second");
+        await cluster.CairnAsync("pool", "ls", "--id", "web");
+    }
+
     [Fact]
     [Soak]
     public async Task A_host_joins_without_the_key_of_an_OSD_that_has_come_back()

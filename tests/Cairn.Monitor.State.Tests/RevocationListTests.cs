@@ -140,7 +140,7 @@ public sealed class RevocationListTests
         {
             TokenHash = Hash,
             Entity = Web,
-            Certificate = certificate,
+            Certificate = new CertificateRecord { KeyId = MaxValid + 2 },
         };
         ResultAssert.Is(ErrorCode.LimitExceeded, _world.Command(new Command { AuthRedeemToken = redeem }));
 
@@ -148,7 +148,11 @@ public sealed class RevocationListTests
         AuthCreateToken create = new() { Token = revoking, DurationMs = 1000 };
         _world.Command(new Command { AuthCreateToken = create });
         Assert.Equal(CommandStatus.Ok, _world.Command(new Command { AuthRedeemToken = redeem }).Status);
-        Assert.Null(_world.State.Certificates.Find(Web, certificate.KeyId));
+
+        // The list has not grown, and no certificate is valid without being listed.
+        IEnumerable<CertificateRecord> listed = _world.State.Certificates.Of(Web);
+        Assert.Equal(MaxValid, listed.Count(c => !_world.Map.Revocations.IsRevoked(Web, c.Generation, c.KeyId)));
+        Assert.NotNull(_world.State.Certificates.Find(Web, redeem.Certificate.KeyId));
     }
 
     /// <summary>Registers a certificate, and returns its generation.</summary>

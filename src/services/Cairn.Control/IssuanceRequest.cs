@@ -14,4 +14,11 @@ public sealed record IssuanceRequest(
     IReadOnlyList<string> Hosts,
     bool KeepOld = false,
     bool Confirm = false
-);
+)
+{
+    /// <summary>
+    /// The earliest time at which the replaced keys may have been stolen. The keys that they have obtained since then
+    /// are revoked with them. If this is null, those stay valid.
+    /// </summary>
+    public DateTimeOffset? StolenSince { get; init; }
+}

@@ -48,6 +48,11 @@ internal static class JoinTokenFactory
             Confirm = request.Confirm,
             IsIssue = isIssue,
         };
+        if (request.StolenSince is not null && !request.KeepOld)
+        {
+            create.Token.StolenSinceUnixMs = request.StolenSince.Value.ToUnixTimeMilliseconds();
+        }
+
         CommandResult result = await monitors.ExecuteCommandAsync(
             new() { AuthCreateToken = create },
             cancellationToken

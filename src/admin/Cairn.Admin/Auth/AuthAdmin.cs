@@ -124,11 +124,19 @@ public sealed class AuthAdmin
         return new CertificateFiles($"{_monitors.Identity.Name}", TlsDirectory);
     }
 
-    /// <summary>Revokes all certificates and join tokens of an entity. Capabilities are not removed.</summary>
-    /// <param name="confirm">See <see cref="IssuanceRequest.Confirm"/>.</param>
+    /// <summary>
+    /// Revokes all certificates and join tokens of an entity, and those that were obtained with them. Capabilities are
+    /// not removed.
+    /// </summary>
+    /// <param name="confirm">See <see cref="IssuanceRequest.Confirm"/>. It is also needed to revoke obtained keys.</param>
+    /// <param name="stolenSince">
+    /// The keys that the entity has obtained before this time stay valid. It is required if they include that of a
+    /// monitor, or those of running OSDs on several hosts.
+    /// </param>
     public async Task<CommandOutcome> RevokeAsync(
         EntityName entity,
         bool confirm = false,
+        DateTimeOffset? stolenSince = null,
         CancellationToken cancellationToken = default
     )
     {
@@ -143,6 +151,11 @@ public sealed class AuthAdmin
 
         await WarnIfUnknownAsync(entity, cancellationToken);
         AuthRevoke revoke = new() { Entity = $"{entity}", Confirm = confirm };
+        if (stolenSince is not null)
+        {
+            revoke.StolenSinceUnixMs = stolenSince.Value.ToUnixTimeMilliseconds();
+        }
+
         return await _monitors.ApplyAsync(new Command { AuthRevoke = revoke }, cancellationToken);
     }
 
@@ -162,13 +175,18 @@ public sealed class AuthAdmin
         CancellationToken cancellationToken = default
     ) => CaRotation.RunStepAsync(_monitors, abort: true, confirm, cancellationToken);
 
-    /// <summary>Revokes one certificate with its renewals, and the unused tokens that its entity has created.</summary>
+    /// <summary>
+    /// Revokes one certificate with its renewals, the certificates that were obtained with it, and the unused tokens
+    /// that its entity has created.
+    /// </summary>
     /// <param name="id">See <see cref="CertificateInfo.Id"/>.</param>
     /// <param name="confirm">See <see cref="IssuanceRequest.Confirm"/>.</param>
+    /// <param name="stolenSince">As for <see cref="RevokeAsync"/>.</param>
     public async Task<CommandOutcome> RevokeCertificateAsync(
         EntityName entity,
         string id,
         bool confirm = false,
+        DateTimeOffset? stolenSince = null,
         CancellationToken cancellationToken = default
     )
     {
@@ -186,6 +204,11 @@ public sealed class AuthAdmin
             KeyId = ParseId(id),
             Confirm = confirm,
         };
+        if (stolenSince is not null)
+        {
+            revoke.StolenSinceUnixMs = stolenSince.Value.ToUnixTimeMilliseconds();
+        }
+
         return await _monitors.ApplyAsync(new Command { AuthRevokeOne = revoke }, cancellationToken);
     }
 
@@ -239,14 +262,23 @@ public sealed class AuthAdmin
 
     /// <summary>Removes a client's capabilities, unpublishes its volumes and revokes its certificates.</summary>
     /// <param name="client">A name, or a <see cref="ClientInfo.Reference"/>.</param>
-    /// <param name="confirm">Whether to proceed even if the client has volumes open.</param>
+    /// <param name="confirm">
+    /// Whether to proceed even if the client has volumes open, or has obtained other keys, which are revoked too.
+    /// </param>
+    /// <param name="stolenSince">As for <see cref="RevokeAsync"/>.</param>
     public Task<CommandOutcome> RemoveClientAsync(
         ResourceReference client,
         bool confirm = false,
+        DateTimeOffset? stolenSince = null,
         CancellationToken cancellationToken = default
     )
     {
         AuthRemove remove = new() { Entity = client.Name, Confirm = confirm };
+        if (stolenSince is not null)
+        {
+            remove.StolenSinceUnixMs = stolenSince.Value.ToUnixTimeMilliseconds();
+        }
+
         Command command = new() { AuthRemove = remove };
         command.Expect(ResourceKind.Entity, client);
         return _monitors.ApplyAsync(command, cancellationToken);

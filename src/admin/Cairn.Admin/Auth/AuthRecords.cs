@@ -66,7 +66,19 @@ public sealed record CertificateInfo(
     string Address,
     bool Revoked,
     CertificateTrust Trust
-);
+)
+{
+    /// <summary>
+    /// The keys through which it was obtained, ending with the one that asked for it. Revoking any of them revokes this
+    /// certificate. The CA key is not listed, and certificates of release 0.1 have no lineage.
+    /// </summary>
+    public IReadOnlyList<KeyUseInfo> Lineage { get; init; } = [];
+}
+
+/// <summary>A key that has obtained a certificate, or one of the keys that did.</summary>
+/// <param name="Id">The ID of the key's certificate, or null if it may be any key of the entity.</param>
+/// <param name="UnixMs">When the key was used.</param>
+public sealed record KeyUseInfo(string Entity, string? Id, long UnixMs);
 
 /// <summary>Whether the cluster trusts the CA that signed the latest renewal of a certificate.</summary>
 public enum CertificateTrust

@@ -35,6 +35,15 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     /// </summary>
     public async Task<IssuedCertificate> RunAsync(CancellationToken cancellationToken)
     {
+        bool mayRevokeNothing = request.KeepOld || options.Offline || options.IfNeeded;
+        if (request.StolenSince is not null && mayRevokeNothing)
+        {
+            throw new AdminException(
+                ErrorCode.Usage,
+                "--since revokes stolen keys, so it cannot be combined with --keep-old, --offline or --if-needed"
+            );
+        }
+
         string outputDirectory = options.OutputDirectory ?? options.TlsDirectory;
         if (options.IfNeeded && await IsExistingCertificateValidAsync(outputDirectory, cancellationToken))
         {
@@ -332,10 +341,20 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     {
         // The command is not conditional on the entity's identity (Command.Expected). Otherwise the thief of a key
         // could make it fail by raising the generation repeatedly.
-        AuthIssue issue = new() { Certificate = signer.Describe(), Confirm = request.Confirm };
-        Command command = new() { AuthIssue = issue };
+        Command command = new() { AuthIssue = CreateIssueCommand(signer) };
         CommandResult result = await adminConnection.ExecuteCommandAsync(command, cancellationToken);
         return signer.Sign(result.Generation);
+    }
+
+    private AuthIssue CreateIssueCommand(LocalSigner signer)
+    {
+        AuthIssue issue = new() { Certificate = signer.Describe(), Confirm = request.Confirm };
+        if (request.StolenSince is not null)
+        {
+            issue.StolenSinceUnixMs = request.StolenSince.Value.ToUnixTimeMilliseconds();
+        }
+
+        return issue;
     }
 
     /// <returns>
@@ -376,13 +395,9 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
                 return null;
             }
 
-            AuthIssue issue = new()
-            {
-                Certificate = signer.Describe(),
-                KeepExisting = true,
-                PreparesRevocation = !request.KeepOld,
-                Confirm = request.Confirm,
-            };
+            AuthIssue issue = CreateIssueCommand(signer);
+            issue.KeepExisting = true;
+            issue.PreparesRevocation = !request.KeepOld;
             CommandResult result = await adminConnection.ExecuteCommandAsync(
                 new() { AuthIssue = issue },
                 cancellationToken

@@ -4,6 +4,7 @@ using Cairn.Maps.Commands;
 using Cairn.Messaging.Wire;
 using Cairn.Security;
 using CertificateRecord = Cairn.Maps.Commands.CertificateRecord;
+using KeyUse = Cairn.Maps.Wire.KeyUse;
 using TrustedCaList = Cairn.Maps.Wire.TrustedCaList;
 
 namespace Cairn.Admin.Auth;
@@ -107,7 +108,16 @@ internal static class ClientListing
                 Revoked: map.Revocations.IsRevoked(c.Entity, c.Generation, c.KeyId),
                 GetTrust(c, map, caKeyIds)
             )
+            {
+                Lineage = [.. c.Lineage.Select(ToInfo)],
+            }
         );
+    }
+
+    private static KeyUseInfo ToInfo(KeyUse use)
+    {
+        string? id = use.KeyId == 0 ? null : CredentialIds.Format(use.KeyId);
+        return new KeyUseInfo(use.Entity, id, use.UnixMs);
     }
 
     /// <summary>Returns the key IDs of the CAs that the map lists. The current CA is the first.</summary>

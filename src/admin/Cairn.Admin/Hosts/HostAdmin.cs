@@ -43,12 +43,26 @@ public sealed class HostAdmin
 
     /// <summary>
     /// Locks out a stolen host by revoking the certificates of its OSDs, its client and its monitor, even if they are
-    /// running. Its encrypted disks can then no longer be unlocked. <see cref="AddAsync"/> readmits it.
+    /// running, and those that its client has obtained. Its encrypted disks can then no longer be unlocked.
+    /// <see cref="AddAsync"/> readmits it.
     /// </summary>
     /// <remarks>The keys of other clients that the host may have had are not known, and stay valid.</remarks>
-    public Task<CommandOutcome> RevokeAsync(string host, bool confirm, CancellationToken cancellationToken = default)
+    /// <param name="stolenSince">
+    /// If set, the keys that were obtained through the host's monitor since this time are revoked too.
+    /// </param>
+    public Task<CommandOutcome> RevokeAsync(
+        string host,
+        bool confirm,
+        DateTimeOffset? stolenSince = null,
+        CancellationToken cancellationToken = default
+    )
     {
         HostRevoke change = new() { Host = host, Confirm = confirm };
+        if (stolenSince is not null)
+        {
+            change.StolenSinceUnixMs = stolenSince.Value.ToUnixTimeMilliseconds();
+        }
+
         return _monitors.ApplyAsync(new() { HostRevoke = change }, cancellationToken);
     }
 

@@ -32,7 +32,13 @@ internal static class AuthCommands
     private static Parameter<bool> ConfirmLockout =>
         Confirm(
             "Proceed even if revoking the existing certificates locks out a monitor, a running OSD, "
-                + "a client that has volumes open, or this client."
+                + "a client that has volumes open, or this client, or also revokes the keys that they have obtained."
+        );
+
+    private static Parameter<DateTimeOffset?> RevokeObtainedSince =>
+        TimeOfTheft(
+            "Of the keys that were obtained with the revoked ones, keep those from before this time, "
+                + "for example \"2 days ago\", or now to keep all. Default: revoke all."
         );
 
     private static Parameter<IssuanceRequest> Request
@@ -151,6 +157,10 @@ internal static class AuthCommands
                     + "Use this before the cluster is running. Requires the CA key."
             ),
             Flag("--if-needed", "Do nothing if the entity already has a valid certificate in the target directory."),
+            TimeOfTheft(
+                "The previous keys may have been stolen since this time, for example \"2 days ago\". "
+                    + "Also revoke all keys that were obtained with them since then."
+            ),
             IssueAsync
         );
 
@@ -160,7 +170,8 @@ internal static class AuthCommands
         string tlsDirectory,
         string? outputDirectory,
         bool offline,
-        bool ifNeeded
+        bool ifNeeded,
+        DateTimeOffset? stolenSince
     )
     {
         // An offline command does not use the invocation's connection, so it does not need a configuration file.
@@ -168,8 +179,9 @@ internal static class AuthCommands
 
         string? fullOutputDirectory = outputDirectory is null ? null : Path.GetFullPath(outputDirectory);
         IssueOptions options = new(tlsDirectory, fullOutputDirectory, offline, ifNeeded);
+        request = request with { StolenSince = stolenSince };
         IssuedCertificate certificate = await admin.Auth.IssueAsync(request, options, cli.Token);
-        await cli.Show(certificate, FormatIssuedCertificate);
+        await cli.Show(certificate, _ => FormatIssuedCertificate(certificate, stolenSince));
     }
 
     private static Command DefineToken() =>
@@ -241,11 +253,12 @@ internal static class AuthCommands
     private static Command DefineRevoke() =>
         Define(
             "revoke",
-            "Revoke all certificates and join tokens of an entity immediately, or a single one. "
-                + "Capabilities are not removed.",
+            "Revoke all certificates and join tokens of an entity immediately, or a single one, "
+                + "and the keys that were obtained with them. Capabilities are not removed.",
             Entity,
             Text("--certificate ID", "Revoke only this certificate (see 'cairn auth get')."),
             Text("--token ID", "Revoke only this join token."),
+            RevokeObtainedSince,
             ConfirmLockout,
             RevokeAsync
         );
@@ -256,6 +269,7 @@ internal static class AuthCommands
         EntityName entity,
         string? certificateId,
         string? tokenId,
+        DateTimeOffset? stolenSince,
         bool confirm
     )
     {
@@ -264,9 +278,16 @@ internal static class AuthCommands
             throw Usage("specify either --certificate or --token");
         }
 
+        if (stolenSince is not null && tokenId is not null)
+        {
+            throw Usage("--since does not apply to a join token");
+        }
+
         if (certificateId is not null)
         {
-            return cli.ShowAsync(cli.Admin.Auth.RevokeCertificateAsync(entity, certificateId, confirm, cli.Token));
+            return cli.ShowAsync(
+                cli.Admin.Auth.RevokeCertificateAsync(entity, certificateId, confirm, stolenSince, cli.Token)
+            );
         }
 
         if (tokenId is not null)
@@ -274,7 +295,7 @@ internal static class AuthCommands
             return cli.ShowAsync(cli.Admin.Auth.RevokeTokenAsync(entity, tokenId, cli.Token));
         }
 
-        return cli.ShowAsync(cli.Admin.Auth.RevokeAsync(entity, confirm, cli.Token));
+        return cli.ShowAsync(cli.Admin.Auth.RevokeAsync(entity, confirm, stolenSince, cli.Token));
     }
 
     private static Command DefineAdd() =>
@@ -310,10 +331,12 @@ internal static class AuthCommands
     private static Command DefineRemove() =>
         Define(
             "rm del",
-            "Remove a client's capabilities and revoke its certificates.",
+            "Remove a client's capabilities, and revoke its certificates and the keys that were obtained with them.",
             Client,
-            Confirm("Proceed even if the client has volumes open."),
-            (cli, client, confirm) => cli.ShowAsync(cli.Admin.Auth.RemoveClientAsync(client, confirm, cli.Token))
+            RevokeObtainedSince,
+            Confirm("Proceed even if the client has volumes open, or has obtained other keys."),
+            (cli, client, since, confirm) =>
+                cli.ShowAsync(cli.Admin.Auth.RemoveClientAsync(client, confirm, since, cli.Token))
         );
 
     private static EntityName ParseEntity(string text)
@@ -344,7 +367,10 @@ internal static class AuthCommands
         return capabilities;
     }
 
-    private static IEnumerable<string> FormatIssuedCertificate(IssuedCertificate certificate)
+    private static IEnumerable<string> FormatIssuedCertificate(
+        IssuedCertificate certificate,
+        DateTimeOffset? stolenSince
+    )
     {
         string entity = certificate.Entity;
         string file = $"{certificate.TlsDirectory}/{entity}.crt";
@@ -362,7 +388,11 @@ internal static class AuthCommands
         string revoked =
             $"revoked all previous certificates for {entity}; any other host that uses a revoked certificate needs a "
             + $"join token from 'cairn auth token {entity} --keep-old'";
-        return [issued, revoked];
+        string obtained = stolenSince is null
+            ? "any keys that were obtained with them stay valid; after a theft, run this again with --since TIME"
+            : $"revoked the keys that were obtained with them since {Timestamp.Format(stolenSince.Value)}; "
+                + "see 'cairn auth ls'";
+        return [issued, revoked, obtained];
     }
 
     /// <summary>
@@ -396,6 +426,11 @@ internal static class AuthCommands
         foreach (CertificateInfo certificate in client.Certificates)
         {
             yield return FormatCertificate(certificate);
+            foreach (KeyUseInfo use in certificate.Lineage.Reverse())
+            {
+                string key = use.Id is null ? use.Entity : $"{use.Entity} (certificate {use.Id})";
+                yield return $"\t\tobtained through {key} at {FormatTimestamp(use.UnixMs)}";
+            }
         }
     }
 

@@ -93,10 +93,12 @@ internal static class HostCommands
     private static Command DefineRevoke() =>
         Define(
             "revoke",
-            "Lock out a stolen host: revoke the certificates of its client, its OSDs and its monitor.",
+            "Lock out a stolen host: revoke the certificates of its client, its OSDs and its monitor, "
+                + "and those that it has obtained.",
             Host,
+            TimeOfTheft("Also revoke all keys that were obtained through the host's monitor since this time."),
             Confirm("Confirm that the host's daemons are disconnected immediately."),
-            (cli, host, confirm) => cli.ShowAsync(cli.Admin.Hosts.RevokeAsync(host, confirm, cli.Token))
+            (cli, host, since, confirm) => cli.ShowAsync(cli.Admin.Hosts.RevokeAsync(host, confirm, since, cli.Token))
         );
 
     private static Command DefineList() =>
@@ -203,7 +205,7 @@ internal static class HostCommands
         Define(
             "rm",
             "Drain a host's OSDs, stop and remove them when it is safe to do so, "
-                + "and remove the host from the CRUSH map.",
+                + "remove the host from the CRUSH map, and revoke its key.",
             Host,
             OperationCommands.Wait,
             (cli, host, timeout) =>

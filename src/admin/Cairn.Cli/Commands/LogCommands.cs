@@ -37,11 +37,11 @@ internal static class LogCommands
                     "Show only entries that contain this exact text, for example: osd.3, noout, OSD_DOWN."
                 )
                 .Optional();
-            var since = Time(
+            var since = PastTime(
                 "--since",
                 "Show entries from this time onward, for example \"2 days ago\", yesterday or \"2026-12-21 14:00\"."
             );
-            var until = Time("--until", "Show entries before this time.");
+            var until = PastTime("--until", "Show entries before this time.");
             var entity = Text(
                 "--entity NAME",
                 "Show only commands from this client (such as client.admin) or address."
@@ -162,20 +162,6 @@ internal static class LogCommands
         }
 
         return cli.ShowAsync(cli.Admin.Cluster.ArchiveCrashesAsync(ids, cli.Token));
-    }
-
-    private static Parameter<DateTimeOffset?> Time(string name, string description) =>
-        Value($"{name} TIME", description, ParseTime);
-
-    private static DateTimeOffset? ParseTime(string text)
-    {
-        DateTimeOffset? time = PastTimeParser.ParseLenient(text, TimeProvider.System.GetLocalNow());
-        if (time is null)
-        {
-            throw Invalid("time", text, "a value such as \"2 days ago\", yesterday, 14:00 or \"2026-12-21 14:00\"");
-        }
-
-        return time;
     }
 
     private static IEnumerable<string> FormatEvent(EventInfo info) =>

@@ -41,6 +41,37 @@ internal static class Parameters
 
     public static Parameter<bool> Confirm(string consequence) => Flag("--yes-i-really-mean-it", consequence);
 
+    /// <summary>An option that takes a time in any form that <see cref="PastTimeParser"/> accepts.</summary>
+    public static Parameter<DateTimeOffset?> PastTime(string name, string description) =>
+        Value($"{name} TIME", description, ParsePastTime);
+
+    /// <summary>The option that states when a key was stolen.</summary>
+    public static Parameter<DateTimeOffset?> TimeOfTheft(string description) =>
+        Value("--since TIME", description, ParseTimeOfTheft);
+
+    private static DateTimeOffset? ParsePastTime(string text)
+    {
+        DateTimeOffset? time = PastTimeParser.ParseLenient(text, TimeProvider.System.GetLocalNow());
+        if (time is null)
+        {
+            throw Invalid("time", text, "a value such as \"2 days ago\", yesterday, 14:00 or \"2026-12-21 14:00\"");
+        }
+
+        return time;
+    }
+
+    /// <summary>Refuses a time in the future, with which a mistyped year would leave the thief's keys valid.</summary>
+    private static DateTimeOffset? ParseTimeOfTheft(string text)
+    {
+        DateTimeOffset? time = ParsePastTime(text);
+        if (time > TimeProvider.System.GetUtcNow())
+        {
+            throw Invalid("time", text, "a time that is not in the future");
+        }
+
+        return time;
+    }
+
     /// <param name="parse">
     /// If null, the parser's own conversion is used, which supports numbers, enums and UUIDs.
     /// </param>

@@ -551,7 +551,7 @@ internal sealed class EntryApplier
             return refusal;
         }
 
-        return CommandDispatcher.Apply(draft, command, entity);
+        return CommandDispatcher.Apply(draft, command, entity, sender);
     }
 
     private static ChangeResult RequestMapTrim(Draft draft, TrimMaps trim)

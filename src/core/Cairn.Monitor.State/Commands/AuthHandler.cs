@@ -174,20 +174,21 @@ internal static partial class AuthHandler
             );
         }
 
-        if (!command.Confirm)
+        long? since = command.HasStolenSinceUnixMs ? command.StolenSinceUnixMs : null;
+        StolenKeys stolen = new(command.Entity, KeyId: null, since);
+        DerivedCredentials derived = DerivedCredentials.Find(draft, stolen);
+        ChangeResult? refusal = command.Confirm ? null : CheckUnconfirmedRemoval(draft, command.Entity);
+        refusal = derived.Check(stolen, command.Confirm, refusal);
+        if (refusal is not null)
         {
-            ChangeResult? refusal = CheckUnconfirmedRemoval(draft, command.Entity);
-            if (refusal is not null)
-            {
-                return refusal;
-            }
+            return refusal;
         }
 
-        return RemoveClient(draft, command.Entity);
+        return RemoveClient(draft, command.Entity, derived);
     }
 
     /// <summary>Unpublishes a client's volumes and, if that succeeds, removes its capabilities and keys.</summary>
-    private static ChangeResult RemoveClient(Draft draft, string entity)
+    private static ChangeResult RemoveClient(Draft draft, string entity, DerivedCredentials derived)
     {
         bool existed = draft.Map.Auth.ContainsKey(entity);
         ChangeResult unpublished = CatalogEditor.Run(draft, ClientCaps.Administrator, editor =>
@@ -202,10 +203,11 @@ internal static partial class AuthHandler
 
         // Certificates and tokens can exist without capabilities, and would get those of a later client with this name.
         KeyRevocationHandler.RevokeOnRemoval(draft, entity);
+        string alsoRevoked = derived.Revoke();
 
         // The message of the unpublishing is empty if nothing was published.
         string outcome = existed ? $"removed {entity}" : $"{entity} does not exist";
-        return ChangeResult.Ok(outcome + unpublished.Message);
+        return ChangeResult.Ok(outcome + unpublished.Message + alsoRevoked);
     }
 
     /// <summary>

@@ -9,13 +9,15 @@ using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Redundancy;
 using Cairn.Monitor.State.Secrets;
 using Cairn.Monitor.State.Services;
+using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Commands;
 
 /// <summary>Dispatches each command to its handler.</summary>
 internal static class CommandDispatcher
 {
-    public static ChangeResult Apply(Draft draft, Command command, string entity) =>
+    /// <param name="sender">The sender's certificates, or null if the command is only previewed.</param>
+    public static ChangeResult Apply(Draft draft, Command command, string entity, Sender? sender = null) =>
         command.ActionCase switch
         {
             Command.ActionOneofCase.Operation => OperationCommandHandler.Apply(draft, command.Operation, entity),
@@ -85,9 +87,9 @@ internal static class CommandDispatcher
             Command.ActionOneofCase.AuthRemove => AuthHandler.Remove(draft, command.AuthRemove),
             Command.ActionOneofCase.AuthRevoke => KeyRevocationHandler.Revoke(draft, command.AuthRevoke),
             Command.ActionOneofCase.AuthRevokeOne => CertificateHandler.RevokeOne(draft, command.AuthRevokeOne),
-            Command.ActionOneofCase.AuthIssue => CertificateHandler.Issue(draft, command.AuthIssue),
+            Command.ActionOneofCase.AuthIssue => CertificateHandler.Issue(draft, command.AuthIssue, sender),
             Command.ActionOneofCase.AuthRenew => CertificateHandler.Renew(draft, command.AuthRenew),
-            Command.ActionOneofCase.AuthCreateToken => JoinTokenHandler.Create(draft, command.AuthCreateToken),
+            Command.ActionOneofCase.AuthCreateToken => JoinTokenHandler.Create(draft, command.AuthCreateToken, sender),
             Command.ActionOneofCase.AuthRedeemToken => JoinTokenHandler.Redeem(draft, command.AuthRedeemToken),
             Command.ActionOneofCase.AuthSetTrustedCas => CaRotationHandler.SetTrustedCas(
                 draft,

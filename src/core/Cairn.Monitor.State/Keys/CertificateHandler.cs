@@ -3,25 +3,28 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Namespaces;
+using Cairn.Monitor.State.Wire;
 using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
+using KeyUse = Cairn.Maps.Wire.KeyUse;
 
 namespace Cairn.Monitor.State.Keys;
 
 /// <summary>Records the certificates that are issued, and revokes single certificates and join tokens.</summary>
 internal static class CertificateHandler
 {
-    /// <summary>The number of individually revoked certificates is limited because every full map lists them.</summary>
-    private const int MaxRevokedKeys = 10_000;
-
-    public static ChangeResult Issue(Draft draft, AuthIssue command)
+    /// <summary>Records a certificate that the sender signs with the CA key.</summary>
+    public static ChangeResult Issue(Draft draft, AuthIssue command, Sender? sender)
     {
         string entity = command.Certificate?.Entity ?? "";
-        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity);
+        long? stolenSince = command.HasStolenSinceUnixMs ? command.StolenSinceUnixMs : null;
         bool leadsToRevocation = !command.KeepExisting || command.PreparesRevocation;
+
+        ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity);
+        refusal ??= Lineage.CheckSender(draft, sender);
         refusal ??= CheckRoom(draft, entity, keepsExisting: !leadsToRevocation);
         if (leadsToRevocation)
         {
-            refusal ??= KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
+            refusal ??= ValidateReplacement(draft, entity, stolenSince, command.Confirm);
         }
 
         if (refusal is not null)
@@ -29,18 +32,59 @@ internal static class CertificateHandler
             return refusal;
         }
 
-        uint generation = Register(draft, entity, command.KeepExisting, command.Certificate);
-        return ChangeResult.Ok($"issued a certificate for {entity}") with { Generation = generation };
+        DerivedCredentials derived = FindRevokedByReplacement(draft, entity, command.KeepExisting ? null : stolenSince);
+        List<KeyUse> lineage = Lineage.Create(draft, sender);
+        uint generation = Register(draft, entity, command.KeepExisting, command.Certificate, lineage);
+        string alsoRevoked = derived.Revoke();
+        return ChangeResult.Ok($"issued a certificate for {entity}{alsoRevoked}") with { Generation = generation };
+    }
+
+    /// <summary>Checks that a new certificate can revoke the other certificates of its entity.</summary>
+    /// <param name="stolenSinceUnixMs">When those were stolen, or null if they were not.</param>
+    /// <returns>The refusal, or null.</returns>
+    public static ChangeResult? ValidateReplacement(
+        Draft draft,
+        string entity,
+        long? stolenSinceUnixMs,
+        bool isConfirmed
+    )
+    {
+        ChangeResult? refusal = KeyRevocationHandler.ValidateRevocation(draft, entity, isConfirmed);
+        DerivedCredentials derived = FindRevokedByReplacement(draft, entity, stolenSinceUnixMs);
+        return derived.Check(new StolenKeys(entity, KeyId: null, stolenSinceUnixMs), isConfirmed, refusal);
+    }
+
+    /// <summary>
+    /// Finds what is revoked together with the replaced keys of an entity. Unless they have been stolen, that is
+    /// nothing: a routine replacement of the administrator's key must not lock out every host.
+    /// </summary>
+    public static DerivedCredentials FindRevokedByReplacement(Draft draft, string entity, long? stolenSinceUnixMs)
+    {
+        if (stolenSinceUnixMs is null)
+        {
+            return DerivedCredentials.None(draft);
+        }
+
+        return DerivedCredentials.Find(draft, new StolenKeys(entity, KeyId: null, stolenSinceUnixMs));
     }
 
     /// <summary>Revokes the entity's other certificates unless they are kept, and records the new one.</summary>
     /// <param name="certificate">The record by which the new certificate is listed, or null to list nothing.</param>
     /// <returns>The generation of the new certificate. A revocation invalidates the lower generations.</returns>
-    public static uint Register(Draft draft, string entity, bool keepsExisting, CertificateRecord? certificate)
+    public static uint Register(
+        Draft draft,
+        string entity,
+        bool keepsExisting,
+        CertificateRecord? certificate,
+        List<KeyUse> lineage
+    )
     {
-        // If the list is full, the certificate is issued without being listed. Callers allow that only in preparation
-        // for a revocation, so that the thief of a key cannot block its revocation by filling the list.
-        bool canList = draft.Certificates.HasRoom(entity, keepsExisting, draft.Map.Revocations);
+        // Callers allow a full list only in preparation for a revocation, so that the thief of a key cannot block it by
+        // filling the list. A certificate that is not listed would have no lineage, so another one has to make room.
+        if (!draft.Certificates.HasRoom(entity, keepsExisting, draft.Map.Revocations))
+        {
+            RevokeNewestCertificate(draft, entity);
+        }
 
         uint generation;
         if (keepsExisting)
@@ -56,13 +100,28 @@ internal static class CertificateHandler
             SpareKey(draft, entity, certificate?.KeyId ?? 0);
         }
 
-        if (certificate is not null && canList)
+        if (certificate is not null)
         {
             CertificateRecord record = new(certificate) { Entity = entity, Generation = generation };
+            record.Lineage.Clear();
+            record.Lineage.AddRange(lineage);
             draft.Certificates = draft.Certificates.With(record, draft.Map.Revocations);
         }
 
         return generation;
+    }
+
+    private static void RevokeNewestCertificate(Draft draft, string entity)
+    {
+        RevocationList revocations = draft.Map.Revocations;
+        IEnumerable<CertificateRecord> records = draft.Certificates.Of(entity);
+        CertificateRecord? newest = records.LastOrDefault(record =>
+            !CertificateRegistry.IsRevoked(record, revocations)
+        );
+        if (newest is not null)
+        {
+            KeyRevocationHandler.RevokeKey(draft, newest);
+        }
     }
 
     /// <summary>
@@ -92,15 +151,33 @@ internal static class CertificateHandler
         }
 
         // A certificate with a known key replaces its earlier record, so it needs no room.
-        bool isNewKey = draft.Certificates.Find(record.Entity, record.KeyId) is null;
-        refusal = isNewKey ? CheckRoom(draft, record.Entity, keepsExisting: true) : null;
+        CertificateRecord? known = draft.Certificates.Find(record.Entity, record.KeyId);
+        refusal = known is null ? CheckRoom(draft, record.Entity, keepsExisting: true) : null;
         if (refusal is not null)
         {
             return refusal;
         }
 
-        draft.Certificates = draft.Certificates.With(record, draft.Map.Revocations);
+        CertificateRecord renewed = draft.IsFromRelease01 ? record : KeepOrigin(record, known);
+        draft.Certificates = draft.Certificates.With(renewed, draft.Map.Revocations);
         return ChangeResult.Ok($"renewed a certificate for {record.Entity}");
+    }
+
+    /// <summary>
+    /// Returns a renewed record with the known lineage. It also keeps a newer generation, because the key's valid
+    /// certificate would otherwise look revoked, and escape a later revocation.
+    /// </summary>
+    private static CertificateRecord KeepOrigin(CertificateRecord renewed, CertificateRecord? known)
+    {
+        CertificateRecord record = new(renewed);
+        record.Lineage.Clear();
+        if (known is not null)
+        {
+            record.Generation = Math.Max(renewed.Generation, known.Generation);
+            record.Lineage.AddRange(known.Lineage);
+        }
+
+        return record;
     }
 
     public static ChangeResult RevokeOne(Draft draft, AuthRevokeOne command)
@@ -118,6 +195,12 @@ internal static class CertificateHandler
     public static ChangeResult? CheckRoom(Draft draft, string entity, bool keepsExisting)
     {
         if (draft.Certificates.HasRoom(entity, keepsExisting, draft.Map.Revocations))
+        {
+            return null;
+        }
+
+        // The administrator's first key is not listed, and a thief must not prevent its replacement by filling the list.
+        if (entity == ClientCaps.Administrator && !keepsExisting && !draft.IsFromRelease01)
         {
             return null;
         }
@@ -147,8 +230,8 @@ internal static class CertificateHandler
     }
 
     /// <summary>
-    /// Revokes one certificate of an entity by its key ID. A certificate that the monitors do not know needs a
-    /// confirmation.
+    /// Revokes one certificate of an entity by its key ID, and those that were obtained with it. A certificate that the
+    /// monitors do not know needs a confirmation.
     /// </summary>
     private static ChangeResult RevokeKey(Draft draft, AuthRevokeOne command)
     {
@@ -160,48 +243,66 @@ internal static class CertificateHandler
         // A certificate is revoked if its generation is too old or its key is listed. The maximum generation is never
         // too old, so only the key decides for an unknown certificate.
         uint generation = known?.Generation ?? uint.MaxValue;
-        if (revocations.IsRevoked(entity, generation, command.KeyId))
-        {
-            return ChangeResult.Ok($"certificate {id} for {entity} is already revoked");
-        }
-
-        if (command.KeyId == 0)
+        bool isRevoked = revocations.IsRevoked(entity, generation, command.KeyId);
+        if (command.KeyId == 0 && !isRevoked)
         {
             return ChangeResult.Invalid("specify the ID of a certificate or a join token");
         }
 
-        if (known is null && !command.Confirm)
-        {
-            return ChangeResult.NotFound(
-                ErrorCode.NotFound,
-                $"the monitors know of no certificate {id} for {entity}; see 'cairn auth get {entity}'. "
-                    + "If it was issued without the monitors, pass --yes-i-really-mean-it"
-            );
-        }
+        ChangeResult? refusal = isRevoked ? null : CheckCanRevokeKey(draft, command, isKnown: known is not null);
 
-        // The same confirmation also permits revoking a certificate of an entity that is in use.
-        ChangeResult? refusal = CheckRevokedKeyLimit(revocations);
-        refusal ??= KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
+        // A key that has been replaced may still have obtained others.
+        long? since = command.HasStolenSinceUnixMs ? command.StolenSinceUnixMs : null;
+        StolenKeys stolen = new(entity, command.KeyId, since);
+        DerivedCredentials derived = DerivedCredentials.Find(draft, stolen);
+        refusal = derived.Check(stolen, command.Confirm, refusal);
         if (refusal is not null)
         {
             return refusal;
         }
 
-        StoreRevokedKey(draft, entity, command.KeyId);
-        return ChangeResult.Ok($"revoked certificate {id} for {entity}");
+        if (!isRevoked)
+        {
+            StoreRevokedKey(draft, entity, command.KeyId);
+        }
+
+        string alsoRevoked = derived.Revoke();
+        string outcome = isRevoked
+            ? $"certificate {id} for {entity} is already revoked"
+            : $"revoked certificate {id} for {entity}";
+        return ChangeResult.Ok(outcome + alsoRevoked);
+    }
+
+    /// <summary>Returns the refusal if a certificate that is still valid cannot be revoked, or null.</summary>
+    private static ChangeResult? CheckCanRevokeKey(Draft draft, AuthRevokeOne command, bool isKnown)
+    {
+        string entity = command.Entity;
+        if (!isKnown && !command.Confirm)
+        {
+            return ChangeResult.NotFound(
+                ErrorCode.NotFound,
+                $"the monitors know of no certificate {CredentialIds.Format(command.KeyId)} for {entity}; "
+                    + $"see 'cairn auth get {entity}'. "
+                    + "If it was issued without the monitors, pass --yes-i-really-mean-it"
+            );
+        }
+
+        // The same confirmation also permits revoking a certificate of an entity that is in use.
+        ChangeResult? refusal = CheckRevokedKeyLimit(draft.Map.Revocations);
+        return refusal ?? KeyRevocationHandler.ValidateRevocation(draft, entity, command.Confirm);
     }
 
     /// <summary>Returns the refusal if another certificate cannot be revoked individually, or null.</summary>
     private static ChangeResult? CheckRevokedKeyLimit(RevocationList revocations)
     {
-        if (revocations.Keys.Count < MaxRevokedKeys)
+        if (revocations.Keys.Count < KeyRevocationHandler.MaxRevokedKeys)
         {
             return null;
         }
 
         return ChangeResult.Refused(
             ErrorCode.LimitExceeded,
-            $"the limit of {MaxRevokedKeys} individually revoked certificates has been reached; "
+            $"the limit of {KeyRevocationHandler.MaxRevokedKeys} individually revoked certificates has been reached; "
                 + "revoking all certificates of an entity frees its entries"
         );
     }

@@ -3,7 +3,9 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
 using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
+using KeyUse = Cairn.Maps.Wire.KeyUse;
 
 namespace Cairn.Monitor.State.Keys;
 
@@ -30,7 +32,7 @@ internal static class JoinTokenHandler
     /// Registers a join token by its hash. Unless the token keeps the entity's certificates, redeeming it will revoke
     /// them, so it must pass the checks of a revocation now.
     /// </summary>
-    public static ChangeResult Create(Draft draft, AuthCreateToken command)
+    public static ChangeResult Create(Draft draft, AuthCreateToken command, Sender? sender)
     {
         JoinTokenEntry? requested = command.Token;
         if (requested is null || !HasValidHashes(requested))
@@ -38,7 +40,8 @@ internal static class JoinTokenHandler
             return ChangeResult.Invalid($"the join token hash must be {HashBytes} bytes long");
         }
 
-        ChangeResult? refusal = CheckCanCreate(draft, command, requested);
+        ChangeResult? refusal = Lineage.CheckSender(draft, sender);
+        refusal ??= CheckCanCreate(draft, command, requested);
         if (refusal is not null)
         {
             return refusal;
@@ -51,6 +54,9 @@ internal static class JoinTokenHandler
         }
 
         JoinTokenEntry token = CreateEntry(draft, command, requested);
+        List<KeyUse> creatorKeys = Lineage.GetKeys(draft, sender);
+        token.CreatorKeys.AddRange(creatorKeys);
+        token.Lineage.AddRange(Lineage.GetInherited(draft, creatorKeys));
         StoreTokens(draft, tokens.Add(token));
         return ChangeResult.Ok($"created a join token for {requested.Entity}");
     }
@@ -62,7 +68,12 @@ internal static class JoinTokenHandler
         refusal ??= KeyRevocationHandler.ValidateEntityName(requested.Entity);
         if (!requested.KeepExisting)
         {
-            refusal ??= KeyRevocationHandler.ValidateRevocation(draft, requested.Entity, command.Confirm);
+            refusal ??= CertificateHandler.ValidateReplacement(
+                draft,
+                requested.Entity,
+                GetTimeOfTheft(requested),
+                command.Confirm
+            );
         }
 
         refusal ??= CheckRoom(draft, requested.CreatedBy);
@@ -98,15 +109,29 @@ internal static class JoinTokenHandler
         // The limit on an entity's valid certificates is waived if this token revokes them, or if its creator has
         // another token that will. Register still revokes them only if this token does.
         bool leadsToRevocation = !token.KeepExisting || PreparesRevocation(draft, token);
+        DerivedCredentials derived = CertificateHandler.FindRevokedByReplacement(
+            draft,
+            token.Entity,
+            GetTimeOfTheft(token)
+        );
         ChangeResult? refusal = CertificateHandler.CheckRoom(draft, token.Entity, keepsExisting: !leadsToRevocation);
+        refusal ??= derived.CheckQuorum();
         if (refusal is not null)
         {
             return refusal;
         }
 
         StoreTokens(draft, draft.Map.Revocations.JoinTokens.Remove(token));
-        uint generation = CertificateHandler.Register(draft, token.Entity, token.KeepExisting, command.Certificate);
-        return ChangeResult.Ok($"redeemed the join token for {token.Entity}") with
+        List<KeyUse> lineage = Lineage.Extend(token.Lineage, token.CreatorKeys, draft.StampUnixMs);
+        uint generation = CertificateHandler.Register(
+            draft,
+            token.Entity,
+            token.KeepExisting,
+            command.Certificate,
+            lineage
+        );
+        string alsoRevoked = derived.Revoke();
+        return ChangeResult.Ok($"redeemed the join token for {token.Entity}{alsoRevoked}") with
         {
             Generation = generation,
             RedeemedEntity = token.Entity,
@@ -130,7 +155,7 @@ internal static class JoinTokenHandler
     /// <summary>Builds the entry to store from the known fields of the requested one, and sets its expiry.</summary>
     private static JoinTokenEntry CreateEntry(Draft draft, AuthCreateToken command, JoinTokenEntry requested)
     {
-        return new JoinTokenEntry
+        JoinTokenEntry token = new()
         {
             TokenHash = requested.TokenHash,
             Entity = requested.Entity,
@@ -142,7 +167,17 @@ internal static class JoinTokenHandler
             Confirmed = command.Confirm,
             Via = requested.Via,
         };
+        if (requested.HasStolenSinceUnixMs && !draft.IsFromRelease01)
+        {
+            token.StolenSinceUnixMs = requested.StolenSinceUnixMs;
+        }
+
+        return token;
     }
+
+    /// <summary>Returns when the keys that a token replaces were stolen, or null if it replaces no stolen keys.</summary>
+    private static long? GetTimeOfTheft(JoinTokenEntry token) =>
+        token.HasStolenSinceUnixMs && !token.KeepExisting ? token.StolenSinceUnixMs : null;
 
     private static void StoreTokens(Draft draft, ImmutableArray<JoinTokenEntry> tokens)
     {

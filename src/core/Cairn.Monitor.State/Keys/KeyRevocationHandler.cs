@@ -27,22 +27,36 @@ internal static partial class KeyRevocationHandler
     /// </summary>
     private const int MaxEntities = 30_000;
 
+    /// <summary>The number of individually revoked certificates is limited because every full map lists them.</summary>
+    public const int MaxRevokedKeys = 10_000;
+
     public static ChangeResult Revoke(Draft draft, AuthRevoke command)
     {
         ChangeResult? refusal = ValidateEntityName(command.Entity);
-        refusal ??= ValidateRevocation(draft, command.Entity, command.Confirm);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        long? since = command.HasStolenSinceUnixMs ? command.StolenSinceUnixMs : null;
+        StolenKeys stolen = new(command.Entity, KeyId: null, since);
+        DerivedCredentials derived = DerivedCredentials.Find(draft, stolen);
+        refusal = ValidateRevocation(draft, command.Entity, command.Confirm);
+        refusal = derived.Check(stolen, command.Confirm, refusal);
         if (refusal is not null)
         {
             return refusal;
         }
 
         uint generation = RevokeCertificates(draft, command.Entity);
-        return ChangeResult.Ok($"revoked all certificates for {command.Entity}") with { Generation = generation };
+        string alsoRevoked = derived.Revoke();
+        ChangeResult result = ChangeResult.Ok($"revoked all certificates for {command.Entity}{alsoRevoked}");
+        return result with { Generation = generation };
     }
 
     /// <summary>
-    /// Revokes the certificates of a host's client, monitor and OSDs. This needs a confirmation, and is refused if the
-    /// quorum depends on that monitor.
+    /// Revokes the certificates of a host's client, monitor and OSDs, and those that were obtained with them. This needs
+    /// a confirmation, and is refused if the quorum depends on that monitor.
     /// </summary>
     public static ChangeResult RevokeHost(Draft draft, HostRevoke command)
     {
@@ -75,11 +89,25 @@ internal static partial class KeyRevocationHandler
     /// <summary>Revokes a host's entities, or only lists them if the command lacks the confirmation.</summary>
     private static ChangeResult RevokeIfConfirmed(Draft draft, string[] entities, HostRevoke command)
     {
+        string monitor = $"mon.{command.Host.Replace('.', '-')}";
+        long? since = command.HasStolenSinceUnixMs ? command.StolenSinceUnixMs : null;
+        bool hasMonitor = IsMonitorMember(draft.Map, monitor);
+
+        // The daemons that the host's client has created leave with the host, however old they are.
+        StolenKeys ToStolenKeys(string entity) => new(entity, KeyId: null, entity == monitor ? since : null);
+        DerivedCredentials derived = DerivedCredentials.Find(draft, [.. entities.Select(ToStolenKeys)]);
+        ChangeResult? refusal = derived.CheckQuorum(alsoRevoked: monitor);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
+        string names = string.Join(", ", entities.Concat(derived.Entities));
         if (!command.Confirm)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"this would lock out {string.Join(", ", entities)}; pass --yes-i-really-mean-it to confirm"
+                $"this would lock out {names}; pass --yes-i-really-mean-it to confirm"
             );
         }
 
@@ -88,10 +116,100 @@ internal static partial class KeyRevocationHandler
             RevokeCertificates(draft, entity);
         }
 
-        return ChangeResult.Ok(
-            $"revoked {string.Join(", ", entities)}; "
-                + "if the host had other keys, such as that of client.admin, revoke those too"
+        derived.Revoke();
+
+        string message = $"revoked {names}; if the host had other keys, such as that of client.admin, revoke those too";
+        if (hasMonitor && since is null && !draft.IsFromRelease01)
+        {
+            message += $"; {monitor} could act for any client, so if it was stolen, run this again with --since TIME";
+        }
+
+        return ChangeResult.Ok(message);
+    }
+
+    /// <summary>Returns the client of a host, or null if there is no such client or it is not that of a host.</summary>
+    /// <remarks>An operator can give any name to a CRUSH bucket, and must not revoke other clients that way.</remarks>
+    private static string? FindHostClient(OsdMap map, string host)
+    {
+        string client = $"client.{host}";
+        MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, client).Mon);
+        return CanBelongToHost(client) && caps.Has(Role.OsdHost) ? client : null;
+    }
+
+    /// <summary>Refuses the removal of a host whose key is still used for volumes, because the removal revokes it.</summary>
+    /// <returns>The refusal, or null.</returns>
+    public static ChangeResult? CheckHostRemoval(Draft draft, string host)
+    {
+        string? client = FindHostClient(draft.Map, host);
+        if (client is null || draft.IsFromRelease01 || IsLockedOut(draft, client))
+        {
+            return null;
+        }
+
+        string? openVolumes = OpenVolumeGuard.List(draft, (entity, _) => entity == client);
+        if (openVolumes is null)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.InUse,
+            $"cannot remove {host}: that revokes its key, with which it has volumes open ({openVolumes}); close them, "
+                + $"remove only the OSDs with 'cairn osd retire {host}', "
+                + $"or, if the host is lost, first run 'cairn host revoke {host} --yes-i-really-mean-it'"
         );
+    }
+
+    /// <summary>Revokes the client of a host whose OSDs have been removed, and what it has obtained.</summary>
+    /// <returns>What was revoked, or null if the host has no client.</returns>
+    public static string? RevokeRemovedHost(Draft draft, string host)
+    {
+        string? client = FindHostClient(draft.Map, host);
+        if (client is null || draft.IsFromRelease01)
+        {
+            return null;
+        }
+
+        // The removal has checked only that the cluster can do without the OSDs under this host.
+        DerivedCredentials derived = DerivedCredentials.Find(
+            draft,
+            new StolenKeys(client, KeyId: null, SinceUnixMs: null)
+        );
+        string[] running = derived.ExcludeRunningOsds();
+
+        RevokeCertificates(draft, client);
+        string message = $"revoked {client}{derived.Revoke()}";
+        if (running.Length > 0)
+        {
+            message +=
+                $"; {string.Join(", ", running)} got their keys from it, but run under other hosts; "
+                + $"to revoke them too, run 'cairn host revoke {host}'";
+        }
+
+        return message;
+    }
+
+    /// <summary>
+    /// Revokes one listed certificate, or all certificates of its entity if the map has no room for another key. If it
+    /// is an OSD's, that is marked down, and boots again if it runs with another key.
+    /// </summary>
+    public static void RevokeKey(Draft draft, CertificateRecord certificate)
+    {
+        RevocationList revocations = draft.Map.Revocations;
+        if (CertificateRegistry.IsRevoked(certificate, revocations))
+        {
+            return;
+        }
+
+        if (revocations.Keys.Count >= MaxRevokedKeys)
+        {
+            RevokeCertificates(draft, certificate.Entity);
+            return;
+        }
+
+        revocations = revocations with { Keys = revocations.Keys.Add((certificate.Entity, certificate.KeyId)) };
+        draft.Map = draft.Map with { Revocations = revocations };
+        MarkDownIfOsd(draft, certificate.Entity);
     }
 
     /// <summary>Revokes the certificates of an entity that leaves the cluster, and destroys its secrets.</summary>
@@ -100,8 +218,9 @@ internal static partial class KeyRevocationHandler
         draft.Certificates = draft.Certificates.Without(entity);
         SecretHandler.RemoveAll(draft, entity);
 
-        // A host's client may hold the keys of the OSDs that it has created but never started.
-        foreach (OsdId osd in FindUnstartedOsds(draft, creator: entity))
+        // Release 0.1 had no lineage, and revoked the OSDs that a client had created but never started instead.
+        List<OsdId> unstarted = draft.IsFromRelease01 ? FindUnstartedOsds(draft, creator: entity) : [];
+        foreach (OsdId osd in unstarted)
         {
             RevokeCertificates(draft, osd.ToString());
         }
@@ -126,13 +245,17 @@ internal static partial class KeyRevocationHandler
         };
         draft.Map = draft.Map with { Revocations = revocations };
 
+        MarkDownIfOsd(draft, entity);
+        return oldestValid;
+    }
+
+    private static void MarkDownIfOsd(Draft draft, string entity)
+    {
         OsdId? osd = ParseOsdEntity(entity);
         if (osd is not null)
         {
             MarkDownIfUp(draft, osd.Value);
         }
-
-        return oldestValid;
     }
 
     /// <summary>
@@ -166,7 +289,11 @@ internal static partial class KeyRevocationHandler
     public static ChangeResult? ValidateRevocation(Draft draft, string entity, bool isConfirmed)
     {
         ImmutableSortedDictionary<string, uint> generations = draft.Map.Revocations.Generations;
-        if (generations.Count >= MaxEntities && !generations.ContainsKey(entity))
+        bool isFull = generations.Count >= MaxEntities && !generations.ContainsKey(entity);
+
+        // The limit does not apply to an entity that exists, or a thief could prevent the lockout by filling the list.
+        bool exists = entity == ClientCaps.Administrator || IsKnownEntity(draft, entity);
+        if (isFull && (!exists || draft.IsFromRelease01))
         {
             return ChangeResult.Refused(
                 ErrorCode.LimitExceeded,
@@ -280,7 +407,7 @@ internal static partial class KeyRevocationHandler
         return osd is null ? IsMonitorMember(map, entity) : map.IsUp(osd.Value);
     }
 
-    private static bool IsMonitorMember(OsdMap map, string entity) =>
+    public static bool IsMonitorMember(OsdMap map, string entity) =>
         map.Monitors.Members.Any(member => $"mon.{member.Name}" == entity);
 
     private static bool CanBelongToHost(string entity) =>
@@ -305,15 +432,20 @@ internal static partial class KeyRevocationHandler
                 continue;
             }
 
-            var location = map.Crush.Tree.GetLocation(id);
-            string? parentOfOsd = location.IsEmpty ? null : location[0].Name;
-            if (parentOfOsd == parent)
+            if (FindParent(map, new OsdId(id)) == parent)
             {
                 osds.Add($"osd.{id}");
             }
         }
 
         return osds;
+    }
+
+    /// <summary>Returns the CRUSH bucket that an OSD is directly under, or null if it has no location.</summary>
+    public static string? FindParent(OsdMap map, OsdId osd)
+    {
+        var location = map.Crush.Tree.GetLocation(osd.Value);
+        return location.IsEmpty ? null : location[0].Name;
     }
 
     /// <summary>Whether the monitor is a member without which the usable monitors are not a majority.</summary>

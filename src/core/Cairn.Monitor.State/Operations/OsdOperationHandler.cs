@@ -5,6 +5,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Wire;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Commands;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
 using CrushBucket = Cairn.Crush.CrushBucket;
@@ -44,6 +45,13 @@ internal static class OsdOperationHandler
         if (conflict is not null)
         {
             return RefuseConflict(map, conflict);
+        }
+
+        bool removesHost = start.Kind == OperationKind.RemoveHost;
+        refusal = removesHost ? KeyRevocationHandler.CheckHostRemoval(draft, start.Host) : null;
+        if (refusal is not null)
+        {
+            return refusal;
         }
 
         ulong operationId = Begin(draft, start, owner, osds, superseded: overlapping);
@@ -432,6 +440,14 @@ internal static class OsdOperationHandler
         {
             string message = TryRemoveItem(draft, crushItem);
             messages.Add(message);
+        }
+
+        bool removesHost = operation.Kind == OperationKind.RemoveHost;
+        string? revoked = removesHost ? KeyRevocationHandler.RevokeRemovedHost(draft, operation.Host) : null;
+        if (revoked is not null)
+        {
+            // The outcome is truncated, and a host can have many OSDs.
+            messages.Insert(0, revoked);
         }
 
         string outcome = ClusterLogRecorder.Truncate(string.Join("; ", messages));

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Secrets;
 using static Cairn.Monitor.State.Records.CommandFormatter;
@@ -15,7 +16,7 @@ internal static class AuthCommandFormatter
         {
             Action.AuthAdd => $"auth add {command.AuthAdd.Entity}{FormatCaps(command.AuthAdd.Caps)}",
             Action.AuthCaps => FormatSetCaps(command.AuthCaps),
-            Action.AuthRemove => $"auth rm {command.AuthRemove.Entity}{FormatConfirmFlag(command.AuthRemove.Confirm)}",
+            Action.AuthRemove => FormatRemove(command.AuthRemove),
             Action.HostGrant => FormatHostGrant(command.HostGrant),
             Action.HostRevoke => FormatHostRevoke(command.HostRevoke),
 
@@ -51,28 +52,50 @@ internal static class AuthCommandFormatter
         return $"host add {pools}{string.Join(' ', grant.Hosts)}";
     }
 
-    private static string FormatHostRevoke(HostRevoke revoke) =>
-        $"host revoke {revoke.Host}{FormatConfirmFlag(revoke.Confirm)}";
+    private static string FormatRemove(AuthRemove remove)
+    {
+        string since = remove.HasStolenSinceUnixMs ? FormatSince(remove.StolenSinceUnixMs) : "";
+        return $"auth rm {remove.Entity}{since}{FormatConfirmFlag(remove.Confirm)}";
+    }
+
+    private static string FormatHostRevoke(HostRevoke revoke)
+    {
+        string since = revoke.HasStolenSinceUnixMs ? FormatSince(revoke.StolenSinceUnixMs) : "";
+        return $"host revoke {revoke.Host}{since}{FormatConfirmFlag(revoke.Confirm)}";
+    }
 
     private static string FormatIssue(AuthIssue issue)
     {
-        string flags = FormatKeepOldFlag(issue.KeepExisting) + FormatConfirmFlag(issue.Confirm);
+        string since = issue.HasStolenSinceUnixMs ? FormatSince(issue.StolenSinceUnixMs) : "";
+        string flags = FormatKeepOldFlag(issue.KeepExisting) + since + FormatConfirmFlag(issue.Confirm);
         return $"auth issue {issue.Certificate?.Entity}{flags}";
     }
 
-    private static string FormatRevoke(AuthRevoke revoke) =>
-        $"auth revoke {revoke.Entity}{FormatConfirmFlag(revoke.Confirm)}";
+    private static string FormatRevoke(AuthRevoke revoke)
+    {
+        string since = revoke.HasStolenSinceUnixMs ? FormatSince(revoke.StolenSinceUnixMs) : "";
+        return $"auth revoke {revoke.Entity}{since}{FormatConfirmFlag(revoke.Confirm)}";
+    }
 
     private static string FormatRevokeOne(AuthRevokeOne revoke)
     {
         string target = revoke.HasTokenId ? $"--token {revoke.TokenId:x16}" : $"--certificate {revoke.KeyId:x16}";
-        return $"auth revoke {revoke.Entity} {target}{FormatConfirmFlag(revoke.Confirm)}";
+        string since = revoke.HasStolenSinceUnixMs ? FormatSince(revoke.StolenSinceUnixMs) : "";
+        return $"auth revoke {revoke.Entity} {target}{since}{FormatConfirmFlag(revoke.Confirm)}";
+    }
+
+    /// <summary>Formats the time of a theft. It comes from a client, so it may be outside the range of dates.</summary>
+    private static string FormatSince(long unixMs)
+    {
+        long clamped = Math.Clamp(unixMs, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds());
+        return $" --since {Timestamp.FormatUtc(clamped)}";
     }
 
     private static string FormatCreateToken(AuthCreateToken create)
     {
         JoinTokenEntry? token = create.Token;
-        string flags = FormatKeepOldFlag(token is { KeepExisting: true }) + FormatConfirmFlag(create.Confirm);
+        string since = token is { HasStolenSinceUnixMs: true } ? FormatSince(token.StolenSinceUnixMs) : "";
+        string flags = FormatKeepOldFlag(token is { KeepExisting: true }) + since + FormatConfirmFlag(create.Confirm);
         if (create.IsIssue && token is not null)
         {
             return $"auth issue {token.Entity}{flags}";

@@ -8,7 +8,7 @@ using Cairn.Monitor.Service;
 namespace Cairn.Monitor.Membership;
 
 /// <summary>
-/// Tells the leader which monitors are in the quorum: those that it replicates to, and that could elect its successor.
+/// Tracks which monitors are in the quorum: those that the leader replicates to, and that could elect its successor.
 /// </summary>
 /// <remarks>
 /// Raft also replicates to a new monitor, which does not vote until it has caught up (see

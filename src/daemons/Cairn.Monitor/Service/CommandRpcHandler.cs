@@ -79,6 +79,13 @@ internal sealed class CommandRpcHandler(
             Address = address,
         };
 
+        // Only these commands yield credentials, whose lineage needs the certificates.
+        if (command.ActionCase is Command.ActionOneofCase.AuthCreateToken or Command.ActionOneofCase.AuthIssue)
+        {
+            sender.Certificate = Describe(caller.Credential);
+            sender.Forwarder = caller.Forwarder is null ? null : Describe(caller.Forwarder.Value);
+        }
+
         CommandResult result;
         if (command.Volume is not null)
         {
@@ -140,6 +147,14 @@ internal sealed class CommandRpcHandler(
 
         return result.ToWire();
     }
+
+    private static SenderCertificate Describe(Credential credential) =>
+        new()
+        {
+            Entity = credential.Name.ToString(),
+            Generation = credential.Generation,
+            KeyId = credential.KeyId,
+        };
 
     private static bool HasValidId(Command command) => command.Id.Length == CommandIdBytes;
 

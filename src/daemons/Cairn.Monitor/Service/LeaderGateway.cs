@@ -59,8 +59,12 @@ internal sealed class LeaderGateway(
     /// <summary>
     /// Returns the original caller: the peer itself, or the entity whose request a monitor has forwarded.
     /// </summary>
-    public static RpcCaller GetCaller(ServerCallContext context) =>
-        new(GetCredential(context), context.GetClaimedUser());
+    public static RpcCaller GetCaller(ServerCallContext context)
+    {
+        Credential peer = context.GetPeerCredential();
+        Credential caller = GetCredential(context);
+        return new RpcCaller(caller, context.GetClaimedUser()) { Forwarder = caller == peer ? null : peer };
+    }
 
     /// <summary>Returns the credential of the caller that <see cref="GetCaller"/> returns.</summary>
     public static Credential GetCredential(ServerCallContext context)

@@ -8,6 +8,9 @@ namespace Cairn.Monitor.Service;
 /// <param name="User">The client that the certificate's holder acts for as a gateway, or null.</param>
 internal readonly record struct RpcCaller(Credential Credential, EntityName? User = null)
 {
+    /// <summary>The certificate of the monitor that has forwarded the call, or null.</summary>
+    public Credential? Forwarder { get; init; }
+
     /// <summary>The entity whose capabilities apply, and under whose name a command is logged.</summary>
     public EntityName Name => User ?? Credential.Name;
 

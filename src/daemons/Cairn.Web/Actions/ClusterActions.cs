@@ -316,7 +316,7 @@ internal static class ClusterActions
 
         string certificates = Pluralize(client.Certificates.Count, "known certificate");
         ActionPlan plan = ActionPlan.For(
-            token => context.Admin.Auth.RemoveClientAsync(client.Reference, confirm: false, token),
+            token => context.Admin.Auth.RemoveClientAsync(client.Reference, cancellationToken: token),
             $"Its capabilities, its secrets and its {certificates} are lost. Programs that use it lose access at once."
         );
         return plan.BoundTo(client.Reference).WithConfirmation(client.Entity);
