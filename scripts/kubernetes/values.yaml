@@ -60,7 +60,7 @@ s3:
 web:
   enabled: false
   serviceType: ClusterIP
-  # A Secret of the type kubernetes.io/tls. Without it, HTTPS uses a certificate from the cluster's CA.
+  # A Secret of the type kubernetes.io/tls. Without it, HTTPS uses the self-signed certificate in the Secret cairn-web.
   tlsSecret: ""
   # A Secret with the file oidc.json, for single sign-on.
   oidcSecret: ""

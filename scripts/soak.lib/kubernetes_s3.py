@@ -83,12 +83,12 @@ def check_gateways():
 def check_console():
     pod = get("pods", "-lapp=cairn-web")[0]
     console = f"https://{pod['status']['podIP']}:7443"
-    cairn("web", "allow", "client.admin")
-    token = cairn("web", "login", console).split("#login=")[1]
+    cairn("auth", "add", "client.web-alice", "mon", "profile operator", "osd", "allow rw pool=s3")
+    token = cairn("web", "login", console, "--user", "client.web-alice").split("#login=")[1]
     console_request("-d", json.dumps({"token": token}), f"{console}/api/session")
     buckets = json.loads(console_request(f"{console}/api/s3"))["buckets"]
     assert [bucket["name"] for bucket in buckets] == ["bucket"]
-    report("the console lists the bucket for an administrator who has logged in with a link")
+    report("the console lists the bucket for an operator who has logged in with a link")
 
 
 def check_s3():

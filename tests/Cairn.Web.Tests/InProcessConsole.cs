@@ -9,17 +9,14 @@ internal sealed class InProcessConsole(InProcessCluster cluster, IPEndPoint addr
 {
     public string Url => $"https://{address}";
 
-    public static async Task<InProcessConsole> StartAsync(InProcessCluster cluster, int port)
+    public static async Task<InProcessConsole> StartAsync(InProcessCluster cluster, int port, params string[] options)
     {
         await cluster.CairnAsync("web", "setup");
-        await cluster.CairnAsync("web", "allow", "client.admin");
+        await cluster.CairnAsync("web", "allow", "client.admin", "--manage-access", "--yes-i-really-mean-it");
         IPEndPoint address = new(IPAddress.Parse(cluster.Address), port);
         InProcessService service = InProcessService.Start(
             WebCommandLine.Build(),
-            "--conf",
-            cluster.ConfPath,
-            "--https",
-            $"{address}"
+            ["--conf", cluster.ConfPath, "--https", $"{address}", .. options]
         );
         await service.WaitUntilListeningAsync(address);
         return new InProcessConsole(cluster, address, service);

@@ -12,7 +12,7 @@ rules:
     resources: [secrets]
     resourceNames: [cairn-admin, cairn-host, cairn-controller, cairn-recovery-key, cairn-s3, cairn-web]
     verbs: [get]
-  - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin], verbs: [update]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [cairn-admin, cairn-web], verbs: [update]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [cairn-cluster], verbs: [get, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -31,6 +31,9 @@ spec:
             {{- if .Values.web.tlsSecret }}
             - --cert=/server/tls.crt
             - --key=/server/tls.key
+            {{- else }}
+            - --cert=/keys/console.crt
+            - --key=/keys/console.key
             {{- end }}
             {{- if .Values.web.oidcSecret }}
             - --oidc=/oidc/oidc.json

@@ -39,7 +39,9 @@ internal static class DevServices
         if (service == Web)
         {
             await admin.Web.SetUpAsync(hosts: [], cancellationToken: cancellationToken);
-            await admin.Web.SetAllowedAsync("client.admin", isAllowed: true, cancellationToken);
+
+            // This console listens only on a loopback address, and its user can read the administrator's key anyway.
+            await admin.Web.AllowAsync("client.admin", manageAccess: true, confirm: true, cancellationToken);
         }
         else
         {

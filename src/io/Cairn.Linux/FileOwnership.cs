@@ -19,14 +19,15 @@ public static class FileOwnership
     /// <summary>
     /// Copies the owner, group and mode of one file to another, if the source exists and this process has permission.
     /// </summary>
-    public static void Copy(string from, string to)
+    /// <param name="to">An open file, because the directory's owner could replace a path with a symbolic link.</param>
+    public static void Copy(string from, SafeFileHandle to)
     {
         if (Libc.statx(AtCurrentDirectory, from, flags: 0, UserAndGroup, out FileStatus stat) != 0)
         {
             return;
         }
 
-        bool hasCopiedOwner = Libc.chown(to, stat.User, stat.Group) == 0;
+        bool hasCopiedOwner = Libc.fchown(to, stat.User, stat.Group) == 0;
         if (hasCopiedOwner)
         {
             File.SetUnixFileMode(to, File.GetUnixFileMode(from) & MostPermissiveMode);

@@ -20,9 +20,16 @@ public static class PemFile
     {
         Directory.CreateDirectory(tlsDirectory);
 
-        string keyPath = Path.Combine(tlsDirectory, $"{entity}.key");
-        string certificatePath = Path.Combine(tlsDirectory, $"{entity}.crt");
-        using StagedFile stagedKey = new(keyPath);
+        string basePath = Path.Combine(tlsDirectory, $"{entity}");
+        WriteKeyPair(basePath, key, certificate, accessLike: $"{basePath}.key");
+    }
+
+    /// <summary>Writes BASEPATH.key and BASEPATH.crt in the same way as <see cref="WriteIdentity"/>.</summary>
+    /// <param name="accessLike">The file whose owner, group and mode the key gets, if that file exists.</param>
+    public static void WriteKeyPair(string basePath, ECDsa key, X509Certificate2 certificate, string accessLike)
+    {
+        string certificatePath = $"{basePath}.crt";
+        using StagedFile stagedKey = new($"{basePath}.key", accessLike);
         using StagedFile stagedCertificate = new(certificatePath);
         stagedKey.Write(key.ExportPkcs8PrivateKeyPem() + "\n", isSecret: true);
         stagedCertificate.Write(certificate.ExportCertificatePem() + "\n", isSecret: false);
@@ -64,11 +71,11 @@ public static class PemFile
     /// <inheritdoc cref="Replace" path="/param"/>
     public static void Write(string path, FileMode mode, string text, bool isSecret)
     {
-        WriteContent(path, mode, text, isSecret);
+        WriteContent(path, mode, text, isSecret, accessLike: null);
         DirectorySync.SyncParent(path);
     }
 
-    private static void WriteContent(string path, FileMode mode, string text, bool isSecret)
+    private static void WriteContent(string path, FileMode mode, string text, bool isSecret, string? accessLike)
     {
         FileStreamOptions options = new()
         {
@@ -81,6 +88,10 @@ public static class PemFile
         {
             // This overrides the umask, because daemons have to read what root writes.
             File.SetUnixFileMode(file.SafeFileHandle, WorldReadable);
+        }
+        else if (accessLike is not null)
+        {
+            FileOwnership.Copy(from: accessLike, to: file.SafeFileHandle);
         }
 
         file.Write(Encoding.UTF8.GetBytes(text));
@@ -109,18 +120,13 @@ public static class PemFile
         a.GetPublicKey().AsSpan().SequenceEqual(b.GetPublicKey());
 
     /// <summary>The new contents of a file, under a temporary name. Disposal deletes them unless renamed.</summary>
-    private sealed class StagedFile(string path) : IDisposable
+    /// <param name="accessLike">The file whose readers can read a secret, if not the file being replaced.</param>
+    private sealed class StagedFile(string path, string? accessLike = null) : IDisposable
     {
         private readonly string _temporaryPath = $"{path}.{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
 
-        public void Write(string text, bool isSecret)
-        {
-            WriteContent(_temporaryPath, FileMode.CreateNew, text, isSecret);
-            if (isSecret)
-            {
-                FileOwnership.Copy(from: path, to: _temporaryPath);
-            }
-        }
+        public void Write(string text, bool isSecret) =>
+            WriteContent(_temporaryPath, FileMode.CreateNew, text, isSecret, accessLike ?? path);
 
         public void Rename() => File.Move(_temporaryPath, path, overwrite: true);
 

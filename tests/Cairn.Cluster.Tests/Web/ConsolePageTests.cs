@@ -88,6 +88,20 @@ public sealed class ConsolePageTests(ConsoleFixture fixture) : IClassFixture<Con
     }
 
     [Fact]
+    public async Task Neither_a_cookie_nor_a_link_puts_text_on_the_login_page()
+    {
+        await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(fixture.Console.Url);
+        await browser.Page.EvaluateAsync("document.cookie = 'cairn-login-error=%'");
+        await browser.Page.ReloadAsync();
+        await browser.SeeAsync("cairn web login");
+
+        await browser.Page.GotoAsync($"{fixture.Console.Url}/#login-error=unlisted");
+        await browser.SeeAsync("is not among the console's users");
+        await browser.Page.GotoAsync($"{fixture.Console.Url}/#login-error=planted");
+        await browser.Page.Locator("[role=alert]").WaitForAsync(new() { State = WaitForSelectorState.Detached });
+    }
+
+    [Fact]
     public async Task Every_action_works_from_its_button()
     {
         await using ConsoleBrowser browser = await ConsoleBrowser.OpenAsync(await fixture.Console.CreateLinkAsync());

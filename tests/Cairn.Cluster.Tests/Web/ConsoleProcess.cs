@@ -17,7 +17,7 @@ internal sealed class ConsoleProcess(TestCluster cluster, int port = 7443, param
     public async Task<ConsoleProcess> StartAsync()
     {
         await cluster.CairnAsync("web", "setup");
-        await cluster.CairnAsync("web", "allow", "client.admin");
+        await cluster.CairnAsync("web", "allow", "client.admin", "--manage-access", "--yes-i-really-mean-it");
         string log = Path.Combine(cluster.DataDirectory, "log", $"web-{port}.log");
         await File.WriteAllTextAsync(log, "");
         _process = Process.Start(

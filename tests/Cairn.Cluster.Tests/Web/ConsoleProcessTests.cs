@@ -57,8 +57,8 @@ public sealed class ConsoleProcessTests(SharedCluster shared)
             {
                 ("mallory", "is not among the console's users"),
                 ("unverified", "has not verified"),
-                ("split", "without the address"),
-                ("split-array", "without the address"),
+                ("split", "did not identify you"),
+                ("split-array", "did not identify you"),
                 ("alice", "client.web-viewer"),
             }
         )

@@ -436,11 +436,10 @@ public sealed class AuthAdmin
         string client,
         string? tlsDirectory,
         CancellationToken token,
-        bool ifNeeded = true,
-        IReadOnlyList<string>? hosts = null
+        bool ifNeeded = true
     )
     {
-        IssuanceRequest request = new(EntityName.Parse(client), hosts ?? [], KeepOld: true);
+        IssuanceRequest request = new(EntityName.Parse(client), Hosts: [], KeepOld: true);
         IssueOptions options = new(TlsDirectory, OutputDirectory: tlsDirectory, IfNeeded: ifNeeded);
         IssuedCertificate issued = await IssueAsync(request, options, token);
         PemFile.WriteTrustedCas(issued.TlsDirectory, TrustedCas.Read(TlsDirectory));

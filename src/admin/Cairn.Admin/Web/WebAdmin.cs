@@ -18,6 +18,14 @@ public sealed class WebAdmin
     /// <summary>The console's default HTTPS port.</summary>
     public const int DefaultPort = 7443;
 
+    /// <summary>The name of the files with the console's HTTPS certificate and key, without .crt and .key.</summary>
+    public const string CertificateName = "console";
+
+    /// <summary>Says how to log in without giving the console an administrator's rights.</summary>
+    internal const string OperatorAdvice =
+        "add an operator with \"cairn auth add client.web-NAME mon 'profile operator'\" "
+        + "and run 'cairn web login --user client.web-NAME'";
+
     private const string Wildcard = "client.web-*";
 
     private readonly MonitorConnection _monitors;
@@ -25,40 +33,56 @@ public sealed class WebAdmin
     internal WebAdmin(MonitorConnection monitors) => _monitors = monitors;
 
     /// <summary>
-    /// Creates the console's client unless it exists, and issues a certificate that the console can use for HTTPS too.
+    /// Creates whatever the console needs and does not have yet: its client, that client's key for this host, and a
+    /// self-signed certificate for HTTPS. The latter is replaced if the names or the client's key have changed, or if
+    /// it expires within 30 days.
     /// </summary>
-    /// <param name="hosts">The names and addresses under which browsers reach it, or none for this host's name.</param>
-    /// <param name="tlsDirectory">The directory for the certificate, or null for the configured one.</param>
-    public async Task<IssuedCertificate> SetUpAsync(
+    /// <param name="hosts">
+    /// The names and addresses under which browsers reach it. Without any, the present ones are kept, which at first
+    /// is this host's name.
+    /// </param>
+    /// <param name="tlsDirectory">The directory for the certificates, or null for the configured one.</param>
+    /// <exception cref="AdminException">A host is neither a name nor an address.</exception>
+    public async Task<WebSetup> SetUpAsync(
         IReadOnlyList<string> hosts,
         string? tlsDirectory = null,
         CancellationToken cancellationToken = default
     )
     {
-        await EditMonGrantsAsync(AddSetupGrants, cancellationToken);
+        // This refuses an invalid host before anything is changed.
+        ConsoleCertificate.CreateNames(hosts);
 
-        IReadOnlyList<string> certificateHosts = hosts.Count > 0 ? hosts : [Dns.GetHostName()];
-        return await new AuthAdmin(_monitors).IssueForServiceAsync(
+        await EditMonGrantsAsync(AddSetupGrants, cancellationToken);
+        IssuedCertificate issued = await new AuthAdmin(_monitors).IssueForServiceAsync(
             Client,
             tlsDirectory,
-            cancellationToken,
-            ifNeeded: hosts.Count == 0,
-            certificateHosts
+            cancellationToken
         );
+        return ConsoleCertificate.Ensure(issued.TlsDirectory, hosts, _monitors.Time);
     }
 
-    /// <summary>Allows a client to log in, or revokes that permission and ends its sessions.</summary>
+    /// <summary>Allows a client to log in. The console's key can then do what that client can.</summary>
     /// <remarks>
     /// A client named client.web-NAME can log in without this, unless it has the mon capability <c>allow *</c>.
     /// </remarks>
+    /// <param name="manageAccess">
+    /// Whether the console may also create credentials and grant rights for the client, as far as the client itself
+    /// may. False withdraws an earlier permission.
+    /// </param>
+    /// <param name="confirm">Whether to proceed even if the client is an administrator.</param>
     /// <exception cref="AdminException">
-    /// The client or the console's client does not exist, or a wildcard still admits it.
+    /// The client or the console's client does not exist, or a confirmation is missing.
     /// </exception>
-    public async Task SetAllowedAsync(string user, bool isAllowed, CancellationToken cancellationToken = default)
+    public async Task AllowAsync(
+        string user,
+        bool manageAccess = false,
+        bool confirm = false,
+        CancellationToken cancellationToken = default
+    )
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         ThrowIfNotSetUp(map);
-        if (isAllowed && !ClientCaps.Exists(map, user))
+        if (!ClientCaps.Exists(map, user))
         {
             throw new AdminException(
                 ErrorCode.ClientNotFound,
@@ -66,24 +90,32 @@ public sealed class WebAdmin
             );
         }
 
-        if (isAllowed)
+        if (WebGate.HasFullAccess(map, user) && !confirm)
         {
-            await EditMonGrantsAsync(grants => grants.Union([GetGrant(user)]), cancellationToken);
-            return;
+            throw CreateAdministratorRefusal(user, manageAccess);
         }
 
-        await DisallowAsync(user, cancellationToken);
+        string login = GetGrant(user);
+        string management = GetManagementGrant(user);
+        string[] added = manageAccess ? [login, management] : [login];
+        string[] removed = manageAccess ? [] : [management];
+        await EditMonGrantsAsync(grants => grants.Union(added).Except(removed), cancellationToken);
     }
 
-    /// <summary>Removes the grant that lets a user log in.</summary>
-    /// <exception cref="AdminException">A wildcard still admits the user.</exception>
-    private async Task DisallowAsync(string user, CancellationToken cancellationToken)
+    /// <summary>Undoes <see cref="AllowAsync"/>. That ends the client's sessions, and revokes its links.</summary>
+    /// <exception cref="AdminException">
+    /// The console's client does not exist, or a wildcard still admits the client.
+    /// </exception>
+    public async Task DenyAsync(string user, CancellationToken cancellationToken = default)
     {
-        await EditMonGrantsAsync(grants => grants.Except([GetGrant(user)]), cancellationToken);
+        ThrowIfNotSetUp(await _monitors.GetMapAsync(cancellationToken));
+        string[] removed = [GetGrant(user), GetManagementGrant(user)];
+        await EditMonGrantsAsync(grants => grants.Except(removed), cancellationToken);
 
         // Removing the user's own grant is not enough if a wildcard grant also matches the name.
         OsdMap updatedMap = await _monitors.GetMapAsync(cancellationToken);
-        bool canStillLogIn = WebGate.GetDenial(updatedMap, user) is null;
+        bool canStillLogIn =
+            ClientCaps.Exists(updatedMap, user) && MonCaps.GetActAsDenial(updatedMap, Client, user) is null;
         if (canStillLogIn)
         {
             throw new AdminException(
@@ -134,6 +166,18 @@ public sealed class WebAdmin
         return gate;
     }
 
+    private static AdminException CreateAdministratorRefusal(string user, bool manageAccess)
+    {
+        string risk = manageAccess
+            ? "would be a full administrator, and could grant rights that outlast the revocation of that key"
+            : "could do everything that it can except manage access, such as remove all pools";
+        return new AdminException(
+            ErrorCode.ConfirmationRequired,
+            $"{user} is an administrator, so anyone who breaks into the console or steals its key {risk}; "
+                + $"instead, {OperatorAdvice}, or pass --yes-i-really-mean-it to proceed"
+        );
+    }
+
     private static Uri ParseConsoleUrl(string url)
     {
         if (
@@ -169,6 +213,9 @@ public sealed class WebAdmin
         return $"profile gateway user={user}";
     }
 
+    /// <summary>Returns the mon grant that lets the console create credentials and grant rights for a user.</summary>
+    private static string GetManagementGrant(string user) => $"profile gateway-admin user={user}";
+
     private static void ThrowIfNotSetUp(OsdMap map)
     {
         if (!map.Auth.ContainsKey(Client))
@@ -186,3 +233,19 @@ public sealed class WebAdmin
 
 /// <summary>A link that logs a browser in to the console.</summary>
 public sealed record LoginLink(string User, string Url);
+
+/// <summary>The result of setting up the console on a host.</summary>
+/// <param name="Entity">The console's client.</param>
+/// <param name="TlsDirectory">The directory that contains the console's keys and certificates.</param>
+/// <param name="HttpsCertificate">The path of the self-signed certificate for HTTPS.</param>
+/// <param name="Hosts">The names and addresses for which that certificate is valid.</param>
+/// <param name="Fingerprint">Its SHA-256 hash, as hexadecimal bytes that are separated by colons.</param>
+/// <param name="IsNew">Whether it has just been created, so that browsers do not trust it yet.</param>
+public sealed record WebSetup(
+    string Entity,
+    string TlsDirectory,
+    string HttpsCertificate,
+    IReadOnlyList<string> Hosts,
+    string Fingerprint,
+    bool IsNew
+);

@@ -12,23 +12,20 @@ namespace Cairn.Admin.Web;
 /// </summary>
 public sealed class WebGate
 {
-    private const int MaxLinksPerSigner = 100;
     private const int MaxPrintedNameLength = 100;
 
-    private static readonly TimeSpan LinkLifetime = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan MapPollInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly EntityIdentity _identity;
-    private readonly long _started;
-    private readonly List<RedeemedLink> _redeemed = [];
+    private readonly UsedLogins _used;
 
     internal WebGate(EntityIdentity identity)
     {
         _identity = identity;
-        _started = identity.Time.GetTimestamp();
+        _used = new UsedLogins(identity.Time);
     }
 
-    /// <summary>Raised for each map, so that a revocation is not missed even if the next map undoes it.</summary>
+    /// <summary>Raised for each map, which may have ended sessions.</summary>
     public event Action? Changed
     {
         add => Sink.Changed += value;
@@ -37,8 +34,8 @@ public sealed class WebGate
 
     internal LatestMap Sink { get; } = new();
 
-    private OsdMap Map =>
-        Sink.Map
+    private AdmittedUsers Users =>
+        Sink.Users
         ?? throw new AdminException(
             ErrorCode.MonitorUnreachable,
             "the console has not reached a monitor since it started; see its log"
@@ -51,13 +48,20 @@ public sealed class WebGate
     /// </exception>
     public async Task<WebUser> RedeemAsync(string token, CancellationToken cancellationToken = default)
     {
+        // This is read first, so that the session ends if the CAs change while the link is being verified.
+        uint caVersion = _identity.TrustedCas.Version;
         LoginToken? link = LoginToken.Verify(token, _identity);
         if (link is null)
         {
             throw InvalidLink("is incomplete, or is for another cluster");
         }
 
-        ThrowIfNotCurrent(link);
+        // The use is recorded before the wait, so that the number of waiting requests is limited too.
+        string? problem = _used.TryUse(link.Signer, link.Nonce, link.Issued);
+        if (problem is not null)
+        {
+            throw InvalidLink(problem);
+        }
 
         // The user may not exist in a map that is older than the signer's.
         while (!HasEpoch(link.Epoch))
@@ -65,33 +69,51 @@ public sealed class WebGate
             await Task.Delay(MapPollInterval, _identity.Time, cancellationToken);
         }
 
-        WebUser user = Admit(link.User, link.Signer);
-
-        // Revoking or removing a user raises the user's key generation, which invalidates earlier links.
-        if (user.Generation != link.Generation)
+        // The generation also reveals a revocation from before the console's first map.
+        WebUser user = Admit(link.User, link.Signer, caVersion);
+        if (link.Epoch < user.Admission.SinceEpoch || link.Generation != user.Admission.Rights.Generation)
         {
-            throw InvalidLink("has been revoked");
+            throw InvalidLink("has been revoked, because the rights of its user have changed");
         }
 
-        RecordRedemption(link);
         return user;
     }
 
-    /// <summary>Admits a user that the caller has authenticated.</summary>
-    /// <exception cref="AdminException">The user cannot log in.</exception>
-    public WebUser Admit(string user) => Admit(user, signer: null);
+    /// <summary>Admits a user whom an identity provider has authenticated.</summary>
+    /// <param name="nonce">Identifies the attempt to log in, which succeeds at most once.</param>
+    /// <param name="started">When the attempt began. It expires after ten minutes.</param>
+    /// <exception cref="AdminException">The attempt is expired or used, or the user cannot log in.</exception>
+    public WebUser Admit(string user, string nonce, DateTimeOffset started)
+    {
+        WebUser admitted = Admit(user, signer: null, _identity.TrustedCas.Version);
+        string? problem = _used.TryUse(new Credential(EntityName.Parse(user)), nonce, started);
+        if (problem is not null)
+        {
+            throw new AdminException(ErrorCode.TokenInvalid, $"the attempt to log in as {user} {problem}");
+        }
+
+        return admitted;
+    }
 
     /// <summary>
-    /// Whether a session can continue. It ends with any change of the user's capabilities, and with any revocation.
+    /// Whether a session can continue. It ends with any change of the user's rights, and with the revocation of any key
+    /// through which it was obtained: the one that signed the link, the console's, or a CA's.
     /// </summary>
     public bool IsAdmitted(WebUser user)
     {
-        if (GetDenial(Map, user.Name, user.Signer) is not null)
+        AdmittedUsers users = Users;
+        if (users.Find(user.Name) != user.Admission)
         {
             return false;
         }
 
-        return user == Describe(Map, user.Name, user.Signer);
+        // The monitors stop sending maps to a revoked key, so the console may learn of it only through its new key.
+        if (user.ConsoleKeyId != _identity.Credential.KeyId || user.CaVersion != _identity.TrustedCas.Version)
+        {
+            return false;
+        }
+
+        return GetOwnDenial(users.Map) is null && GetDenial(users.Map, user.Name, user.Signer) is null;
     }
 
     /// <summary>Checks whether a user can log in to the console, according to a map.</summary>
@@ -115,116 +137,89 @@ public sealed class WebGate
         // The console makes its calls on behalf of the user, so its own client must be allowed to do that.
         if (MonCaps.GetActAsDenial(map, WebAdmin.Client, user) is not null)
         {
-            return $"{user} is not allowed to log in to the console; run 'cairn web allow {user}'";
+            return $"{user} is not allowed to log in to the console; {GetAdvice(map, user)}";
         }
 
-        if (map.Blocklist.ContainsKey(user))
+        string[] involved = [user, issuer, WebAdmin.Client];
+        string? blocklisted = involved.FirstOrDefault(map.Blocklist.ContainsKey);
+        if (blocklisted is not null)
         {
-            return $"{user} is blocklisted";
+            return $"{blocklisted} is blocklisted";
         }
 
         return signer?.GetRevocationReason(map);
     }
 
-    private static bool HasFullAccess(OsdMap map, string client)
+    internal static bool HasFullAccess(OsdMap map, string client)
     {
         ClientCaps caps = ClientCaps.Get(map, client);
         return MonCaps.Parse(caps.Mon).Allows(Access.All);
     }
 
-    private static WebUser Describe(OsdMap map, string user, Credential? signer)
+    private static string GetAdvice(OsdMap map, string user)
     {
-        ClientCaps caps = ClientCaps.Get(map, user);
-        return new WebUser(user, caps.Mon, caps.Osd)
+        if (!HasFullAccess(map, user))
         {
-            Signer = signer,
-            Generation = map.Revocations.Generations.GetValueOrDefault(user),
-        };
+            return $"run 'cairn web allow {user}'";
+        }
+
+        return $"it is an administrator, so {WebAdmin.OperatorAdvice}, or see 'cairn web allow {user} --help'";
     }
 
     private static AdminException InvalidLink(string reason) =>
         new(ErrorCode.TokenInvalid, $"the login link {reason}; create another with 'cairn web login'");
 
-    private WebUser Admit(string user, Credential? signer)
+    private WebUser Admit(string user, Credential? signer, uint caVersion)
     {
-        string? denial = GetDenial(Map, user, signer);
+        AdmittedUsers users = Users;
+        string? denial = GetOwnDenial(users.Map) ?? GetDenial(users.Map, user, signer);
         if (denial is not null)
         {
             throw new AdminException(ErrorCode.PermissionDenied, denial);
         }
 
-        return Describe(Map, user, signer);
+        Admission? admission = users.Find(user);
+        Invariant.Require(admission is not null, "a user that is not denied is admitted");
+
+        UserRights rights = admission.Rights;
+        return new WebUser(user, rights.Caps.Mon, rights.Caps.Osd, rights.CanManageAccess)
+        {
+            Admission = admission,
+            Signer = signer,
+            ConsoleKeyId = _identity.Credential.KeyId,
+            CaVersion = caVersion,
+        };
+    }
+
+    private string? GetOwnDenial(OsdMap map)
+    {
+        bool isRevoked = _identity.Credential.GetRevocationReason(map) is not null;
+        return isRevoked ? "the console's key has been revoked; run 'cairn web setup' on its host" : null;
     }
 
     private bool HasEpoch(uint epoch)
     {
-        OsdMap? map = Sink.Map;
-        return map is not null && map.Epoch.Value >= epoch;
+        AdmittedUsers? users = Sink.Users;
+        return users is not null && users.Map.Epoch.Value >= epoch;
     }
-
-    private void ThrowIfNotCurrent(LoginToken link)
-    {
-        TimeProvider time = _identity.Time;
-        TimeSpan age = time.GetUtcNow() - link.Issued;
-        if (age < TimeSpan.Zero)
-        {
-            throw InvalidLink("is from a host whose clock is ahead");
-        }
-
-        // Used links are remembered only in memory, so one that is older than this process may have been used.
-        if (age > LinkLifetime || age > time.GetElapsedTime(_started))
-        {
-            throw InvalidLink("has expired, or is older than the console");
-        }
-    }
-
-    /// <summary>Remembers that a link has been used.</summary>
-    /// <exception cref="AdminException">It has been used before, or its signer has used too many links.</exception>
-    private void RecordRedemption(LoginToken link)
-    {
-        TimeProvider time = _identity.Time;
-        lock (_redeemed)
-        {
-            // A link is remembered for twice its lifetime. RedeemAsync may wait for a cluster map after checking the
-            // expiry, so a second request with the same link can arrive here after the link has expired.
-            _redeemed.RemoveAll(used => time.GetElapsedTime(used.Timestamp) > 2 * LinkLifetime);
-
-            if (_redeemed.Exists(used => used.Token.Nonce == link.Nonce))
-            {
-                throw InvalidLink("has already been used");
-            }
-
-            int usedBySigner = _redeemed.Count(used => used.Token.Signer.Name == link.Signer.Name);
-            if (usedBySigner >= MaxLinksPerSigner)
-            {
-                throw new AdminException(
-                    ErrorCode.LimitExceeded,
-                    $"{link.Signer.Name} has logged in too often; try again later"
-                );
-            }
-
-            _redeemed.Add(new RedeemedLink(link, time.GetTimestamp()));
-        }
-    }
-
-    private readonly record struct RedeemedLink(LoginToken Token, long Timestamp);
 
     internal sealed class LatestMap : IMapSink
     {
         public event Action? Changed;
 
-        public OsdMap? Map { get; private set; }
+        public AdmittedUsers? Users { get; private set; }
 
         public void OnMap(OsdMap map)
         {
-            Map = map;
+            Users = Users is null ? AdmittedUsers.Create(map) : Users.Advance(map);
             Changed?.Invoke();
         }
     }
 }
 
 /// <summary>A client that has logged in, with its capabilities at that time.</summary>
-public sealed record WebUser(string Name, string Mon, string Osd)
+/// <param name="CanManageAccess">Whether the console may create credentials and grant rights for it.</param>
+public sealed record WebUser(string Name, string Mon, string Osd, bool CanManageAccess)
 {
     /// <summary>
     /// Whether it can read the cluster's status. The monitors give all such clients the same answers.
@@ -246,7 +241,14 @@ public sealed record WebUser(string Name, string Mon, string Osd)
         }
     }
 
+    internal Admission Admission { get; init; } = null!;
+
+    /// <summary>The certificate that has signed the login link, or null after a single sign-on.</summary>
     internal Credential? Signer { get; init; }
 
-    internal uint Generation { get; init; }
+    /// <summary>The ID of the key that the console had at the login.</summary>
+    internal ulong ConsoleKeyId { get; init; }
+
+    /// <summary>The version of the CAs that the console trusted at the login.</summary>
+    internal uint CaVersion { get; init; }
 }

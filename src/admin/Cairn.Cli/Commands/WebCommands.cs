@@ -1,3 +1,4 @@
+using Cairn.Admin.Web;
 using Cairn.Cli.Shell;
 using Cairn.Cli.Volumes;
 using Cairn.Dev;
@@ -7,36 +8,48 @@ namespace Cairn.Cli.Commands;
 /// <summary>`cairn web`.</summary>
 internal static class WebCommands
 {
+    private static Parameter<string> Client => Text("client", "Client name, for example client.oncall.");
+
     public static Command Create() =>
         Group(
             "web",
             "Set up the web console, and log in to it.",
             DefineSetup(),
-            DefineAccess(
-                "allow",
-                "Allow a client to log in. A client.web-NAME needs this only if it has the capability 'allow *'.",
-                isAllowed: true
-            ),
-            DefineAccess("deny", "Undo 'cairn web allow', and end the client's sessions.", isAllowed: false),
+            DefineAllow(),
+            DefineDeny(),
             DefineLogin()
         );
 
     private static Command DefineSetup() =>
         Define(
             "setup",
-            "Create the client of the service cairn-web, and its certificate for this host. Can be repeated.",
+            "Create the client of the service cairn-web, and its certificates for this host. Can be repeated.",
             Texts(
                 "--host NAME",
-                "Name or address under which browsers reach the console. Can be repeated. Default: this host's name."
+                "Name or address under which browsers reach the console. Can be repeated. "
+                    + "Default: the present ones, or this host's name."
             ),
-            LocalPath("--output-dir DIR", "Directory for the certificate. Default: the configured TLS directory."),
+            LocalPath("--output-dir DIR", "Directory for the certificates. Default: the configured TLS directory."),
             SetUpAsync
         );
 
     private static Task SetUpAsync(Invocation cli, string[] hosts, string? directory) =>
-        cli.ShowAsync(cli.Admin.Web.SetUpAsync(hosts, directory, cli.Token), static certificate =>
-            [$"the certificate of {certificate.Entity} is in {certificate.TlsDirectory}"]
-        );
+        cli.ShowAsync(cli.Admin.Web.SetUpAsync(hosts, directory, cli.Token), FormatSetup);
+
+    private static IEnumerable<string> FormatSetup(WebSetup setup)
+    {
+        string verb = setup.IsNew ? "created" : "kept";
+        return
+        [
+            $"the certificate of {setup.Entity} is in {setup.TlsDirectory}",
+            $"{verb} the HTTPS certificate {setup.HttpsCertificate} for {string.Join(", ", setup.Hosts)}",
+            "It is self-signed. Accept it in your browser only if it has this SHA-256 fingerprint:",
+            $"  {setup.Fingerprint}",
+            "Start the service cairn-web. Then add an operator, and log in:",
+            "  cairn auth add client.web-NAME mon 'profile operator'",
+            "  cairn web login --user client.web-NAME",
+        ];
+    }
 
     private static Command DefineLogin() =>
         Define(
@@ -57,16 +70,34 @@ internal static class WebCommands
         return cli.ShowAsync(cli.Admin.Web.CreateLoginLinkAsync(url, user, cli.Token), static link => [link.Url]);
     }
 
-    private static Command DefineAccess(string name, string description, bool isAllowed) =>
-        Define(name, description, Text("client", "Client name, for example client.admin."), (cli, client) =>
-            SetAllowedAsync(cli, client, isAllowed)
+    private static Command DefineAllow() =>
+        Define(
+            "allow",
+            "Allow a client to log in. A client.web-NAME can do so already, unless it has the capability 'allow *'.",
+            Client,
+            Flag(
+                "--manage-access",
+                "Also let the console add clients, change capabilities, create S3 keys and use the secrets of backup "
+                    + "targets for this client, if the client itself can. Without this option, that is withdrawn."
+            ),
+            Confirm("Proceed even if the client is an administrator, whose rights the console's key then has."),
+            AllowAsync
         );
 
-    private static async Task SetAllowedAsync(Invocation cli, string client, bool isAllowed)
+    private static async Task AllowAsync(Invocation cli, string client, bool manageAccess, bool confirm)
     {
-        await cli.Admin.Web.SetAllowedAsync(client, isAllowed, cli.Token);
+        await cli.Admin.Web.AllowAsync(client, manageAccess, confirm, cli.Token);
 
-        string verb = isAllowed ? "can" : "cannot";
-        await VolumeCommands.Show(cli, $"{client} {verb} log in to the console");
+        string management = manageAccess ? "and can manage access there" : "but cannot manage access there";
+        await VolumeCommands.Show(cli, $"{client} can log in to the console, {management}");
+    }
+
+    private static Command DefineDeny() =>
+        Define("deny", "Undo 'cairn web allow', and end the client's sessions.", Client, DenyAsync);
+
+    private static async Task DenyAsync(Invocation cli, string client)
+    {
+        await cli.Admin.Web.DenyAsync(client, cli.Token);
+        await VolumeCommands.Show(cli, $"{client} cannot log in to the console");
     }
 }

@@ -14,6 +14,7 @@ using Cairn.Admin.Pools;
 using Cairn.Admin.S3;
 using Cairn.Admin.Status;
 using Cairn.Admin.Support;
+using Cairn.Admin.Web;
 using Cairn.Backups;
 using Cairn.Bench;
 using Cairn.Cli.Commands;
@@ -83,6 +84,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(VolumeChangeView))]
 [JsonSerializable(typeof(VolumeStatusView))]
 [JsonSerializable(typeof(VolumeTransferView))]
+[JsonSerializable(typeof(WebSetup))]
 [JsonSerializable(typeof(WaitResultView))]
 [JsonSerializable(typeof(IReadOnlyList<AttachedVolumeView>))]
 [JsonSerializable(typeof(IReadOnlyList<AutoscalePlan>))]

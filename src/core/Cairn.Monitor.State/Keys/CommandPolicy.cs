@@ -166,9 +166,9 @@ public static class CommandPolicy
             or Action.AuthSetTrustedCas
             or Action.HostGrant
             or Action.MonAdd
+            or Action.ServiceKeyCreate
             or Action.BlocklistRemove => true,
             Action.EncryptionSet => command.EncryptionSet.HasRecoveryKey,
-            Action.ServiceKeyCreate => command.ServiceKeyCreate.Owner == ServiceKeyOwner.S3.Name,
             Action.Volume => command.Volume.Publish is not null,
             Action.PoolRename => IsNamedInCapabilities(map, command.PoolRename.NewName),
             _ => false,

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
@@ -75,8 +76,14 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
                 + $"that requires the OSD capability 'allow rw pool={owner.Pool}', or the mon capability 'allow *'";
         }
 
-        // The holder of the S3 service key can create access keys, which are credentials.
-        return owner == ServiceKeyOwner.S3 ? RpcAuthorizer.GetGrantDenial(caller, map) : null;
+        // A monitor has the key anyway. Its worker needs it to continue a backup for the operation's owner.
+        if (caller.Credential.Name.Type == EntityType.Monitor)
+        {
+            return null;
+        }
+
+        // A service key yields credentials: S3 access keys, or those of the backup targets.
+        return RpcAuthorizer.GetGrantDenial(caller, map);
     }
 
     private static void RequireServiceKeyAccess(RpcCaller caller, OsdMap map, ServiceKeyOwner owner)

@@ -65,7 +65,9 @@ internal sealed record ActionPlan(Func<ActionRun, Task<string>> Run, params IRea
         async Task<string> RunChangeAsync(ActionRun run)
         {
             CommandOutcome outcome = await change(run.Token);
-            return string.IsNullOrEmpty(outcome.Message) ? "done" : outcome.Message;
+            string message = string.IsNullOrEmpty(outcome.Message) ? "done" : outcome.Message;
+            IEnumerable<string> changedGrants = outcome.CapabilityChanges.SelectMany(static c => c.FormatLines());
+            return string.Join('\n', changedGrants.Prepend(message));
         }
     }
 

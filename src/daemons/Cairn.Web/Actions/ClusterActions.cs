@@ -60,8 +60,16 @@ internal static class ClusterActions
         new("encryption set-mode secure", "Encrypt the network", [], PlanEncryptionAsync),
         new("config set", "Set option", [.. Option, Value], PlanSetOptionAsync),
         new("config rm", "Reset option", Option, PlanResetOptionAsync),
-        new("auth add", "Add client", Capabilities, PlanNewClientAsync) { Positional = FormatCapabilities },
-        new("auth caps", "Change role", Capabilities, PlanRoleChangeAsync) { Positional = FormatCapabilities },
+        new("auth add", "Add client", Capabilities, PlanNewClientAsync)
+        {
+            Positional = FormatCapabilities,
+            ManagesAccess = true,
+        },
+        new("auth caps", "Change role", Capabilities, PlanRoleChangeAsync)
+        {
+            Positional = FormatCapabilities,
+            ManagesAccess = true,
+        },
         new("auth rm", "Remove client", [Client], PlanClientRemovalAsync),
     ];
 

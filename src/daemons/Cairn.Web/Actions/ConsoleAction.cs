@@ -23,6 +23,10 @@ internal sealed record ConsoleAction(
     [JsonIgnore]
     public bool IsLong { get; init; }
 
+    /// <summary>Whether it creates credentials or changes rights, which the console must be allowed separately.</summary>
+    [JsonIgnore]
+    public bool ManagesAccess { get; init; }
+
     /// <summary>Options that the command line always has.</summary>
     [JsonIgnore]
     public string[] FixedOptions { get; init; } = [];

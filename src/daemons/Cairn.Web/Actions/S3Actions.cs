@@ -25,11 +25,11 @@ internal static class S3Actions
 
     public static ConsoleAction[] All { get; } =
     [
-        new("s3 user create", "Create user", NewUser, PlanNewUserAsync),
+        new("s3 user create", "Create user", NewUser, PlanNewUserAsync) { ManagesAccess = true },
         new("s3 user suspend", "Suspend", [User], PlanSuspendAsync),
         new("s3 user resume", "Resume", [User], PlanResumeAsync),
         new("s3 user rm", "Remove user", [User], PlanUserRemovalAsync),
-        new("s3 key create", "Add key", [User], PlanNewKeyAsync),
+        new("s3 key create", "Add key", [User], PlanNewKeyAsync) { ManagesAccess = true },
         new("s3 key rm", "Remove key", [User, Text("key", "Access key")], PlanKeyRemovalAsync),
         new("s3 quota user", "Set quota", [User, .. Limits], PlanUserQuotaAsync),
         new("s3 quota bucket", "Set quota", [Text("bucket", "Bucket"), .. Limits], PlanBucketQuotaAsync),

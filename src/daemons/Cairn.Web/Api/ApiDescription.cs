@@ -21,8 +21,9 @@ internal static class ApiDescription
     private const string SecurityScheme = "session";
 
     private const string Introduction =
-        "Log in with the token of a link from 'cairn web login'. Any method other than GET needs the "
-        + $"header '{ApiHandler.CsrfHeader}: 1'. The header Cairn-Age has the age of an answer in seconds. "
+        "Log in with the token of a link from 'cairn web login'. Every request needs the header "
+        + $"'{BrowserKey.Header}', with the value that it had at the login, such as 1. "
+        + "The header Cairn-Age has the age of an answer in seconds. "
         + "If the answer is the last known state, Cairn-Stale has the reason, percent-encoded.";
 
     /// <summary>Anyone can request the document, so it is generated only once, unlike with <c>MapOpenApi</c>.</summary>

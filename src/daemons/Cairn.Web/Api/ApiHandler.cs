@@ -23,11 +23,6 @@ internal sealed class ApiHandler(
     ILogger logger
 )
 {
-    /// <summary>
-    /// Another site can send this header only after a CORS preflight, which the console never grants.
-    /// </summary>
-    public const string CsrfHeader = "Cairn-Console";
-
     private const int MaxAuditedCommandLength = 450;
     private const int MaxCommandLength = 4096;
     private const int MaxParameterLength = 1024;
@@ -114,7 +109,7 @@ internal sealed class ApiHandler(
         {
             throw new AdminException(
                 ErrorCode.PermissionDenied,
-                $"a change must come from the console, with the header '{CsrfHeader}: 1'"
+                $"a change must come from the console, with the header '{BrowserKey.Header}: 1'"
             );
         }
 
@@ -138,18 +133,10 @@ internal sealed class ApiHandler(
     }
 
     /// <summary>
-    /// Whether the request has the CSRF header, and the browser does not report that it comes from another origin.
+    /// Whether the request has the console's header, and the browser does not report that it comes from another origin.
     /// </summary>
-    private static bool IsFromConsole(HttpRequest request)
-    {
-        if (request.Headers[CsrfHeader] != "1")
-        {
-            return false;
-        }
-
-        StringValues site = request.Headers["Sec-Fetch-Site"];
-        return site.Count == 0 || site[0] == "same-origin";
-    }
+    private static bool IsFromConsole(HttpRequest request) =>
+        BrowserKey.Read(request) is not null && !BrowserKey.IsFromElsewhere(request);
 
     public Task ShowSessionAsync(HttpContext context) => WriteSessionAsync(context, sessions.Find(context)?.User);
 
@@ -251,7 +238,9 @@ internal sealed class ApiHandler(
         using CancellationTokenSource planDeadline = new(PlanTimeout, time);
         ActionPlan plan = await PlanAsync(session, action, arguments, planDeadline.Token);
 
-        ActionPreview preview = new($"cairn {command}", plan.Effects, plan.Verdict, plan.Confirm, plan.Identity);
+        string? denial = GetManagementDenial(session.User, action);
+        Verdict? verdict = denial is null ? plan.Verdict : new Verdict(denial);
+        ActionPreview preview = new($"cairn {command}", plan.Effects, verdict, plan.Confirm, plan.Identity);
         await ResponseBody.From(preview).WriteAsync(context);
     }
 
@@ -268,6 +257,12 @@ internal sealed class ApiHandler(
 
         // The session is checked again, because the caller decides how long the body of its request takes to arrive.
         sessions.Require(context);
+        string? denial = GetManagementDenial(session.User, action);
+        if (denial is not null)
+        {
+            throw new AdminException(ErrorCode.PermissionDenied, denial);
+        }
+
         plan.RequireConsent(request);
 
         logger.ActionStarted(session.User.Name, context.Connection.RemoteIpAddress?.ToString(), command);
@@ -299,6 +294,20 @@ internal sealed class ApiHandler(
                 cache.Invalidate();
             }
         }
+    }
+
+    /// <summary>
+    /// Explains in the console's terms why the monitors would refuse an action that manages access, or returns null.
+    /// </summary>
+    private static string? GetManagementDenial(WebUser user, ConsoleAction action)
+    {
+        if (!action.ManagesAccess || user.CanManageAccess)
+        {
+            return null;
+        }
+
+        return $"the console is not allowed to manage access for {user.Name}; run the equivalent command on a host "
+            + $"instead, or ask an administrator for 'cairn web allow {user.Name} --manage-access'";
     }
 
     /// <summary>Planning only reads the cluster. It is done for a preview, and again before the action runs.</summary>

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Net;
+using System.Text;
 using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Daemons;
@@ -13,6 +14,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Net.Http.Headers;
 using static Cairn.Daemons.DaemonOptions;
 
 namespace Cairn.Web.Hosting;
@@ -46,7 +48,7 @@ internal static class WebCommandLine
     {
         Description =
             "PEM file with the certificate and its chain. Changes apply without a restart. "
-            + "Default: the client's certificate.",
+            + "Default: the one that 'cairn web setup' has created.",
     };
     private static readonly Option<string> Key = new("--key")
     {
@@ -109,7 +111,7 @@ internal static class WebCommandLine
 
         HttpServerSettings serverSettings = await LoadServerSettingsAsync(parsed, service, stopping);
         await using WebApplication server = CreateServer(serverSettings, api, oidc, time);
-        AddMiddlewareAndRoutes(server, api, hasOidc: oidc is not null);
+        AddMiddlewareAndRoutes(server, api, oidc);
 
         await server.StartAsync(stopping);
         foreach (string url in server.Urls.ToList())
@@ -136,14 +138,10 @@ internal static class WebCommandLine
         };
     }
 
-    private static void AddMiddlewareAndRoutes(WebApplication server, ApiHandler api, bool hasOidc)
+    private static void AddMiddlewareAndRoutes(WebApplication server, ApiHandler api, OidcLogin? oidc)
     {
         server.Use(StaticAssets.ServeAsync);
-        if (hasOidc)
-        {
-            OidcLogin.AddTo(server);
-        }
-
+        oidc?.AddTo(server);
         server.UseRouting();
         server.Use(api.ServeAsync);
         ApiEndpoints.Map(server);
@@ -184,7 +182,7 @@ internal static class WebCommandLine
         };
     }
 
-    /// <summary>Loads the certificate that was given with --cert, or else that of the console's own client.</summary>
+    /// <summary>Loads the certificate that was given with --cert, or else the one from the setup.</summary>
     private static Task<ServerCertificate> LoadCertificateAsync(ParseResult parsed, HostedService service)
     {
         string? path = parsed.GetValue(Certificate);
@@ -193,8 +191,18 @@ internal static class WebCommandLine
             return service.LoadCertificateAsync(path, keyPath: parsed.GetValue(Key) ?? path);
         }
 
-        string clientPath = Path.Combine(service.Config.TlsDirectory, WebAdmin.Client);
-        return service.LoadCertificateAsync($"{clientPath}.crt", $"{clientPath}.key");
+        string directory = service.Config.TlsDirectory;
+        string basePath = Path.Combine(directory, WebAdmin.CertificateName);
+        if (!File.Exists($"{basePath}.crt"))
+        {
+            throw new AdminException(
+                ErrorCode.NotFound,
+                $"cannot serve HTTPS: {basePath}.crt does not exist; "
+                    + $"run 'cairn web setup --output-dir {directory}', or pass --cert"
+            );
+        }
+
+        return service.LoadCertificateAsync($"{basePath}.crt", $"{basePath}.key");
     }
 
     private static WebApplication CreateServer(
@@ -213,6 +221,10 @@ internal static class WebCommandLine
         {
             kestrel.Limits.MaxRequestBodySize = MaxRequestBodyBytes;
             kestrel.Limits.KeepAliveTimeout = TimeSpan.FromSeconds(20);
+
+            // Other services of the host can set cookies, whose bytes must not make every request invalid.
+            kestrel.RequestHeaderEncodingSelector = static name =>
+                name.Equals(HeaderNames.Cookie, StringComparison.OrdinalIgnoreCase) ? Encoding.Latin1 : null;
         });
         return builder.Build();
     }

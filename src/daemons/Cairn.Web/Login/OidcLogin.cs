@@ -1,6 +1,9 @@
+using System.Globalization;
 using System.Security.Claims;
+using System.Security.Cryptography;
 using System.Text.Json;
 using Cairn.Common;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Web.Api;
 using Cairn.Web.Hosting;
 using Microsoft.AspNetCore.Authentication;
@@ -29,6 +32,12 @@ internal sealed class OidcLogin
 {
     private const string Scheme = "oidc";
     private const int MaxFailureLength = 300;
+    private const int NonceLength = 24;
+
+    // These are the items of the state that the provider returns to the callback.
+    private const string KeyItem = "key";
+    private const string NonceItem = "nonce";
+    private const string StartedItem = "started";
 
     private static readonly TimeSpan RereadInterval = TimeSpan.FromSeconds(1);
 
@@ -37,6 +46,7 @@ internal sealed class OidcLogin
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly OidcSettings _settings;
+    private readonly LogThrottle _failureLogThrottle = new();
     private readonly Lock _lock = new();
     private IReadOnlyDictionary<string, string> _users;
     private long _lastReadAt;
@@ -56,7 +66,7 @@ internal sealed class OidcLogin
 
     public void Register(WebApplicationBuilder builder)
     {
-        // Failed logins are not logged, because they are shown to the user, and anyone can cause them.
+        // Anyone can cause failed logins, so only ShowFailureAsync logs them, at a limited rate.
         builder.Logging.AddFilter("Microsoft.AspNetCore.Authentication", LogLevel.None);
 
         // The only scheme would otherwise be asked to authenticate every request.
@@ -73,7 +83,7 @@ internal sealed class OidcLogin
         authentication.AddOpenIdConnect(Scheme, Configure);
     }
 
-    public static void AddTo(WebApplication server)
+    public void AddTo(WebApplication server)
     {
         server.Use(ShowFailureAsync);
         server.UseAuthentication();
@@ -123,7 +133,7 @@ internal sealed class OidcLogin
         // The handler relies on TLS alone for a token from the token endpoint, if it has no signature.
         if (string.IsNullOrEmpty(context.SecurityToken.RawSignature))
         {
-            throw new AdminException(ErrorCode.PermissionDenied, "the provider has not signed the ID token");
+            throw new LoginException(LoginException.Claims, "the provider has not signed the ID token");
         }
 
         JsonElement claims = JsonElement.Parse(context.SecurityToken.Payload.SerializeToJson());
@@ -140,21 +150,40 @@ internal sealed class OidcLogin
     private Task OnTicketReceivedAsync(TicketReceivedContext context)
     {
         context.HandleResponse();
-        LogIn(context.HttpContext, context.Principal!);
+        LogIn(context.HttpContext, ReadAttempt(context.Properties!), context.Principal!);
         return Task.CompletedTask;
     }
 
-    private static Task StartLoginAsync(HttpContext context, RequestDelegate next)
+    private Task StartLoginAsync(HttpContext context, RequestDelegate next)
     {
         if (context.Request.Path != "/oidc/login")
         {
             return next(context);
         }
 
-        return context.ChallengeAsync(Scheme, new AuthenticationProperties { RedirectUri = "/" });
+        // Only the login page may start a login. Otherwise another site could choose the key of the user's session.
+        string? key = BrowserKey.Parse(context.Request.Query["key"]);
+        if (key is null || BrowserKey.IsFromElsewhere(context.Request))
+        {
+            context.Response.Redirect("/");
+            return Task.CompletedTask;
+        }
+
+        AuthenticationProperties state = new() { RedirectUri = "/" };
+        state.Items[KeyItem] = key;
+        state.Items[NonceItem] = RandomNumberGenerator.GetHexString(NonceLength);
+        state.Items[StartedItem] = _time.GetUtcNow().ToString("O", CultureInfo.InvariantCulture);
+        return context.ChallengeAsync(Scheme, state);
     }
 
-    private static async Task ShowFailureAsync(HttpContext context, RequestDelegate next)
+    /// <summary>Reads what <see cref="StartLoginAsync"/> has stored. The handler has authenticated it.</summary>
+    private static LoginAttempt ReadAttempt(AuthenticationProperties state)
+    {
+        DateTimeOffset started = DateTimeOffset.Parse(state.Items[StartedItem]!, CultureInfo.InvariantCulture);
+        return new LoginAttempt(state.Items[KeyItem]!, state.Items[NonceItem]!, started);
+    }
+
+    private async Task ShowFailureAsync(HttpContext context, RequestDelegate next)
     {
         try
         {
@@ -162,15 +191,29 @@ internal sealed class OidcLogin
         }
         catch (Exception e) when (context.Request.Path.StartsWithSegments("/oidc") && !context.Response.HasStarted)
         {
-            // A cookie carries the reason, because anyone could put a misleading one into a link.
             Exception cause = e.GetBaseException();
-            string reason = cause is AuthenticationFailureException or OpenIdConnectProtocolException
-                ? "the provider refused the login, or the attempt has expired"
-                : PrintableText.Truncate(cause.Message, MaxFailureLength);
-            context.Response.Cookies.Append("cairn-login-error", reason, new() { MaxAge = TimeSpan.FromSeconds(10) });
-            context.Response.Redirect("/");
+            if (_failureLogThrottle.ShouldLog(_time))
+            {
+                _logger.Failed(
+                    "log a user in with OpenID Connect",
+                    PrintableText.Truncate(cause.Message, MaxFailureLength)
+                );
+            }
+
+            // The front end has a fixed text for each code, because anyone can put any text into a link or a cookie.
+            context.Response.Redirect($"/#login-error={GetFailureCode(cause)}");
         }
     }
+
+    private static string GetFailureCode(Exception cause) =>
+        cause switch
+        {
+            LoginException failure => failure.Code,
+            AdminException { Reason: ErrorCode.TokenInvalid } => LoginException.Expired,
+            AdminException { Reason: ErrorCode.PermissionDenied } => LoginException.Denied,
+            AuthenticationFailureException or OpenIdConnectProtocolException => LoginException.Refused,
+            _ => LoginException.Failed,
+        };
 
     private static OidcSettings Read(string path)
     {
@@ -222,8 +265,8 @@ internal sealed class OidcLogin
 
         if (!claims.TryGetProperty("email", out JsonElement address) || address.ValueKind != JsonValueKind.String)
         {
-            throw new AdminException(
-                ErrorCode.PermissionDenied,
+            throw new LoginException(
+                LoginException.Claims,
                 "the provider has sent 'email_verified' without the address"
             );
         }
@@ -233,13 +276,13 @@ internal sealed class OidcLogin
     /// Starts a session for the person whom the provider has authenticated, as the client that the settings map that
     /// identity to.
     /// </summary>
-    private void LogIn(HttpContext context, ClaimsPrincipal principal)
+    private void LogIn(HttpContext context, LoginAttempt attempt, ClaimsPrincipal principal)
     {
         string[] identities = [.. principal.FindAll(_settings.Claim).Select(static claim => claim.Value).Distinct()];
         if (identities.Length != 1)
         {
-            throw new AdminException(
-                ErrorCode.PermissionDenied,
+            throw new LoginException(
+                LoginException.Claims,
                 $"the provider did not send exactly one claim '{_settings.Claim}'"
             );
         }
@@ -248,20 +291,17 @@ internal sealed class OidcLogin
         string identity = identities[0];
         if (_settings.Claim == "email" && !IsEmailVerified(principal))
         {
-            throw new AdminException(
-                ErrorCode.PermissionDenied,
+            throw new LoginException(
+                LoginException.Unverified,
                 $"the provider has not verified the address {identity}"
             );
         }
 
         string user = FindUser(identity)
-            ?? throw new AdminException(
-                ErrorCode.PermissionDenied,
-                $"{identity} is not among the console's users; ask an administrator"
-            );
+            ?? throw new LoginException(LoginException.Unlisted, $"{identity} is not among the console's users");
 
         // The session ends if the identity is later removed from the settings, or mapped to another client.
-        _sessions.LogIn(context, user, PrintableText.Sanitize(identity), isStillMapped: () =>
+        _sessions.LogIn(context, attempt, user, PrintableText.Sanitize(identity), isStillMapped: () =>
             FindUser(identity) == user
         );
         context.Response.Redirect("/");

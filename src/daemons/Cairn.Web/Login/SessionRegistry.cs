@@ -1,11 +1,18 @@
+using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using Cairn.Common;
 using Cairn.Web.Hosting;
 
 namespace Cairn.Web.Login;
 
 /// <summary>A browser that has logged in.</summary>
+/// <param name="Key">The <see cref="BrowserKey"/> that every request must have.</param>
 /// <param name="IsAdmitted">Whether the user still has the rights with which the session began.</param>
-internal sealed record Session(WebUser User, UserAccount Account, long Started, Func<bool> IsAdmitted);
+internal sealed record Session(WebUser User, string Key, UserAccount Account, long Started, Func<bool> IsAdmitted);
+
+/// <summary>A single sign-on that is in progress. Only the browser stores it, in encrypted form.</summary>
+/// <param name="Key">The <see cref="BrowserKey"/> for the session.</param>
+internal sealed record LoginAttempt(string Key, string Nonce, DateTimeOffset Started);
 
 /// <summary>
 /// The sessions. They are only in memory, so a restart logs everyone out. Every request checks its session.
@@ -32,21 +39,27 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     /// <summary>Starts a session for the bearer of a login link.</summary>
     public async Task<WebUser> LogInAsync(HttpContext context, string token)
     {
+        string? key = BrowserKey.Read(context.Request);
+        Invariant.Require(key is not null, "a change without the console's header has been refused");
+
         using CancellationTokenSource limit = new(RedeemTimeout, time);
         WebUser user = await gate.RedeemAsync(token, limit.Token);
-        return Start(context, user, "a link", isStillMapped: static () => true);
+        return Start(context, user, key, "a link", isStillMapped: static () => true);
     }
 
     /// <summary>Starts a session for a user whom the OpenID Connect provider has authenticated.</summary>
     /// <param name="isStillMapped">Whether the provider's identity still belongs to this client.</param>
-    public WebUser LogIn(HttpContext context, string user, string identity, Func<bool> isStillMapped) =>
-        Start(context, gate.Admit(user), $"OpenID Connect as {identity}", isStillMapped);
+    public void LogIn(HttpContext context, LoginAttempt attempt, string user, string identity, Func<bool> isStillMapped)
+    {
+        WebUser admitted = gate.Admit(user, attempt.Nonce, attempt.Started);
+        Start(context, admitted, attempt.Key, $"OpenID Connect as {identity}", isStillMapped);
+    }
 
     public void LogOut(HttpContext context)
     {
         lock (_lock)
         {
-            _sessions.Remove(GetId(context));
+            _sessions.Remove(FindId(context, BrowserKey.Read(context.Request)));
         }
 
         context.Response.Cookies.Delete(GetCookieName(context), GetCookieOptions(context));
@@ -57,7 +70,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     {
         lock (_lock)
         {
-            string id = GetId(context);
+            string id = FindId(context, BrowserKey.Read(context.Request));
             if (!_sessions.TryGetValue(id, out Session? session))
             {
                 return null;
@@ -111,7 +124,25 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     private static string GetCookieName(HttpContext context) =>
         context.Request.IsHttps ? SecureCookie : "cairn-session";
 
-    private static string GetId(HttpContext context) => context.Request.Cookies[GetCookieName(context)] ?? "";
+    /// <summary>
+    /// Returns the values of all cookies with the session cookie's name. The framework's parser would return only one,
+    /// which another service of the host may have set.
+    /// </summary>
+    private static IEnumerable<string> ReadCookies(HttpContext context)
+    {
+        string prefix = $"{GetCookieName(context)}=";
+        string header = string.Join(';', context.Request.Headers.Cookie.ToArray());
+        return header
+            .Split(';', StringSplitOptions.TrimEntries)
+            .Where(cookie => cookie.StartsWith(prefix, StringComparison.Ordinal))
+            .Select(cookie => cookie[prefix.Length..]);
+    }
+
+    private static bool HasKey(Session session, string? key) =>
+        CryptographicOperations.FixedTimeEquals(
+            MemoryMarshal.AsBytes(session.Key.AsSpan()),
+            MemoryMarshal.AsBytes(key.AsSpan())
+        );
 
     private static CookieOptions GetCookieOptions(HttpContext context) =>
         new()
@@ -120,6 +151,24 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
             Secure = context.Request.IsHttps,
             SameSite = SameSiteMode.Strict,
         };
+
+    /// <summary>
+    /// Returns the ID of the session that has this key and one of the request's cookies, or an empty string. The caller
+    /// holds the lock.
+    /// </summary>
+    private string FindId(HttpContext context, string? key)
+    {
+        foreach (string id in ReadCookies(context))
+        {
+            Session? session = _sessions.GetValueOrDefault(id);
+            if (session is not null && HasKey(session, key))
+            {
+                return id;
+            }
+        }
+
+        return "";
+    }
 
     private void EndRevoked()
     {
@@ -166,17 +215,19 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
 
     private bool IsValid(Session session) => time.GetElapsedTime(session.Started) < Lifetime && session.IsAdmitted();
 
-    private WebUser Start(HttpContext context, WebUser user, string method, Func<bool> isStillMapped)
+    private WebUser Start(HttpContext context, WebUser user, string key, string method, Func<bool> isStillMapped)
     {
         string id = RandomNumberGenerator.GetHexString(IdLength);
         lock (_lock)
         {
             // The new session replaces any that this browser already has.
-            _sessions.Remove(GetId(context));
+            _sessions.Remove(FindId(context, key));
             MakeRoomForSession(user.Name);
 
             UserAccount account = GetOrAddAccount(user.Name);
-            Session session = new(user, account, time.GetTimestamp(), () => gate.IsAdmitted(user) && isStillMapped());
+            Session session = new(user, key, account, time.GetTimestamp(), () =>
+                gate.IsAdmitted(user) && isStillMapped()
+            );
             _sessions.Add(id, session);
         }
 

@@ -1,7 +1,7 @@
 // This is the entry point of the console. It handles the address and the login, and renders the application.
 import { render } from "preact";
 import { send } from "./api/request";
-import { loginNotice, session } from "./api/session";
+import { describeLoginError, loginNotice, session } from "./api/session";
 import type { Api } from "./api/types";
 import { Console } from "./shell/Console";
 import { Login } from "./shell/Login";
@@ -26,12 +26,17 @@ function App() {
 
 /**
  * Shows the page that the address names. A login link has its token in the fragment, which is not sent to servers. The
- * token is removed from the browser's history before it is used.
+ * token is removed from the browser's history before it is used. After a failed single sign-on, the fragment has the
+ * code of the failure.
  */
 async function navigate() {
   const loginToken = location.hash.match(/^#login=(.*)/)?.[1];
-  if (loginToken) {
+  const loginError = location.hash.match(/^#login-error=(.*)/)?.[1];
+  if (loginToken || loginError) {
     history.replaceState(null, "", "/");
+  }
+  if (loginError) {
+    loginNotice.set(describeLoginError(loginError));
   }
   locationHash.set(location.hash);
 
@@ -59,13 +64,6 @@ async function loadSession() {
   session.set(sessionInfo);
 }
 
-/** After a failed single sign-on, the server redirects to the console and passes the reason in a cookie. */
-function readLoginError(): string {
-  const encoded = document.cookie.match(/cairn-login-error=([^;]*)/)?.[1] ?? "";
-  return decodeURIComponent(encoded);
-}
-
-loginNotice.set(readLoginError());
 setTheme(theme.get());
 addEventListener("hashchange", navigate);
 navigate();

@@ -1,4 +1,4 @@
-import { expireSession } from "./session";
+import { browserKey, expireSession } from "./session";
 import type { Api } from "./types";
 
 const NO_ANSWER = "the console is not answering";
@@ -18,9 +18,12 @@ export class RequestError extends Error {
 
 /** Sends a request to the API. It throws a `RequestError` unless the response is successful. */
 export async function request(path: string, init: RequestInit): Promise<Response> {
+  const headers = new Headers(init.headers);
+  headers.set("Cairn-Console", browserKey);
+
   let response: Response;
   try {
-    response = await fetch(path, { cache: "no-store", ...init });
+    response = await fetch(path, { cache: "no-store", ...init, headers });
   } catch {
     throw new RequestError(0, NO_ANSWER);
   }
@@ -48,8 +51,7 @@ async function readError(response: Response): Promise<RequestError> {
 
 /** Sends a JSON body to the API, and returns the JSON body of the response. */
 export async function send<Result>(method: string, path: string, body?: unknown): Promise<Result> {
-  // The server refuses changes without the Cairn-Console header, which another site cannot add to a request.
-  const headers = { "Cairn-Console": "1", "Content-Type": "application/json" };
+  const headers = { "Content-Type": "application/json" };
   const response = await request(path, { method, headers, body: JSON.stringify(body) });
   return response.json();
 }

@@ -1,9 +1,11 @@
 import { ActionButton } from "../actions/ActionButton";
+import { session } from "../api/session";
 import type { Api } from "../api/types";
 import { useQuery } from "../api/useQuery";
 import { Card } from "../components/Card";
 import { Loaded } from "../components/Loaded";
 import { Page } from "../components/Page";
+import { useStore } from "../store";
 import { codeColumn, loadColumns, type Column } from "../table/columns";
 import { Table } from "../table/Table";
 
@@ -14,9 +16,23 @@ type ClientLoad = Api["ClientLoadRow"];
 export function ClientsPage() {
   return (
     <Page title="Clients and roles" actions={<ActionButton id="auth-add" primary />}>
+      <ManagementNote />
       <ClientsCard />
       <BusiestClientsCard />
     </Page>
+  );
+}
+
+/** Says in advance that the dialogs will only show their commands. Users who cannot change anything have no dialogs. */
+function ManagementNote() {
+  const user = useStore(session)?.user;
+  if (!user || user.is_read_only || user.can_manage_access) {
+    return null;
+  }
+  return (
+    <p class="muted">
+      The console is not allowed to add clients or change roles for you. The dialogs show the commands to run on a host.
+    </p>
   );
 }
 

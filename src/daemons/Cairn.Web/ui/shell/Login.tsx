@@ -1,4 +1,4 @@
-import { loginNotice } from "../api/session";
+import { browserKey, loginNotice } from "../api/session";
 import { Command } from "../components/Command";
 import { capitalize } from "../format";
 import { useStore } from "../store";
@@ -23,12 +23,13 @@ export function Login({ hasOidc }: LoginProps) {
         </p>
       )}
       {hasOidc && (
-        <a class="button primary" href="/oidc/login">
+        <a class="button primary" href={`/oidc/login?key=${browserKey}`}>
           Log in with single sign-on
         </a>
       )}
       <p>{hasOidc ? "Or run" : "To log in, run"} this on a host of the cluster, and open the link that it prints:</p>
-      <Command text={`cairn web login ${location.origin}`} />
+      <Command text={`cairn web login ${location.origin} --user client.web-NAME`} />
+      <p class="muted">Omit the option --user to log in as the client whose key you are using.</p>
     </main>
   );
 }
