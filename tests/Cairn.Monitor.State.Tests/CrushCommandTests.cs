@@ -565,7 +565,7 @@ public sealed class CrushCommandTests
         );
         LogEntry entry = new() { FeatureLevel = FeatureLevel.Latest, Changes = { change } };
         AppliedEntry tried = _world.State.Apply(entry);
-        Assert.True(ExpensiveCommandFilter.ReplaceRefusedCommands(entry, tried.Results));
+        Assert.True(RefusedCommandFilter.ReplaceRefusedCommands(entry, tried));
         Assert.Null(entry.Changes[0].Command);
         Assert.Equal(tried.Results[0], _world.Apply([.. entry.Changes])[0]);
 

@@ -7,7 +7,7 @@ namespace Cairn.Monitor.State.Tests;
 
 public sealed partial class RemedyTests
 {
-    private static readonly string Root = FindRoot(AppContext.BaseDirectory);
+    internal static readonly string Root = FindRoot(AppContext.BaseDirectory);
     private static readonly string[] Codes = [.. HealthCodes.All.Keys, "CLIENT_CERTIFICATE_EXPIRING"];
 
     /// <summary>Returns the remedies of a check as the command line shows them.</summary>

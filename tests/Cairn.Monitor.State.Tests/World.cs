@@ -96,11 +96,34 @@ internal sealed class World
         if (IsSmall)
         {
             StateInvariants.Check(State, applied.State);
+            RequireSameStateOnFollowers(entry, applied);
         }
 
         State = applied.State;
         Events.AddRange(applied.Events);
         return applied.Results;
+    }
+
+    /// <summary>The leader keeps the state of its trial, although the followers never see the refused commands.</summary>
+    private void RequireSameStateOnFollowers(LogEntry entry, AppliedEntry trial)
+    {
+        if (entry.FeatureLevel < FeatureLevel.Release02 || trial.Results.All(static r => r.Status == CommandStatus.Ok))
+        {
+            return;
+        }
+
+        LogEntry logged = entry.Clone();
+        RefusedCommandFilter.ReplaceRefusedCommands(logged, trial);
+
+        Assert.All(logged.Changes.Zip(trial.Results), static pair =>
+            Assert.True(pair.First.Command is null || pair.Second.Status == CommandStatus.Ok, pair.Second.Message)
+        );
+        Assert.True(
+            MonitorStateCodec
+                .Encode(trial.State)
+                .AsSpan()
+                .SequenceEqual(MonitorStateCodec.Encode(State.Apply(logged).State))
+        );
     }
 
     public ChangeResult Command(Command command) => Apply(Change(command))[0];

@@ -50,7 +50,12 @@ public sealed class DurableRaftLogTests : IDisposable
         );
         StateEntry local = CreateGenesisEntry();
         StateEntry remote = CreateGenesisEntry();
-        ProposalBatch batch = new([new Proposal(local.Changes[0])], machine.State, machine.State.Apply(local), term: 1);
+        ProposalBatch batch = new(
+            [new Proposal(local.Changes[0], account: null)],
+            machine.State,
+            machine.State.Apply(local),
+            term: 1
+        );
 
         IPersistentState raftLog = log;
         await raftLog.AppendAsync(

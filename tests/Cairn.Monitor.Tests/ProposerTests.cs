@@ -96,7 +96,87 @@ public sealed class ProposerTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
 
-    private (Proposer Proposer, StateFeed Feed) CreateProposer()
+    [Fact]
+    public async Task A_refused_command_is_not_logged_and_a_late_copy_is_not_executed()
+    {
+        (Proposer proposer, StateFeed feed) = CreateProposer();
+        Change remove = CreateChange(
+            new Command
+            {
+                ConfigRemove = new() { Section = "osd", Name = "log_level" },
+            }
+        );
+        remove.Command.MergeFrom(CreateUnknownField(bytes: 100_000));
+        remove.Command.Session.MergeFrom(CreateUnknownField(bytes: 100_000));
+        using CancellationTokenSource stop = new();
+        Task running = proposer.RunAsync(stop.Token);
+
+        ChangeResult first = await proposer.ProposeAsync(remove, CancellationToken.None);
+        await proposer.ProposeAsync(CreateLogLevelSetting(), CancellationToken.None);
+        ChangeResult late = await proposer.ProposeAsync(remove.Clone(), CancellationToken.None);
+
+        Assert.Equal((CommandStatus.NotFound, CommandStatus.NotFound), (first.Status, late.Status));
+        Assert.Single(feed.State.Config);
+        Assert.All(_entries, static entry => Assert.InRange(entry.CalculateSize(), 0, 1000));
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+    }
+
+    [Fact]
+    public async Task A_new_leader_refuses_nothing_before_it_has_applied_the_entries_of_the_previous_one()
+    {
+        LogEntry acknowledged = new() { FeatureLevel = FeatureLevel.Latest, Changes = { CreateLogLevelSetting() } };
+        Proposer proposer = CreateProposer(catchUp: feed =>
+            feed.Publish(feed.State.Apply(acknowledged).State)
+        ).Proposer;
+        Change remove = CreateChange(
+            new Command
+            {
+                ConfigRemove = new() { Section = "osd", Name = "log_level" },
+            }
+        );
+        using CancellationTokenSource stop = new();
+        Task running = proposer.RunAsync(stop.Token);
+
+        ChangeResult result = await proposer.ProposeAsync(remove, CancellationToken.None);
+
+        Assert.Equal(CommandStatus.Ok, result.Status);
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+    }
+
+    private static Change CreateLogLevelSetting() =>
+        CreateChange(
+            new Command
+            {
+                ConfigSet = new()
+                {
+                    Section = "osd",
+                    Name = "log_level",
+                    Value = "debug",
+                },
+            }
+        );
+
+    private static Change CreateChange(Command command)
+    {
+        Change change = new() { Command = TestQuorum.WithId(command) };
+        change.Command.Session = State.Sessions.CommandSessionTable.CreateImplicitSession(change.Command.Id);
+        return change;
+    }
+
+    internal static byte[] CreateUnknownField(int bytes)
+    {
+        using MemoryStream field = new();
+        using CodedOutputStream output = new(field);
+        output.WriteTag(fieldNumber: 99_999, WireFormat.WireType.LengthDelimited);
+        output.WriteBytes(ByteString.CopyFrom(new byte[bytes]));
+        output.Flush();
+        return field.ToArray();
+    }
+
+    /// <param name="catchUp">Applies the entries that the leader has not applied when its term begins.</param>
+    private (Proposer Proposer, StateFeed Feed) CreateProposer(Action<StateFeed>? catchUp = null)
     {
         StateFeed feed = new();
         feed.Publish(
@@ -122,7 +202,14 @@ public sealed class ProposerTests
             Hang.Limit,
             new ClusterClock(feed, TimeProvider.System),
             NullLogger.Instance
-        );
+        )
+        {
+            WaitForStableMembershipAsync = _ =>
+            {
+                catchUp?.Invoke(feed);
+                return Task.CompletedTask;
+            },
+        };
         return (proposer, feed);
     }
 

@@ -87,7 +87,9 @@ public sealed record MonitorState
     public Epoch Epoch => Map?.Epoch ?? Epoch.None;
 
     /// <summary>Applies a log entry, which creates at most one new epoch.</summary>
-    public AppliedEntry Apply(LogEntry entry) => EntryApplier.Apply(this, entry);
+    /// <param name="afterChange">Gets the index of each change that has been applied, to measure its cost.</param>
+    public AppliedEntry Apply(LogEntry entry, Action<int>? afterChange = null) =>
+        EntryApplier.Apply(this, entry, afterChange);
 
     /// <summary>Returns the state without the results of commands, which are useless in a backup.</summary>
     public MonitorState WithoutCommandResults() =>

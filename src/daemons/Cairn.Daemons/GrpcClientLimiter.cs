@@ -101,6 +101,11 @@ public sealed class GrpcClientLimiter
         {
             await ServeClientAsync(peer.Credential, call, serve);
         }
+        else if (IsThrottled && peer.Credential.Name.IsOsd)
+        {
+            // An OSD needs no slot, but a stolen key must not be able to fill a monitor's memory.
+            await _sizeLimiter.ServeLargeAsync(peer.Credential, call, serve);
+        }
         else
         {
             RequestSizeLimiter.SetRequestSizeLimit(call, RequestSizeLimiter.MaxLargeBytes);
@@ -115,7 +120,7 @@ public sealed class GrpcClientLimiter
     internal bool IsLimited(Credential peer) => peer.Name.Type == EntityType.Client || !HasCapabilities(peer);
 
     /// <summary>Rejects a call with a status that gRPC maps to Unavailable.</summary>
-    internal static void Reject(HttpContext call) => call.Response.StatusCode = StatusCodes.Status429TooManyRequests;
+    public static void Reject(HttpContext call) => call.Response.StatusCode = StatusCodes.Status429TooManyRequests;
 
     private static bool MatchesMethod(IReadOnlyList<string> methods, HttpContext call)
     {

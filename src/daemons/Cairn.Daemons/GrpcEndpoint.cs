@@ -94,6 +94,9 @@ public static class GrpcEndpoint
         return peer.Credential;
     }
 
+    /// <summary>Returns the credential from the peer's certificate, or null if the peer is anonymous.</summary>
+    public static Credential? FindPeerCredential(this HttpContext call) => call.Features.Get<PeerFeature>()?.Credential;
+
     /// <summary>
     /// Returns the client that the caller claims to act for, or null. The claim has not been authorized yet.
     /// </summary>

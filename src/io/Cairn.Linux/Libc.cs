@@ -194,6 +194,9 @@ public static unsafe partial class Libc
     public static partial int prctl(int option, nuint value, nuint third, nuint fourth, nuint fifth);
 
     [LibraryImport("libc")]
+    public static partial int clock_gettime(int clock, long* timespec);
+
+    [LibraryImport("libc")]
     public static partial int sched_getscheduler(int thread);
 
     [LibraryImport("libc")]

@@ -436,6 +436,37 @@ public sealed class AttachmentTests
     }
 
     [Theory]
+    [InlineData(1, false)]
+    [InlineData(4, true)]
+    public void Attachments_with_long_names_are_limited_by_their_size(int entities, bool isClusterFull)
+    {
+        Caller other = _world.AddClient("other", BothPools);
+        Ok(Serve("vm"));
+        string name = new('x', 32 << 20);
+        string owner = Get("vm").Entity;
+        IEnumerable<Attachment> fillers = Enumerable
+            .Range(0, entities)
+            .Select(i => new Attachment(Get("vm"))
+            {
+                Entity = i == 0 ? owner : $"client.c{i}",
+                Guest = new GuestId { Name = name },
+                Unattended = true,
+            });
+        CatalogVolume volume = _world["gold/base"];
+        VolumeCatalog full = _world.Catalog.With(volume with { Attachments = volume.Attachments.AddRange(fillers) });
+        Attachment added = new() { Entity = owner };
+        Attachment ofOther = new() { Entity = other.Entity, ExportName = name[..100_000] };
+
+        Assert.Throws<VolumeRefusedException>(() => full.AttachmentBudget.RequireRoom(added, replaced: null));
+        full.AttachmentBudget.RequireRoom(added, replaced: Get("vm"));
+        Exception? refusal = Record.Exception(() => full.AttachmentBudget.RequireRoom(ofOther, replaced: null));
+        Assert.Equal(isClusterFull, refusal is not null);
+
+        _world.World.State = _world.World.State with { Volumes = full.With(volume) };
+        Ok(Serve("new"));
+    }
+
+    [Theory]
     [InlineData("original", "")]
     [InlineData("clone", "first boot")]
     public void A_new_device_replaces_that_of_a_rebooted_host_but_not_of_a_cloned_one(string host, string writers)

@@ -523,7 +523,7 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
 
     private IReadOnlyList<ChangeResult> Apply(Change[] changes)
     {
-        AppliedEntry applied = State.Apply(CreateLogEntry(changes));
+        AppliedEntry applied = ApplyWithoutRefusedCommands(CreateLogEntry(changes));
         StateInvariants.Check(State, applied.State);
         Commands.OnApplied(State, changes, applied);
         State = applied.State;
@@ -549,6 +549,14 @@ public sealed class SimMonitor : INetworkNode, IMonitorLink
         }
 
         return applied.Results;
+    }
+
+    /// <summary>Returns the leader's results, with the state that a follower derives from the entry in the log.</summary>
+    private AppliedEntry ApplyWithoutRefusedCommands(LogEntry entry)
+    {
+        AppliedEntry trial = State.Apply(entry);
+        bool hasRefusals = RefusedCommandFilter.ReplaceRefusedCommands(entry, trial);
+        return hasRefusals ? trial with { State = State.Apply(entry).State } : trial;
     }
 
     private void RestorePool(Pool pool)

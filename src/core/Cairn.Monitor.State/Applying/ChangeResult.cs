@@ -50,9 +50,6 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
 
     public long RetryAfterMs { get; init; }
 
-    /// <summary>Whether the command was refused by a potentially slow check that should not be repeated.</summary>
-    public bool WasExpensive { get; init; }
-
     public static ChangeResult Ok(string message = "") => new(CommandStatus.Ok, message);
 
     public static ChangeResult Invalid(string message) => Invalid(ErrorCode.InvalidArgument, message);

@@ -62,10 +62,18 @@ internal sealed class Draft
         }
         set
         {
+            if (_newOsds is not null || !ReferenceEquals(_map, value))
+            {
+                MapEdits++;
+            }
+
             _map = value;
             _newOsds = null;
         }
     }
+
+    /// <summary>Increases whenever the map, or the reason for one of its changes, is modified.</summary>
+    public int MapEdits { get; private set; }
 
     /// <summary>The epoch that changes will be part of.</summary>
     public Epoch NextEpoch => PreviousMap.Epoch.Next;
@@ -140,6 +148,7 @@ internal sealed class Draft
         }
 
         _newOsds[osd.Value] = state;
+        MapEdits++;
     }
 
     public void SetPool(Pool pool) => Map = Map with { Pools = Map.Pools.SetItem(pool.Id, pool) };
@@ -150,7 +159,11 @@ internal sealed class Draft
     /// <summary>
     /// Records why an OSD went up, down, in or out. The reason appears in the change's event and in the cluster log.
     /// </summary>
-    public void SetChangeReason(OsdId osd, string reason) => _reasons[osd] = reason;
+    public void SetChangeReason(OsdId osd, string reason)
+    {
+        _reasons[osd] = reason;
+        MapEdits++;
+    }
 
     public string? GetChangeReason(OsdId osd) => _reasons.GetValueOrDefault(osd);
 

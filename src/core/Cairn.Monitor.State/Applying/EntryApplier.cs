@@ -63,7 +63,7 @@ internal sealed class EntryApplier
     /// Applies a Raft log entry, and returns the new state, the result of each change, and the events. The feature
     /// level is the version of the rules by which entries are applied. Neither it nor the cluster time ever decreases.
     /// </summary>
-    public static AppliedEntry Apply(MonitorState state, LogEntry entry)
+    public static AppliedEntry Apply(MonitorState state, LogEntry entry, Action<int>? afterChange)
     {
         // A new leader that has not applied the entire log may underestimate the current level, and write an entry at a
         // lower one.
@@ -101,7 +101,7 @@ internal sealed class EntryApplier
             AttachmentConverter.Convert(applier._draft);
         }
 
-        return applier.ApplyChanges();
+        return applier.ApplyChanges(afterChange);
     }
 
     /// <summary>
@@ -180,12 +180,17 @@ internal sealed class EntryApplier
     }
 
     /// <summary>Applies each change of the entry to the draft, and then turns the draft into the new state.</summary>
-    private AppliedEntry ApplyChanges()
+    private AppliedEntry ApplyChanges(Action<int>? afterChange)
     {
+        ChangeEffect[] effects = new ChangeEffect[_results.Length];
         for (int i = 0; i < _results.Length; i++)
         {
+            DraftCheckpoint checkpoint = new(_draft);
+
             // A destructive change is refused if another one has succeeded since its safety check.
             _results[i] = ApplyWithSafetyRevision(_entry.Changes[i], i);
+            effects[i] = checkpoint.GetEffect();
+            afterChange?.Invoke(i);
         }
 
         JobOperations.Reconcile(_draft);
@@ -206,7 +211,7 @@ internal sealed class EntryApplier
             state = ProvisionalLevel.RemoveNewerRecords(state);
         }
 
-        return new AppliedEntry(state, _results, _draft.Events);
+        return new AppliedEntry(state, _results, _draft.Events) { Effects = effects };
     }
 
     /// <summary>Returns the state with the draft's records other than the map, and with trimmed histories.</summary>
@@ -458,7 +463,7 @@ internal sealed class EntryApplier
 
     private ChangeResult Execute(Change change)
     {
-        // The leader has logged this result instead of the command. See ExpensiveCommandFilter.
+        // The leader has logged this result instead of the command. See RefusedCommandFilter.
         if (change.Refused is not null)
         {
             return ChangeResult.FromWire(change.Refused.Result);

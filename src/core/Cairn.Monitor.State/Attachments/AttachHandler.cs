@@ -418,6 +418,11 @@ internal static class AttachHandler
         Attachment attachment
     )
     {
+        if (!editor.Draft.IsFromRelease01)
+        {
+            editor.Catalog.AttachmentBudget.RequireRoom(attachment, replaced: earlier);
+        }
+
         if (earlier is not null)
         {
             volume = editor.Put(volume with { Attachments = volume.Attachments.Remove(earlier) });

@@ -11,6 +11,7 @@ internal static partial class ClusterSettingsHandler
 {
     private const long DefaultBlocklistMs = 3_600_000;
     private const int MaxHealthCodeLength = 64;
+    private const int MaxBlocklistEntries = 20_000;
 
     /// <summary>The longest time to live of a blocklist entry or a mute: 100 years.</summary>
     private const ulong MaxDurationMs = 36_525 * 86_400_000UL;
@@ -80,7 +81,7 @@ internal static partial class ClusterSettingsHandler
             );
         }
 
-        ChangeResult? refusal = CheckDuration(command.DurationMs);
+        ChangeResult? refusal = CheckDuration(command.DurationMs) ?? CheckBlocklistCapacity(draft, command.Entity);
         if (!command.Confirm && draft.FeatureLevel >= FeatureLevel.Release02)
         {
             refusal ??= OpenVolumeGuard.CheckBlocklistEntry(draft, command.Entity);
@@ -135,6 +136,21 @@ internal static partial class ClusterSettingsHandler
 
         draft.Mutes = draft.Mutes.Remove(command.Code);
         return ChangeResult.Ok($"unmuted {command.Code}");
+    }
+
+    private static ChangeResult? CheckBlocklistCapacity(Draft draft, string entity)
+    {
+        bool hasRoom = draft.Map.Blocklist.Count < MaxBlocklistEntries || draft.Map.Blocklist.ContainsKey(entity);
+        if (hasRoom || draft.IsFromRelease01)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.LimitExceeded,
+            $"the blocklist has reached its limit of {MaxBlocklistEntries} entries; "
+                + "remove some with 'cairn osd blocklist rm'"
+        );
     }
 
     private static ChangeResult? CheckDuration(ulong durationMs) =>

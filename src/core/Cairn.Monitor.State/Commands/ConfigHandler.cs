@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
@@ -12,6 +13,9 @@ namespace Cairn.Monitor.State.Commands;
 /// </summary>
 internal static class ConfigHandler
 {
+    /// <summary>Enough for ten options for each of 10,000 OSDs.</summary>
+    private const int MaxBytes = 4 << 20;
+
     public static ChangeResult Set(Draft draft, ConfigSet command)
     {
         if (command.Section.Length == 0 || command.Name.Length == 0)
@@ -19,7 +23,19 @@ internal static class ConfigHandler
             return ChangeResult.Invalid("specify a section (such as 'osd' or 'osd.3') and an option name");
         }
 
-        draft.Config = draft.Config.SetItem(new ConfigKey(command.Section, command.Name), command.Value);
+        ConfigKey key = new(command.Section, command.Name);
+        ImmutableSortedDictionary<ConfigKey, string> config = draft.Config.SetItem(key, command.Value);
+        long bytes = CountBytes(config);
+        if (!draft.IsFromRelease01 && bytes > MaxBytes && bytes > CountBytes(draft.Config))
+        {
+            return ChangeResult.Refused(
+                ErrorCode.LimitExceeded,
+                $"the central configuration has reached its limit of {MaxBytes >> 20} MiB; "
+                    + "remove options with 'cairn config rm'"
+            );
+        }
+
+        draft.Config = config;
         AddEvent(draft, $"{command.Section}: {command.Name} = {UrlSecrets.Mask(command.Value)}");
         return ChangeResult.Ok($"set {command.Name} for {command.Section}");
     }
@@ -36,6 +52,9 @@ internal static class ConfigHandler
         AddEvent(draft, $"{command.Section}: {command.Name} removed");
         return ChangeResult.Ok($"removed {command.Name} for {command.Section}");
     }
+
+    private static long CountBytes(ImmutableSortedDictionary<ConfigKey, string> config) =>
+        config.Sum(static entry => (long)entry.Key.Section.Length + entry.Key.Name.Length + entry.Value.Length);
 
     private static void AddEvent(Draft draft, string message)
     {

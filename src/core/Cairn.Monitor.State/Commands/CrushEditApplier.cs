@@ -37,7 +37,7 @@ internal static class CrushEditApplier
     public static ChangeResult ValidateAndStore(Draft draft, CrushMap crush, bool force, string message)
     {
         crush.Validate();
-        ValidateNames(draft, crush);
+        ValidateLimits(draft, crush);
 
         OsdMap next = draft.Map with { Crush = crush };
         ChangeResult? refusal = CheckPools(draft, next, force);
@@ -50,8 +50,19 @@ internal static class CrushEditApplier
         return ChangeResult.Ok(message);
     }
 
+    /// <exception cref="CrushException">The map has grown too large, or has a new name that is invalid.</exception>
+    public static void ValidateLimits(Draft draft, CrushMap crush)
+    {
+        if (!draft.IsFromRelease01)
+        {
+            CrushSizeLimit.Require(draft.Map.Crush, crush);
+        }
+
+        ValidateNames(draft, crush);
+    }
+
     /// <exception cref="CrushException">The map has a new name that is too long or contains a line break.</exception>
-    public static void ValidateNames(Draft draft, CrushMap crush)
+    private static void ValidateNames(Draft draft, CrushMap crush)
     {
         IEnumerable<string> alreadyInvalid = FindInvalidNames(draft.Map.Crush);
         string? invalid = FindInvalidNames(crush).Except(alreadyInvalid).FirstOrDefault();
@@ -68,37 +79,30 @@ internal static class CrushEditApplier
         );
     }
 
-    /// <summary>
-    /// Evaluates each pool's rule in the new map. A refusal that took much work is marked as expensive, so that the log
-    /// stores the refusal in place of the command, and no monitor evaluates it again.
-    /// </summary>
+    /// <summary>Evaluates each pool's rule in the new map.</summary>
     /// <param name="force">
     /// Whether to accept a map that places too few replicas. Too much work is refused regardless, because it would
     /// stall the monitors.
     /// </param>
     private static ChangeResult? CheckPools(Draft draft, OsdMap next, bool force)
     {
-        // Work is the number of items examined. MaxWork, the limit for one mapping, is the threshold for "expensive",
-        // and the larger MaxWorkForAllPools is the limit for this entire check.
+        // Work is the number of items examined.
         long workSpent = 0;
         foreach (Pool pool in draft.Map.Pools.Values)
         {
             string? shortage = CheckPlacement(draft, next, pool, ref workSpent);
             if (shortage is not null && !force)
             {
-                bool wasExpensive = workSpent > CrushMapper.MaxWork;
-                ChangeResult refusal = ChangeResult.Refused(ErrorCode.PlacementImpossible, shortage);
-                return refusal with { WasExpensive = wasExpensive };
+                return ChangeResult.Refused(ErrorCode.PlacementImpossible, shortage);
             }
 
             if (workSpent > MaxWorkForAllPools)
             {
-                ChangeResult refusal = ChangeResult.Refused(
+                return ChangeResult.Refused(
                     ErrorCode.CrushMapTooComplex,
                     $"the CRUSH rules take too long to evaluate (the limit was reached at pool '{pool.Name}'); "
                         + "reduce the number of tries or steps in the rules"
                 );
-                return refusal with { WasExpensive = true };
             }
         }
 

@@ -23,17 +23,18 @@ internal static class UpmapPlanHandler
             );
         }
 
+        // The plan is applied entirely or not at all, so its changes are collected in a separate draft.
+        Draft planned = new(draft.PreviousState, draft.Map, draft.Limits, draft.FeatureLevel);
         foreach (UpmapItemsSet change in command.Changes)
         {
-            ChangeResult result = ApplyChange(draft, change);
+            ChangeResult result = ApplyChange(planned, change);
             if (result.Status != CommandStatus.Ok)
             {
-                // The plan is applied entirely or not at all, so its earlier changes are undone.
-                draft.Map = draft.PreviousMap;
                 return result;
             }
         }
 
+        draft.Map = planned.Map;
         return ChangeResult.Ok($"updated the upmap items of {command.Changes.Count} PG(s)");
     }
 

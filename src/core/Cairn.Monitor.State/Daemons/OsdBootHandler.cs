@@ -409,7 +409,7 @@ internal static class OsdBootHandler
         if (isChanged)
         {
             CrushMap crush = editor.ToMap();
-            CrushEditApplier.ValidateNames(draft, crush);
+            CrushEditApplier.ValidateLimits(draft, crush);
             draft.Map = draft.Map with { Crush = crush };
         }
     }

@@ -57,6 +57,9 @@ public sealed record VolumeCatalog
     public ImmutableSortedDictionary<string, int> UnattendedCounts { get; private init; } =
         ImmutableSortedDictionary.Create<string, int>(StringComparer.Ordinal);
 
+    /// <summary>The space that the attachments take.</summary>
+    internal AttachmentBudget AttachmentBudget { get; private init; } = AttachmentBudget.Empty;
+
     public OrphanedAttachments Orphans { get; private init; } = OrphanedAttachments.Empty;
 
     public CatalogVolume? Find(VolumeKey key) => Pools.GetValueOrDefault(key.Pool)?.Volumes.GetValueOrDefault(key.Id);
@@ -356,7 +359,10 @@ public sealed record VolumeCatalog
             next = next.CountHandle(handle, isAdded: true).IndexHandle(volume, handle, isAdded: true);
         }
 
-        return next;
+        return next with
+        {
+            AttachmentBudget = AttachmentBudget.With(removed, added),
+        };
     }
 
     /// <summary>

@@ -4,6 +4,7 @@ using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Monitor.Accounts;
 using Cairn.Monitor.Certificates;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Leadership;
@@ -103,7 +104,11 @@ internal static class MonitorHost
         app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
         clientLimiter.HasCapabilities = peer => CanReadMaps(peer, feed.State.Map);
         clientLimiter.AllowsLargeRequests = peer => CanSendLargeRequests(peer, feed.State.Map);
+
+        TimeProvider time = app.Services.GetRequiredService<TimeProvider>();
+        ClientThrottle throttle = new(feed, clientLimiter.HasCapabilities, clientLimiter.RejectionLog, time);
         app.Use(clientLimiter.ServeAsync);
+        app.Use(throttle.ServeAsync);
         app.Use(LargeReplyLimiter.ServeAsync);
         app.MapGrpcService<MonitorRpcService>();
         app.MapGrpcService<CertificateIssuer>();

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Threading.Channels;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
+using Cairn.Monitor.Accounts;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
@@ -20,9 +21,9 @@ namespace Cairn.Monitor.Raft;
 /// costs a few epochs rather than hundreds.
 /// </summary>
 /// <remarks>
-/// A single loop takes the pending proposals, applies them in a trial run, and replicates them. Pending proposals exist
-/// only in memory. A proposal succeeds only when its entry has been committed and applied, so a crash loses no
-/// acknowledged change.
+/// A single loop takes the pending proposals, applies them in a trial run, and replicates them without the commands
+/// that were refused. Pending proposals exist only in memory. A proposal ends only when its entry has been committed and
+/// applied, so a crash loses no acknowledged change.
 /// </remarks>
 internal sealed class Proposer(
     IRaftCluster cluster,
@@ -68,11 +69,14 @@ internal sealed class Proposer(
 
     private volatile Task _entryInFlight = Task.CompletedTask;
 
+    /// <summary>The latest term in which this leader is known to have applied the entries of all earlier leaders.</summary>
+    private long _caughtUpTerm;
+
     /// <summary>Completes when the entry that has already been given its time, if any, is applied or has failed.</summary>
     public Task EntryInFlight => _entryInFlight;
 
     /// <summary>
-    /// The callback that is awaited before a membership change. See
+    /// The callback that is awaited before a membership change, and before the first refusal of a term. See
     /// <see cref="RaftNode.WaitForStableMembershipAsync"/>.
     /// </summary>
     public Func<CancellationToken, Task> WaitForStableMembershipAsync { get; init; } = static _ => Task.CompletedTask;
@@ -99,7 +103,7 @@ internal sealed class Proposer(
     {
         RecordSender(change);
 
-        Proposal proposal = new(change);
+        Proposal proposal = new(change, CallMeter.CurrentAccount);
         if (change.Command is not null && IsLarge(change.Command))
         {
             // A sender may have only one large command pending, so that it cannot delay the others. EnqueueLargeAsync
@@ -251,12 +255,14 @@ internal sealed class Proposer(
     /// </summary>
     private async Task ProposeEntryAsync(List<Proposal> batch, CancellationToken stop)
     {
+        long term = getLeaderTerm();
         LogEntry entry = CreateEntry(batch);
         MonitorState before = feed.State;
+        EntryMeter meter = new([.. batch.Select(static proposal => proposal.Account)]);
         AppliedEntry trial;
         try
         {
-            trial = ApplyAsTrial(before, entry);
+            trial = meter.ApplyAsTrial(before, entry);
         }
         catch (Exception exception) when (batch.Count == 1)
         {
@@ -274,8 +280,30 @@ internal sealed class Proposer(
             return;
         }
 
-        ProposalBatch proposals = new([.. batch], before, trial, getLeaderTerm());
+        bool hasRefusals = RefusedCommandFilter.ReplaceRefusedCommands(entry, trial);
+        if (hasRefusals && term != _caughtUpTerm)
+        {
+            await CatchUpAndProposeAgainAsync(batch, term, stop);
+            return;
+        }
+
+        meter.ChargeLog(entry);
+        ProposalBatch proposals = new([.. batch], before, trial, term);
         await ReplicateAsync(entry, proposals, stop);
+    }
+
+    /// <summary>
+    /// Repeats a trial once this leader has applied its entire log. A refusal is not evaluated again when its entry is
+    /// applied, so it must not be based on a state that lacks a change that an earlier leader has acknowledged.
+    /// </summary>
+    private async Task CatchUpAndProposeAgainAsync(List<Proposal> batch, long term, CancellationToken stop)
+    {
+        bool hasCaughtUp = await TryWaitForStableMembershipAsync(batch, stop);
+        if (hasCaughtUp)
+        {
+            _caughtUpTerm = term;
+            await ProposeEntryAsync(batch, stop);
+        }
     }
 
     /// <summary>Logs and refuses a change whose trial run has thrown an exception.</summary>
@@ -297,17 +325,6 @@ internal sealed class Proposer(
         };
         entry.Changes.AddRange(batch.Select(static proposal => proposal.Change));
         return entry;
-    }
-
-    /// <summary>
-    /// Applies the entry without publishing the result. If <see cref="ExpensiveCommandFilter"/> replaces commands in
-    /// the entry, the result is that of the modified entry.
-    /// </summary>
-    private static AppliedEntry ApplyAsTrial(MonitorState before, LogEntry entry)
-    {
-        AppliedEntry trial = before.Apply(entry);
-        bool wasModified = ExpensiveCommandFilter.ReplaceRefusedCommands(entry, trial.Results);
-        return wasModified ? before.Apply(entry) : trial;
     }
 
     /// <summary>

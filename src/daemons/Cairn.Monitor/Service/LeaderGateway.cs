@@ -12,6 +12,7 @@ using Cairn.Monitor.Raft;
 using Cairn.Security;
 using Grpc.Core;
 using Grpc.Net.Client;
+using Microsoft.AspNetCore.Http;
 
 namespace Cairn.Monitor.Service;
 
@@ -67,22 +68,30 @@ internal sealed class LeaderGateway(
     }
 
     /// <summary>Returns the credential of the caller that <see cref="GetCaller"/> returns.</summary>
-    public static Credential GetCredential(ServerCallContext context)
+    public static Credential GetCredential(ServerCallContext context) =>
+        GetOriginalCredential(context.GetPeerCredential(), context.RequestHeaders.GetValue);
+
+    /// <summary>Returns the original caller's credential before gRPC has the call, or null if it is anonymous.</summary>
+    public static Credential? FindCredential(HttpContext call)
     {
-        Credential peer = context.GetPeerCredential();
+        Credential? peer = call.FindPeerCredential();
+        return peer is null ? null : GetOriginalCredential(peer.Value, name => call.Request.Headers[name]);
+    }
+
+    private static Credential GetOriginalCredential(Credential peer, Func<string, string?> getHeader)
+    {
         if (peer.Name.Type != EntityType.Monitor)
         {
             return peer;
         }
 
-        Metadata headers = context.RequestHeaders;
-        if (!EntityName.TryParse(headers.GetValue(OnBehalfOfHeader), out EntityName originalCaller))
+        if (!EntityName.TryParse(getHeader(OnBehalfOfHeader), out EntityName originalCaller))
         {
             return peer;
         }
 
-        uint generation = ParseOrZero<uint>(headers.GetValue(CallerGenerationHeader));
-        ulong keyId = ParseOrZero<ulong>(headers.GetValue(CallerKeyHeader));
+        uint generation = ParseOrZero<uint>(getHeader(CallerGenerationHeader));
+        ulong keyId = ParseOrZero<ulong>(getHeader(CallerKeyHeader));
         return new Credential(originalCaller, generation, keyId);
     }
 

@@ -418,7 +418,7 @@ internal sealed class MonitorRpcService(
             token => status.DumpPgsAsync(request, token),
             (client, options) => StreamingCallAdapter.ToUnaryCall(client.PgDump(request, options))
         );
-        await WriteAllAsync(responseStream, pgs, context.CancellationToken);
+        await WriteAllAsync(responseStream, pgs, context);
     }
 
     /// <summary>
@@ -459,7 +459,7 @@ internal sealed class MonitorRpcService(
             StreamingCallAdapter.ToUnaryCall(client.ReadLog(request, options))
         );
         records ??= feed.State.Log.Find(request);
-        await WriteAllAsync(responseStream, records, context.CancellationToken);
+        await WriteAllAsync(responseStream, records, context);
     }
 
     public override async Task ReadCrashes(
@@ -473,7 +473,7 @@ internal sealed class MonitorRpcService(
             StreamingCallAdapter.ToUnaryCall(client.ReadCrashes(request, options))
         );
         reports ??= feed.State.Crashes.Reports;
-        await WriteAllAsync(responseStream, reports, context.CancellationToken);
+        await WriteAllAsync(responseStream, reports, context);
     }
 
     public override async Task GetState(
@@ -646,15 +646,20 @@ internal sealed class MonitorRpcService(
         return masked;
     }
 
-    private static async Task WriteAllAsync<T>(
+    private async Task WriteAllAsync<T>(
         IServerStreamWriter<T> stream,
         IReadOnlyList<T> items,
-        CancellationToken cancellationToken
+        ServerCallContext context
     )
+        where T : Google.Protobuf.IMessage
     {
+        // The items stay in memory for as long as the caller does not read them.
+        int bytes = items.Sum(static item => item.CalculateSize());
+        _replies.Reserve(context.GetHttpContext(), LeaderGateway.GetCredential(context).Name, bytes);
+
         foreach (T item in items)
         {
-            await stream.WriteAsync(item, cancellationToken);
+            await stream.WriteAsync(item, context.CancellationToken);
         }
     }
 

@@ -1,0 +1,131 @@
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using Cairn.Crush;
+using Cairn.Crush.Text;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Wire;
+
+namespace Cairn.Monitor.State.Tests;
+
+/// <summary>No client can grow the replicated state without a bound.</summary>
+public sealed class StateLimitTests
+{
+    private readonly World _world = World.WithOsds(3);
+
+    [Theory]
+    [InlineData(typeof(MonitorState))]
+    [InlineData(typeof(OsdMap))]
+    [InlineData(typeof(RevocationList))]
+    public void The_design_states_the_bound_of_each_part_of_the_state(Type type)
+    {
+        string design = File.ReadAllText(Path.Combine(RemedyTests.Root, "docs/designs/keys.md"));
+
+        IEnumerable<string> parts = type.GetProperties()
+            .Where(static property => property.CanWrite && CanGrow(property.PropertyType))
+            .Select(static property => property.Name);
+
+        Assert.All(parts, name => Assert.Contains($"`{name}`", design, StringComparison.Ordinal));
+    }
+
+    /// <summary>A modification that is missed would be lost on the followers if its command is refused.</summary>
+    [Fact]
+    public void A_checkpoint_detects_the_modification_of_each_table_of_a_draft()
+    {
+        IEnumerable<PropertyInfo> tables = typeof(Draft)
+            .GetProperties()
+            .Where(static property => property.CanWrite && !property.PropertyType.IsValueType);
+
+        foreach (PropertyInfo table in tables)
+        {
+            Draft draft = new(_world.State, _world.Map, _world.Limits, FeatureLevel.Latest);
+            DraftCheckpoint checkpoint = new(draft);
+            Assert.Equal(ChangeEffect.None, checkpoint.GetEffect());
+
+            table.SetValue(draft, RuntimeHelpers.GetUninitializedObject(table.PropertyType));
+
+            Assert.True(checkpoint.GetEffect() != ChangeEffect.None, table.Name);
+        }
+    }
+
+    [Fact]
+    public void A_CRUSH_map_that_is_too_large_can_only_shrink()
+    {
+        CrushMap large = AddBuckets(_world.Map.Crush, count: 1000);
+        CrushSetMap set = new() { Text = CrushText.Write(large) };
+        ResultAssert.Is(ErrorCode.CrushMapTooComplex, _world.Command(new Command { CrushSetMap = set }), "KiB");
+
+        // Release 0.1 accepted such a map.
+        World old = World.WithOsds(3, featureLevel: 18, logFeatureLevel: 18);
+        set.Text = CrushText.Write(AddBuckets(old.Map.Crush, count: 1000));
+        Assert.Equal(CommandStatus.Ok, old.Command(new Command { CrushSetMap = set }).Status);
+        old.LogFeatureLevel = FeatureLevel.Latest;
+
+        CrushAddBucket add = new() { Name = "rack1", Type = "rack" };
+        ResultAssert.Is(ErrorCode.CrushMapTooComplex, old.Command(new Command { CrushAddBucket = add }), "KiB");
+
+        old.MarkDown(0);
+        old.Apply(new Change { OsdBooted = World.CreateBoot(0, host: "elsewhere", incarnation: 2) });
+        Assert.True(old.Osd(0).Up);
+        Assert.Null(old.Map.Crush.Tree.FindBucket("elsewhere"));
+
+        CrushRemove remove = new() { Item = GetBucketName(0) };
+        Assert.Equal(CommandStatus.Ok, old.Command(new Command { CrushRemove = remove }).Status);
+    }
+
+    [Fact]
+    public void A_full_configuration_accepts_only_values_that_take_no_more_space()
+    {
+        Assert.Equal(CommandStatus.Ok, SetLogLevel("osd.0", length: 3 << 20).Status);
+
+        ResultAssert.Is(ErrorCode.LimitExceeded, SetLogLevel("osd.1", length: 2 << 20));
+        Assert.Equal(CommandStatus.Ok, SetLogLevel("osd.0", length: 5).Status);
+    }
+
+    [Fact]
+    public void A_full_blocklist_accepts_only_the_clients_that_it_has()
+    {
+        var entries = Enumerable
+            .Range(0, 20_000)
+            .Select(static i => KeyValuePair.Create($"client.c{i}", long.MaxValue));
+        OsdMap full = _world.Map with { Blocklist = _world.Map.Blocklist.AddRange(entries) };
+        _world.State = _world.State with { Map = full, History = History.MapHistory.Create(full) };
+
+        ResultAssert.Is(ErrorCode.LimitExceeded, Block("client.new"));
+        Assert.Equal(CommandStatus.Ok, Block("client.c1").Status);
+    }
+
+    private static bool CanGrow(Type type) => !type.IsValueType || type.IsGenericType;
+
+    private static string GetBucketName(int index) => $"rack{index}".PadRight(250, 'x');
+
+    private static CrushMap AddBuckets(CrushMap map, int count)
+    {
+        int rack = map.Types.Single(static type => type.Value == "rack").Key;
+        IEnumerable<CrushBucket> buckets = Enumerable
+            .Range(0, count)
+            .Select(i => new CrushBucket
+            {
+                Id = -100 - i,
+                Name = GetBucketName(i),
+                Type = rack,
+            });
+        return map with { Buckets = map.Buckets.AddRange(buckets.Select(static b => KeyValuePair.Create(b.Id, b))) };
+    }
+
+    private ChangeResult SetLogLevel(string section, int length)
+    {
+        ConfigSet set = new()
+        {
+            Section = section,
+            Name = "log_level",
+            Value = "debug".PadRight(length),
+        };
+        return _world.Command(new Command { ConfigSet = set });
+    }
+
+    private ChangeResult Block(string client) =>
+        _world.Command(new Command { BlocklistAdd = new() { Entity = client } });
+}
