@@ -9,7 +9,7 @@ using Cairn.Store.Tools;
 
 namespace Cairn.Store.Tests;
 
-/// <summary>An exported PG may be corrupt or malicious. <c>scripts/soak hostile</c> tests more inputs.</summary>
+/// <summary>An exported PG may be corrupt or malicious. <c>scripts/soak hostile parsers</c> tries more.</summary>
 public sealed class CorruptArchiveTests
 {
     private const int HeaderBytes = 32;

@@ -84,6 +84,21 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
+    /// <summary>Returns the highest peak memory usage in bytes among the daemons whose names have a prefix.</summary>
+    public long GetPeakMemory(string prefix)
+    {
+        using JsonDocument state = JsonDocument.Parse(File.ReadAllText(Path.Combine(DataDirectory, "dev.json")));
+        return state
+            .RootElement.GetProperty("daemons")
+            .EnumerateArray()
+            .Where(d => d.GetProperty("name").GetString()!.StartsWith(prefix, StringComparison.Ordinal))
+            .Max(static d =>
+            {
+                using Process daemon = Process.GetProcessById(d.GetProperty("pid").GetInt32());
+                return daemon.PeakWorkingSet64;
+            });
+    }
+
     public Task<CairnClient> ConnectAsync() =>
         CairnClient.ConnectAsync(CairnClientOptions.FromFile(ConfPath, "client.admin"));
 

@@ -1,17 +1,17 @@
 using System.Diagnostics;
 using System.Globalization;
-using System.Text.Json;
 using Cairn.Client;
 using Cairn.Cluster.Tests.Harness;
 using Cairn.Configuration;
 using Cairn.Hosting.Certificates;
+using Cairn.Objects;
 
 namespace Cairn.Cluster.Tests.Hostile;
 
 /// <summary>
 /// One client attacks the cluster while the others must still be served. Here, all attacks run together briefly against
-/// low limits. <c>scripts/soak hostile</c> runs each one separately against the default limits, and prints its impact
-/// on other clients.
+/// low limits. <c>scripts/soak hostile transport</c> runs each one separately against the default limits, and prints
+/// its impact on other clients.
 /// </summary>
 [Soak]
 public sealed class AttackTests
@@ -104,7 +104,7 @@ public sealed class AttackTests
         TimeSpan each =
             TimeSpan.FromSeconds(double.Parse(SoakSeconds ?? "1", CultureInfo.InvariantCulture))
             / attacker.Attacks.Count();
-        long before = GetPeakMemory(cluster, "mon.");
+        long before = cluster.GetPeakMemory("mon.");
         Console.WriteLine($"{entity, -14} {"no attack", -20} {await MeasureAsync(pool, each)}");
         foreach ((string name, Func<CancellationToken, Task> run) in attacker.Attacks)
         {
@@ -119,8 +119,8 @@ public sealed class AttackTests
             await stop.CancelAsync();
             await attack;
             Console.WriteLine(
-                $"{entity, -14} {name, -20} {figures}, OSD peak {GetPeakMemory(cluster, "osd.") >> 20} MiB, "
-                    + $"monitor peak +{(GetPeakMemory(cluster, "mon.") - before) >> 20} MiB"
+                $"{entity, -14} {name, -20} {figures}, OSD peak {cluster.GetPeakMemory("osd.") >> 20} MiB, "
+                    + $"monitor peak +{(cluster.GetPeakMemory("mon.") - before) >> 20} MiB"
             );
             Assert.Equal(leader, await cluster.GetLeaderAsync());
         }
@@ -159,7 +159,8 @@ public sealed class AttackTests
         CairnConfig config = CairnConfig.Load(cluster.ConfPath, entity);
         using ClusterCa ca = ClusterCa.Open(config.TlsDirectory);
         ca.Issue(config.TlsDirectory, config.Entity, TimeProvider.System);
-        return new Attacker(config, client.Map, client.Map.FindPool("p")!, monitor, connectionCount);
+        ObjectId large = new(client.Map.FindPool("p")!.Id, "", "large");
+        return new Attacker(config, client.Map, large, monitor, connectionCount);
     }
 
     /// <summary>Measures the latency of sequential 4 KiB reads.</summary>
@@ -181,24 +182,7 @@ public sealed class AttackTests
 
     private static void RequireBoundedMemory(TestCluster cluster, long monitorBefore)
     {
-        Assert.InRange(GetPeakMemory(cluster, "osd."), 0, OsdMemoryMax);
-        Assert.InRange(GetPeakMemory(cluster, "mon.") - monitorBefore, long.MinValue, MonitorGrowthMax);
-    }
-
-    /// <summary>Returns the highest peak memory usage among these daemons.</summary>
-    private static long GetPeakMemory(TestCluster cluster, string kind)
-    {
-        using JsonDocument state = JsonDocument.Parse(
-            File.ReadAllText(Path.Combine(cluster.DataDirectory, "dev.json"))
-        );
-        return state
-            .RootElement.GetProperty("daemons")
-            .EnumerateArray()
-            .Where(d => d.GetProperty("name").GetString()!.StartsWith(kind, StringComparison.Ordinal))
-            .Max(static d =>
-            {
-                using Process daemon = Process.GetProcessById(d.GetProperty("pid").GetInt32());
-                return daemon.PeakWorkingSet64;
-            });
+        Assert.InRange(cluster.GetPeakMemory("osd."), 0, OsdMemoryMax);
+        Assert.InRange(cluster.GetPeakMemory("mon.") - monitorBefore, long.MinValue, MonitorGrowthMax);
     }
 }

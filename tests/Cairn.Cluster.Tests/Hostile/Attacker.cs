@@ -18,19 +18,19 @@ using Cairn.Objects.Operations;
 using Cairn.Security;
 using Grpc.Core;
 using Grpc.Net.Client;
+using static Cairn.Cluster.Tests.Hostile.AttackLoop;
 
 namespace Cairn.Cluster.Tests.Hostile;
 
 /// <summary>A hostile client that attacks one OSD and one monitor. Each attack runs until it is canceled.</summary>
+/// <param name="large">An object of 4 MiB, in a pool with one PG. Its primary OSD is attacked.</param>
 /// <param name="connectionCount">The number of connections opened by the attacks that use many.</param>
-internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPort monitor, int connectionCount)
+internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, HostPort monitor, int connectionCount)
     : IDisposable
 {
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
-
     private readonly EntityIdentity _identity = EntityIdentity.Load(config.TlsDirectory, config.Entity);
-    private readonly HostPort _data = HostPort.Parse(map.Osds[0]!.DataAddress);
-    private readonly HostPort _objects = HostPort.Parse(map.Osds[0]!.AdminAddress);
+    private readonly HostPort _data = HostPort.Parse(GetPrimary(map, large).DataAddress);
+    private readonly HostPort _objects = HostPort.Parse(GetPrimary(map, large).AdminAddress);
 
     // Handshakes are CPU-intensive. With too many in parallel, most would time out and occupy nothing.
     private readonly SemaphoreSlim _connecting = new(8);
@@ -55,42 +55,14 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         _connecting.Dispose();
     }
 
-    /// <summary>
-    /// Runs the given number of concurrent instances of an attack, restarting each whenever the daemon terminates it.
-    /// </summary>
-    private static Task RunConcurrentlyAsync(int count, Func<CancellationToken, Task> attack, CancellationToken stop)
-    {
-        // The delay grows with the number of instances, which limits their combined rate of restarts.
-        TimeSpan delay = RetryDelay * (1 + (count / 200.0));
-        var instances = new Task[count];
-        for (int i = 0; i < count; i++)
-        {
-            instances[i] = Task.Run(() => RepeatAsync(attack, delay, stop));
-        }
-
-        return Task.WhenAll(instances);
-    }
-
-    private static async Task RepeatAsync(Func<CancellationToken, Task> attack, TimeSpan delay, CancellationToken stop)
-    {
-        while (!stop.IsCancellationRequested)
-        {
-            try
-            {
-                await attack(stop);
-            }
-            catch (Exception e) when (IsEndOfAttack(e))
-            {
-                // The daemon defended itself, or the attack was stopped.
-            }
-
-            // Task.WhenAny does not throw if the delay is canceled.
-            await Task.WhenAny(Task.Delay(delay, stop));
-        }
-    }
-
-    private static bool IsEndOfAttack(Exception e) =>
-        e is IOException or SocketException or RpcException or HttpRequestException or OperationCanceledException;
+    /// <summary>Occupies connections, calls and memory, with little work on either side.</summary>
+    public Task HoldResourcesAsync(CancellationToken stop) =>
+        Task.WhenAll(
+            OpenIdleConnectionsAsync(stop),
+            SendIncompleteRequestsAsync(stop),
+            SendIncompleteCallsAsync(stop),
+            LeaveRepliesUnreadAsync(stop)
+        );
 
     private Task OpenSilentConnectionsAsync(CancellationToken stop)
     {
@@ -130,13 +102,14 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
 
     private Task LeaveRepliesUnreadAsync(CancellationToken stop)
     {
-        byte[] request = CreateRequestFrame("large", steps: 30, new ReadOp(0, 0));
-        return RunConcurrentlyAsync(4, token => SendWithoutReadingAsync(request, token), stop);
+        byte[] request = CreateRequestFrame(large.Name, steps: 30, new ReadOp(0, 0));
+        byte[] pipeline = [.. Enumerable.Repeat(request, 12).SelectMany(static r => r)];
+        return RunConcurrentlyAsync(4, token => SendWithoutReadingAsync(pipeline, token), stop);
     }
 
     private Task SendFutureEpochsAsync(CancellationToken stop)
     {
-        byte[] request = CreateRequestFrame("large", steps: 32, new ReadOp(0, 0), new Epoch(1 << 30));
+        byte[] request = CreateRequestFrame(large.Name, steps: 32, new ReadOp(0, 0), new Epoch(1 << 30));
         return RunConcurrentlyAsync(4, token => SendWithoutReadingAsync(request, token), stop);
     }
 
@@ -152,11 +125,14 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
         return RunConcurrentlyAsync(1, token => FloodAsync(request, token), stop);
     }
 
-    private Task SendSmallReadsAsync(CancellationToken stop)
+    public Task SendSmallReadsAsync(CancellationToken stop)
     {
-        byte[] request = CreateRequestFrame("large", steps: 1, new ReadOp(0, 1));
+        byte[] request = CreateRequestFrame(large.Name, steps: 1, new ReadOp(0, 1));
         return RunConcurrentlyAsync(1, token => FloodAsync(request, token), stop);
     }
+
+    private static OsdState GetPrimary(OsdMap map, ObjectId id) =>
+        map.GetOsd(map.MapPg(map.ObjectToPg(id.Pool, id.Hash)).ActingPrimary)!;
 
     private static async Task OpenSilentConnectionAsync(HostPort at, CancellationToken stop)
     {
@@ -174,10 +150,10 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, Pool pool, HostPo
 
     private byte[] CreateRequestFrame(string name, int steps, ObjectOp step, Epoch? epoch = null)
     {
-        ObjectId id = new(pool.Id, "", name);
+        ObjectId id = new(large.Pool, large.Namespace, name);
         OsdOp op = new(
             new RequestId(1, 1),
-            map.ObjectToPg(pool.Id, id.Hash),
+            map.ObjectToPg(id.Pool, id.Hash),
             id,
             epoch ?? map.Epoch,
             [.. Enumerable.Repeat(step, steps)]

@@ -18,7 +18,7 @@ namespace Cairn.Cluster.Tests.Hostile;
 
 /// <summary>
 /// Whatever bytes a peer sends with a correct checksum, a parser must either accept them or report them as malformed,
-/// and must not allocate memory for sizes that they merely declare. <c>scripts/soak hostile</c> tries millions of
+/// and must not allocate memory for sizes that they merely declare. <c>scripts/soak hostile parsers</c> tries millions of
 /// inputs, with other seeds.
 /// </summary>
 public sealed class MutatedInputTests

@@ -1,0 +1,215 @@
+using System.Security.Cryptography;
+using Cairn.Common;
+using Cairn.Configuration;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Records;
+using Cairn.Maps.Volumes;
+using Cairn.Maps.Wire;
+using Cairn.Messaging.ControlPlane;
+using Cairn.Messaging.Wire;
+using Cairn.Security;
+using Google.Protobuf;
+using Grpc.Core;
+using Grpc.Net.Client;
+
+namespace Cairn.Cluster.Tests.Hostile;
+
+/// <summary>
+/// Floods one monitor with expensive calls. Every key tries all of them, and slows down on those that it is denied, so
+/// that the attack follows the rights of the key.
+/// </summary>
+internal sealed class MonitorAttacker : IDisposable
+{
+    private const int CallsPerAttack = 6;
+
+    private static readonly string LongName = new('x', 230);
+    private static readonly string Padding = new('x', 240 << 10);
+    private static readonly string HugePadding = new('x', 4 << 20);
+
+    private readonly GrpcChannel _channel;
+    private readonly MonitorService.MonitorServiceClient _monitor;
+    private readonly string? _user;
+    private readonly long _pool;
+    private SessionStamp? _stamp;
+
+    public MonitorAttacker(HostPort monitor, EntityIdentity identity, KeyKind kind, long pool)
+    {
+        _channel = GrpcChannelFactory.Create(monitor, identity, EntityType.Monitor);
+        _monitor = new MonitorService.MonitorServiceClient(_channel);
+        _user = kind.User;
+        _pool = pool;
+    }
+
+    public void Dispose() => _channel.Dispose();
+
+    /// <summary>Requests maps, logs and reports, and sends large commands that are refused.</summary>
+    public Task QueryAsync(CancellationToken stop)
+    {
+        CallOptions options = CreateOptions(stop);
+        Command preview = new() { OsdOut = new() { Osds = { 0 } } };
+        Command large = CreateVolumeCommand(new VolumeCommand { Update = new() { Name = Padding } });
+        Command huge = new()
+        {
+            ConfigRemove = new() { Section = HugePadding, Name = "log_level" },
+        };
+        Func<Task>[] calls =
+        [
+            () => _monitor.GetMapsAsync(new GetMapsRequest { FirstEpoch = 1 }, options).ResponseAsync,
+            () => _monitor.StatusAsync(new StatusRequest(), options).ResponseAsync,
+            () => _monitor.HealthAsync(new HealthRequest { Detail = true }, options).ResponseAsync,
+            () => _monitor.ListCertificatesAsync(new ListCertificatesRequest(), options).ResponseAsync,
+            () => _monitor.PreviewAsync(preview, options).ResponseAsync,
+            () => _monitor.BackupAsync(new BackupRequest(), options).ResponseAsync,
+            () => ReadAllAsync(_monitor.PgDump(new PgDumpRequest(), options), stop),
+            () => ReadAllAsync(_monitor.ReadLog(new RecordFilter(), options), stop),
+            () => SubmitAsync(large.Clone(), stop),
+            () => SubmitAsync(huge.Clone(), stop),
+            () => IgnoreDenialAsync(_monitor.DfAsync(new DfRequest(), options).ResponseAsync),
+        ];
+        return Task.WhenAll(calls.Select(call => AttackLoop.FloodAsync(CallsPerAttack, (_, _) => call(), stop)));
+    }
+
+    /// <summary>Sends commands that create epochs, or that add to the replicated state.</summary>
+    public Task GrowStateAsync(CancellationToken stop)
+    {
+        Func<long, Command>[] commands =
+        [
+            ToggleFlag,
+            AddBucket,
+            CreateOsd,
+            CreateVolume,
+            OpenVolume,
+            CreateSnapshot,
+            AddHost,
+            CreateToken,
+            static _ => new Command { AuditRecord = new() { CommandLine = LongName } },
+        ];
+        IEnumerable<Task> floods = commands.Select(create =>
+            AttackLoop.FloodAsync(CallsPerAttack, (number, token) => SubmitAsync(create(number), token), stop)
+        );
+        Task crashes = AttackLoop.FloodAsync(CallsPerAttack, ReportCrashAsync, stop);
+        return Task.WhenAll([.. floods, crashes]);
+    }
+
+    private static Command ToggleFlag(long number)
+    {
+        ChangeFlags change = new();
+        IList<string> flags = number % 2 == 0 ? change.Set : change.Unset;
+        flags.Add("noscrub");
+        return new Command { ChangeFlags = change };
+    }
+
+    private static Command AddBucket(long number) =>
+        new()
+        {
+            CrushAddBucket = new() { Name = $"{LongName}{number}", Type = "rack" },
+        };
+
+    private static Command CreateOsd(long number) => new() { OsdCreate = new() { Uuid = CreateRandomBytes(16) } };
+
+    private static Command AddHost(long number)
+    {
+        Capabilities caps = new() { Mon = "profile volume-host", Osd = "profile volume-host" };
+        return new Command
+        {
+            AuthAdd = new() { Entity = $"client.k8s-{number}", Caps = caps },
+        };
+    }
+
+    private static Command CreateToken(long number)
+    {
+        JoinTokenEntry token = new() { Entity = $"client.k8s-{number}", TokenHash = CreateRandomBytes(32) };
+        return new Command
+        {
+            AuthCreateToken = new() { Token = token, DurationMs = 3_600_000 },
+        };
+    }
+
+    private static ByteString CreateRandomBytes(int count) =>
+        ByteString.CopyFrom(RandomNumberGenerator.GetBytes(count));
+
+    private static async Task ReadAllAsync<T>(AsyncServerStreamingCall<T> call, CancellationToken stop)
+    {
+        using (call)
+        {
+            await call.ResponseStream.ReadAllAsync(stop).CountAsync(stop);
+        }
+    }
+
+    /// <summary>A key without any rights can still flood a monitor with calls that are denied.</summary>
+    private static async Task IgnoreDenialAsync(Task call)
+    {
+        try
+        {
+            await call;
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.PermissionDenied)
+        {
+            // The call is repeated at once.
+        }
+    }
+
+    private Command CreateVolume(long number) =>
+        CreateVolumeCommand(
+            new VolumeCommand
+            {
+                Create = new() { Size = 1 << 20, ObjectSize = 4 << 20 },
+            },
+            $"new{number}"
+        );
+
+    private Command OpenVolume(long number)
+    {
+        GuestId guest = new()
+        {
+            Kind = GuestKind.Named,
+            Name = $"{LongName}{number}",
+            Endpoint = LongName,
+        };
+        return CreateVolumeCommand(
+            new VolumeCommand
+            {
+                Handle = (ulong)number,
+                Open = new() { Guest = guest, ExportName = LongName },
+            }
+        );
+    }
+
+    private Command CreateSnapshot(long number) =>
+        CreateVolumeCommand(
+            new VolumeCommand
+            {
+                Handle = (ulong)(number << 32),
+                SnapshotCreate = new() { ReadOnly = true },
+            }
+        );
+
+    private Command CreateVolumeCommand(VolumeCommand command, string volume = KeyKind.Volume)
+    {
+        command.Volumes.Add(new VolumeTarget { Pool = _pool, Name = volume });
+        command.Client = new VolumeClientInfo
+        {
+            Id = 1,
+            Host = LongName,
+            Process = LongName,
+        };
+        return new Command { Volume = command };
+    }
+
+    private async Task ReportCrashAsync(long number, CancellationToken stop)
+    {
+        CrashReport report = new() { UnixMs = number * 1000, Reason = Padding };
+        await _monitor.ReportCrashAsync(report, CreateOptions(stop));
+    }
+
+    private async Task SubmitAsync(Command command, CancellationToken stop)
+    {
+        command.Id = CreateRandomBytes(16);
+        command.Session = new CommandSession { Id = command.Id, Stamp = _stamp };
+        CommandResult result = await _monitor.SubmitCommandAsync(command, CreateOptions(stop));
+        _stamp = result.Stamp;
+    }
+
+    private CallOptions CreateOptions(CancellationToken stop) =>
+        new CallOptions(cancellationToken: stop).ForUser(_user);
+}
