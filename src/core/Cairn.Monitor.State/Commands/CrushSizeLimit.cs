@@ -21,7 +21,7 @@ internal static class CrushSizeLimit
     private const int ItemBytes = 8;
     private const int StepBytes = 12;
 
-    /// <summary>Requires that a map is within the limit, or is no larger than the one that it replaces.</summary>
+    /// <summary>Requires that a map is within the limit, or does not exceed the one that it replaces.</summary>
     /// <exception cref="CrushException">The map has grown beyond the limit.</exception>
     public static void Require(CrushMap before, CrushMap after)
     {
