@@ -275,6 +275,13 @@ groups:
         annotations:
           summary: "S3 access keys or backup targets are unusable after a monitor recovery"
           command: "cairn secret check"
+      - alert: CairnServiceLockedOut
+        expr: (ceph_health_detail{name="SERVICE_LOCKED_OUT"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Buckets or backup targets are suspended after a lockout"
+          command: "cairn secret check"
       - alert: CairnSecretStoreFull
         expr: (ceph_health_detail{name="SECRET_STORE_FULL"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1h

@@ -7,24 +7,31 @@ using Google.Protobuf;
 namespace Cairn.Backups.Tests;
 
 /// <summary>Tests that the credentials and keys of targets are sealed, also those of release 0.1.</summary>
-public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<BackupFixture>
+public sealed class TargetSecretTests : IAsyncLifetime
 {
+    /// <summary>Each test has its own cluster, because the records of release 0.1 are adopted only once.</summary>
+    private readonly BackupFixture _fixture = new();
+
     private readonly string _name = $"n{Guid.NewGuid():N}"[..12];
 
     /// <summary>The longest key that a target can have, which would not fit into the monitors' store.</summary>
     private readonly string _key = RandomNumberGenerator.GetHexString(1024);
 
-    private InProcessCluster Cluster => fixture.Cluster;
+    private InProcessCluster Cluster => _fixture.Cluster;
 
     private string Location => Path.Combine(Cluster.DataDirectory, _name);
 
     private string KeyFile => $"{Location}.key";
 
+    public ValueTask InitializeAsync() => _fixture.InitializeAsync();
+
+    public ValueTask DisposeAsync() => _fixture.DisposeAsync();
+
     [Fact]
     public async Task A_reader_of_the_pool_learns_no_key_and_a_lost_key_is_replaced_by_its_exported_copy()
     {
         await AddTargetAsync();
-        await fixture.Pool.CreateAsync(_name, 1 << 20, 256 << 10);
+        await _fixture.Pool.CreateAsync(_name, 1 << 20, 256 << 10);
         await Cluster.CairnAsync("backup", "create", _name, $"vms/{_name}");
         Assert.DoesNotContain(_key, await DumpAsync(), StringComparison.Ordinal);
 
@@ -56,8 +63,7 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
     [InlineData("service")]
     public async Task The_plain_secrets_of_release_01_are_sealed_and_remain_usable(string trigger)
     {
-        await AddTargetAsync();
-        await WritePlainRecordAsync();
+        await AddPlainTargetAsync();
         Assert.Contains(_key, await DumpAsync(), StringComparison.Ordinal);
 
         switch (trigger)
@@ -66,7 +72,7 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
                 await Cluster.CairnAsync("backup", "ls", _name);
                 break;
             case "check":
-                await Cluster.TryCairnAsync("secret", "check");
+                await Cluster.CairnAsync("secret", "check");
                 break;
             default:
                 await RunServiceUntilSealedAsync();
@@ -77,6 +83,9 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
         await Cluster.CairnAsync("backup", "ls", _name);
         CliResult withoutKey = await Cluster.TryCairnAsync("backup", "target", "add", _name, Location, "--replace");
         ErrorAssert.Printed(ErrorCode.WrongKey, withoutKey.Error, "remove it first");
+
+        // That command has adopted the record, if the check had not.
+        await Cluster.CairnAsync("backup", "ls", _name);
     }
 
     [Fact]
@@ -92,7 +101,7 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
         await WriteRecordAsync(altered);
 
         CliResult listing = await Cluster.TryCairnAsync("backup", "ls", _name);
-        ErrorAssert.Printed(ErrorCode.SecretLost, listing.Error, $"target add {_name} LOCATION --replace");
+        ErrorAssert.Printed(ErrorCode.Refused, listing.Error, $"target add {_name} LOCATION --replace");
     }
 
     private Task<string> DumpAsync() => Cluster.DumpPoolAsync(BackupCatalog.PoolName);
@@ -106,7 +115,9 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
 
     private async Task RunServiceUntilSealedAsync()
     {
-        await Cluster.CairnAsync("backup", "setup");
+        // The setup of this release would seal the secrets itself.
+        await Cluster.CairnAsync("backup", "grant", "vms");
+        await Cluster.CairnAsync("auth", "issue", "client.cairn-backup");
         await using InProcessService service = InProcessService.Start(
             BackupCommandLine.Build(),
             "--conf",
@@ -115,9 +126,14 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
         await Hang.UntilAsync(DumpAsync, dump => !dump.Contains(_key));
     }
 
-    /// <summary>Replaces the target's record with the one that release 0.1 would have written.</summary>
-    private Task WritePlainRecordAsync()
+    /// <summary>Adds a target as release 0.1 would have.</summary>
+    private async Task AddPlainTargetAsync()
     {
+        Directory.CreateDirectory(Location);
+        BackupLocation location = new(Location) { Key = Encoding.ASCII.GetBytes(_key) };
+        using BackupRepository prepared = await BackupRepository.OpenAsync(location, TimeProvider.System, create: true);
+        await Cluster.CreatePoolAsync(BackupCatalog.PoolName);
+
         TargetRecord plain = new()
         {
             Url = Location,
@@ -126,15 +142,14 @@ public sealed class TargetSecretTests(BackupFixture fixture) : IClassFixture<Bac
             PlainKey = ByteString.CopyFrom(_key, Encoding.ASCII),
             DutyCycle = 10,
         };
-        return WriteRecordAsync(plain);
+        await WriteRecordAsync(plain);
     }
 
     private async Task WriteRecordAsync(TargetRecord record)
     {
         await using CairnClient client = await Cluster.ConnectAsync();
         PoolContext pool = await client.OpenPoolAsync(BackupCatalog.PoolName);
-        BackupConfig config = BackupConfig.Parser.ParseFrom(await pool.ReadAsync("config"));
-        config.Targets[_name] = record;
+        BackupConfig config = new() { Targets = { [_name] = record } };
         await pool.ExecuteAsync("config", new ObjectOperation().WriteFull(config.ToByteArray()));
     }
 }

@@ -43,6 +43,53 @@ public sealed class ServiceKeyTests
     }
 
     [Fact]
+    public void A_lockout_withdraws_the_targets_and_no_delayed_command_undoes_it()
+    {
+        ServiceKeyOwner backup = ServiceKeyOwner.Backup;
+        ByteString digest = ByteString.CopyFrom(new byte[ServiceKeyOwner.DigestBytes]);
+        ServiceApprove adoption = new()
+        {
+            Owner = backup.Name,
+            Adopts = true,
+            Targets = { digest },
+            Policies = { digest },
+        };
+        ServiceLockOut lockOut = new()
+        {
+            Owner = backup.Name,
+            Key = GetKey('b'),
+            LockoutId = 7,
+        };
+
+        _world.Command(new() { ServiceApprove = adoption });
+        _world.Command(new() { ServiceLockOut = lockOut });
+        _world.Command(new() { ServiceApprove = adoption });
+        _world.Command(new() { ServiceKeyClearLoss = new() { Owner = backup.Name } });
+
+        Maps.Wire.CatalogTrust trust = backup.FindTrust(_world.Map)!;
+        Assert.Empty(trust.Targets);
+        Assert.Equal([digest], trust.Policies);
+        Assert.True(trust.IsUnderReview);
+    }
+
+    [Theory]
+    [InlineData("client.manager", "allow rw pool=cairn-backup", true)]
+    [InlineData("client.cairn-backup", "allow rw pool=cairn-backup", false)]
+    [InlineData("client.app", "allow rw", false)]
+    public void Only_a_manager_can_approve_a_policy_and_none_of_them_a_target(string client, string osd, bool isManager)
+    {
+        AddClient(client, "allow rw", osd);
+        string owner = ServiceKeyOwner.Backup.Name;
+        ByteString digest = ByteString.CopyFrom(new byte[ServiceKeyOwner.DigestBytes]);
+
+        Assert.Equal(isManager, CanApprove(new() { Owner = owner, Policies = { digest } }));
+        Assert.False(CanApprove(new() { Owner = owner, Targets = { digest } }));
+        Assert.False(CanApprove(new() { Owner = owner, Adopts = true }));
+
+        bool CanApprove(ServiceApprove approve) => ServiceKeyHandler.CanApprove(_world.Map, client, approve);
+    }
+
+    [Fact]
     public void The_key_outlives_the_client_of_its_service()
     {
         AddClient(S3.Client, "allow rx", "allow rw pool=s3");

@@ -12,6 +12,10 @@ using Cairn.Volumes.Operations;
 namespace Cairn.Backups;
 
 /// <summary>The targets and policies of a cluster, and the backups to its targets. Thread-safe.</summary>
+/// <remarks>
+/// A record is in effect only while it is approved (see <see cref="BackupApprovals"/>). Its approval is added before
+/// the record is written, and that of its predecessor is withdrawn afterward, so a kill leaves one of them in effect.
+/// </remarks>
 /// <param name="pool">The pool <see cref="PoolName"/>.</param>
 /// <param name="keyring">Provides the key with which the targets' credentials and keys are sealed.</param>
 public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceKeyring keyring, TimeProvider time)
@@ -31,6 +35,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
     /// <summary>
     /// Checks that a target can be used with these credentials and this key, prepares it if it is new, and records it.
+    /// This requires the mon capability <c>allow *</c>.
     /// </summary>
     /// <param name="name">1 to 32 letters, digits, '-' and '_'.</param>
     /// <param name="dutyCycle">See <see cref="BackupTarget.DutyCycle"/>: 1 to 100.</param>
@@ -94,7 +99,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     public async Task<IReadOnlyList<BackupTarget>> ListTargetsAsync(CancellationToken token = default)
     {
         BackupConfig config = await ReadAsync(token);
-        IEnumerable<BackupTarget> targets = config.Targets.Select(static entry => Describe(entry.Key, entry.Value));
+        List<BackupTarget> targets = [];
+        foreach ((string name, TargetRecord target) in config.Targets)
+        {
+            bool isApproved = await IsApprovedAsync(name, target, token);
+            targets.Add(Describe(name, target) with { IsApproved = isApproved });
+        }
+
         return [.. targets.OrderBy(static target => target.Name)];
     }
 
@@ -123,6 +134,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         RequireUnusedTarget(await ReadAsync(token), target);
         await CancelIdleAsync(operations.Where(operation => operation.Request.BackupTarget == name), token);
 
+        BackupConfig latest = await ReadAsync(token);
+        RequireUnusedTarget(latest, target);
+        await WithdrawAsync(BackupApprovals.GetDigest(name, latest.Targets[name]), token);
+
         // The record is removed last, so that an interrupted removal can be repeated.
         await ChangeAsync(Remove, token);
 
@@ -140,44 +155,114 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         return await OpenTargetAsync(name, target, token);
     }
 
-    /// <summary>Returns the encryption key of a target.</summary>
+    /// <summary>Returns the encryption key of a target, even of one that a lockout has suspended.</summary>
     /// <exception cref="BackupException">The target does not exist, is not encrypted, or has lost its key.</exception>
     public async Task<byte[]> GetEncryptionKeyAsync(string name, CancellationToken token = default)
     {
-        TargetRecord target = await ReadTargetAsync(name, token);
+        TargetRecord target = RequireTarget(await ReadAsync(token), name);
         BackupLocation location = await GetLocationAsync(name, target, token);
         return location.Key ?? throw new BackupException(ErrorCode.NotFound, $"target '{name}' is not encrypted");
     }
 
-    /// <summary>Lists the targets whose credentials and key are unreadable.</summary>
-    public async Task<IReadOnlyList<BackupTarget>> ListLostTargetsAsync(CancellationToken token = default)
+    /// <summary>Lists the targets that are not approved, or whose credentials and key are unreadable.</summary>
+    public async Task<IReadOnlyList<BackupTarget>> ListUnusableTargetsAsync(CancellationToken token = default)
     {
         BackupConfig config = await ReadAsync(token);
-        List<BackupTarget> lost = [];
+        BackupApprovals approvals = await GetApprovalsAsync(token);
+        List<BackupTarget> unusable = [];
         foreach ((string name, TargetRecord target) in config.Targets)
         {
-            if (await TargetSealing.TryReadAsync(name, target, keyring, token) is null)
+            if (!approvals.Includes(name, target))
             {
-                lost.Add(Describe(name, target));
+                unusable.Add(Describe(name, target) with { IsApproved = false });
+            }
+            else if (await TargetSealing.TryReadAsync(name, target, keyring, token) is null)
+            {
+                unusable.Add(Describe(name, target));
             }
         }
 
-        return lost;
+        return unusable;
     }
 
-    /// <summary>Returns the command that makes a target with unreadable secrets usable again.</summary>
+    /// <summary>Returns the command that makes a target usable again.</summary>
     /// <remarks>
-    /// A writer of the pool can make the secrets unreadable by changing the location. The command therefore contains
-    /// neither that location, which would receive the secrets, nor anything that a shell would interpret.
+    /// A writer of the pool may have changed the location. The command therefore contains neither that location, which
+    /// would receive the secrets, nor anything that a shell would interpret.
     /// </remarks>
     public static string FormatRemedy(BackupTarget target)
     {
         string name = IsValidName(target.Name) ? target.Name : "NAME";
-        string keyOption = target.IsEncrypted ? " --key-file FILE" : "";
-        return $"run 'cairn backup target add {name} LOCATION --replace --duty-cycle {target.DutyCycle}{keyOption}', "
-            + "for S3 with the credentials and any AWS_REGION and AWS_CA_BUNDLE in the environment; "
-            + "the record may have been altered, so verify its location before you use it: "
+        string options = $"--replace --duty-cycle {target.DutyCycle}";
+        string caution =
+            "the record may have been altered, so verify its location before you use it: "
             + PrintableText.Sanitize(target.Url);
+        if (target.Pool != "")
+        {
+            return $"run 'cairn backup target add-cluster {name} CONF CLIENT POOL {options}', "
+                + $"after a lockout with a new key for that client; {caution}";
+        }
+
+        string keyOption = target.IsEncrypted ? " --key-file FILE" : "";
+        string credentials = target.IsApproved ? "the credentials" : "new credentials";
+        return $"run 'cairn backup target add {name} LOCATION {options}{keyOption}', "
+            + $"for S3 with {credentials} and any AWS_REGION and AWS_CA_BUNDLE in the environment; {caution}";
+    }
+
+    /// <summary>Returns the commands that remove or replace a policy that is not approved.</summary>
+    public static string FormatRemedy(BackupPolicy policy)
+    {
+        string name = IsValidName(policy.Name) ? policy.Name : "NAME";
+        return $"run 'cairn backup policy rm {name}', or if the policy is yours, "
+            + $"'cairn backup policy add {name} TARGET RULE --from SOURCE --replace'";
+    }
+
+    /// <summary>
+    /// Approves the existing records, and makes all later ones need an approval, unless that has been done before. This
+    /// requires the mon capability <c>allow *</c>.
+    /// </summary>
+    /// <returns>A description of each record that has been adopted.</returns>
+    public async Task<IReadOnlyList<string>> AdoptAsync(CancellationToken token = default)
+    {
+        BackupApprovals approvals = await GetApprovalsAsync(token);
+        if (approvals.IsAdopted)
+        {
+            return [];
+        }
+
+        // Sealing changes the digests, so it comes first.
+        await ConvertAsync(token);
+
+        BackupConfig config = await ReadAsync(token);
+        ServiceApprove adoption = new() { Adopts = true };
+        List<string> descriptions = [];
+        foreach ((string name, TargetRecord target) in config.Targets)
+        {
+            adoption.Targets.Add(BackupApprovals.GetDigest(name, target));
+            descriptions.Add($"target {name} at {target.Url}");
+        }
+
+        foreach ((string name, PolicyRecord policy) in config.Policies)
+        {
+            adoption.Policies.Add(BackupApprovals.GetDigest(name, policy));
+            descriptions.Add($"policy {name} for target {policy.Target}");
+        }
+
+        await keyring.ApproveAsync(adoption, token);
+        return [.. descriptions.Select(PrintableText.Sanitize)];
+    }
+
+    /// <summary>Withdraws the approvals of records that do not exist, so that nobody can put those back.</summary>
+    public async Task WithdrawUnusedApprovalsAsync(CancellationToken token = default)
+    {
+        // The approvals are read first, so that they do not include those of the records that are added meanwhile.
+        BackupApprovals approvals = await GetApprovalsAsync(token);
+        BackupConfig config = await ReadAsync(token);
+        ServiceApprove change = new() { Withdrawn = { approvals.FindUnused(config) } };
+        if (change.Withdrawn.Count > 0)
+        {
+            await keyring.ApproveAsync(change, token);
+        }
     }
 
     /// <summary>Seals the secrets that release 0.1 stored in plain text, if there are any, in one write.</summary>
@@ -194,7 +279,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// <summary>Checks a policy, and records it.</summary>
     /// <param name="grant">
     /// Called once the policy is known to be valid, to give the service access to these pools. Its second argument is
-    /// whether the target is a cluster, in which case the access includes writing, for a failback.
+    /// whether an administrator has approved the target as a cluster, in which case the access includes writing.
     /// </param>
     public async Task AddPolicyAsync(
         BackupPolicy policy,
@@ -207,13 +292,22 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
         // The change is tried on a copy of the configuration first, so that nothing is granted for an invalid policy.
         BackupConfig trial = await ReadAsync(token);
+        PolicyRecord? old = trial.Policies.GetValueOrDefault(policy.Name);
         Add(trial);
+        TargetRecord target = await RequireApprovedAsync(policy.Target, trial.Targets[policy.Target], token);
 
         // A source is POOL or POOL/NAME.
         IEnumerable<string> pools = policy.Sources.Select(static source => source.Split('/')[0]).Distinct();
-        bool isTargetCluster = IsCluster(trial.Targets[policy.Target]);
-        await grant(pools, isTargetCluster);
+        BackupApprovals approvals = await GetApprovalsAsync(token);
+        await grant(pools, approvals.IsAdopted && IsCluster(target));
+
+        ByteString digest = BackupApprovals.GetDigest(policy.Name, record);
+        await keyring.ApproveAsync(new ServiceApprove { Policies = { digest } }, token);
         await ChangeAsync(Add, token);
+        if (old is not null)
+        {
+            await WithdrawUnlessSameAsync(BackupApprovals.GetDigest(policy.Name, old), digest, token);
+        }
 
         void Add(BackupConfig config)
         {
@@ -227,17 +321,24 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     {
         BackupConfig config = await ReadAsync(token);
         var sorted = config.Policies.OrderBy(static entry => entry.Key, StringComparer.Ordinal);
-        return [.. sorted.Select(static entry => Describe(entry.Key, entry.Value))];
+        BackupApprovals approvals = await GetApprovalsAsync(token);
+        IEnumerable<BackupPolicy> policies = sorted.Select(entry =>
+            Describe(entry.Key, entry.Value) with
+            {
+                IsApproved = approvals.Includes(entry.Key, entry.Value),
+            }
+        );
+        return [.. policies];
     }
 
-    /// <summary>Returns the pools in which the policies' volumes are now.</summary>
+    /// <summary>Returns the pools in which the volumes of the approved policies are now.</summary>
     public async Task<IReadOnlySet<string>> ListPoolsAsync(CancellationToken token = default)
     {
         BackupConfig config = await ReadAsync(token);
-        await client.RefreshMapAsync(token);
+        BackupApprovals approvals = await GetApprovalsAsync(token);
 
         HashSet<string> pools = [];
-        foreach (PolicyRecord policy in config.Policies.Values)
+        foreach ((_, PolicyRecord policy) in config.Policies.Where(entry => approvals.Includes(entry.Key, entry.Value)))
         {
             foreach (PolicyRecord.Types.Source source in policy.Sources)
             {
@@ -261,9 +362,14 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
     /// <summary>Stops a policy. Its backups are kept, until a policy of the same name expires them.</summary>
     /// <param name="policy">A name, or the result of <see cref="ResolvePolicyAsync"/>.</param>
-    public Task RemovePolicyAsync(ResourceReference policy, CancellationToken token = default)
+    public async Task RemovePolicyAsync(ResourceReference policy, CancellationToken token = default)
     {
-        return ChangeAsync(Remove, token);
+        PolicyRecord record = RequirePolicy(await ReadAsync(token), policy.Name);
+        RequireIdentity("policy", policy, record.Id);
+        await WithdrawAsync(BackupApprovals.GetDigest(policy.Name, record), token);
+
+        // The record is removed last, so that an interrupted removal can be repeated.
+        await ChangeAsync(Remove, token);
 
         void Remove(BackupConfig config)
         {
@@ -431,10 +537,37 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         return results;
     }
 
+    /// <summary>Returns a target, or throws if it does not exist or is not approved.</summary>
     internal async Task<TargetRecord> ReadTargetAsync(string name, CancellationToken token)
     {
         BackupConfig config = await ReadAsync(token);
-        return RequireTarget(config, name);
+        return await RequireApprovedAsync(name, RequireTarget(config, name), token);
+    }
+
+    /// <summary>Returns the same target, or throws if it is not approved.</summary>
+    internal async Task<TargetRecord> RequireApprovedAsync(string name, TargetRecord target, CancellationToken token)
+    {
+        bool isApproved = await IsApprovedAsync(name, target, token);
+        if (!isApproved)
+        {
+            BackupTarget described = Describe(name, target) with { IsApproved = false };
+            throw new BackupException(
+                ErrorCode.Refused,
+                $"target '{name}' is not approved, because it was altered or the service was locked out; "
+                    + FormatRemedy(described)
+            );
+        }
+
+        return target;
+    }
+
+    /// <summary>
+    /// Returns the approvals in the latest map, which has those of all records that were read before.
+    /// </summary>
+    internal async Task<BackupApprovals> GetApprovalsAsync(CancellationToken token)
+    {
+        await client.RefreshMapAsync(token);
+        return new BackupApprovals(client.Map);
     }
 
     /// <summary>
@@ -683,11 +816,45 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
         // The change is tried on a copy of the configuration first, so that an invalid request prepares no target.
         BackupConfig trial = await ReadAsync(token);
+        TargetRecord? old = trial.Targets.GetValueOrDefault(name);
         SetTarget(trial, name, target, replace);
 
         await checkAccess();
+
+        ByteString digest = BackupApprovals.GetDigest(name, target);
+        await keyring.ApproveAsync(new ServiceApprove { Targets = { digest } }, token);
         await ChangeAsync(config => SetTarget(config, name, target, replace), token);
+        if (old is not null)
+        {
+            await WithdrawUnlessSameAsync(BackupApprovals.GetDigest(name, old), digest, token);
+        }
+
         return Describe(name, target);
+    }
+
+    private async Task<bool> IsApprovedAsync(string name, TargetRecord target, CancellationToken token)
+    {
+        // The client's map is tried first, so that an approved target can be listed and read without a quorum.
+        BackupApprovals known = new(client.Map);
+        if (known.IsAdopted && known.Includes(name, target))
+        {
+            return true;
+        }
+
+        BackupApprovals latest = await GetApprovalsAsync(token);
+        return latest.Includes(name, target);
+    }
+
+    private Task WithdrawAsync(ByteString digest, CancellationToken token) =>
+        keyring.ApproveAsync(new ServiceApprove { Withdrawn = { digest } }, token);
+
+    /// <summary>Withdraws the approval of a record that has been replaced, unless its successor is identical.</summary>
+    private async Task WithdrawUnlessSameAsync(ByteString replaced, ByteString successor, CancellationToken token)
+    {
+        if (replaced != successor)
+        {
+            await WithdrawAsync(replaced, token);
+        }
     }
 
     /// <summary>Validates the rules of a policy, and resolves the names of its sources.</summary>
@@ -816,7 +983,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
 
         PolicyRecord? current = config.Policies.GetValueOrDefault(policy);
-        BackupSchedule? schedule = current?.Target == target ? new BackupSchedule(current.Rules) : null;
+        BackupApprovals approvals = await GetApprovalsAsync(token);
+        BackupSchedule? schedule = null;
+        if (current?.Target == target && approvals.Includes(policy, current))
+        {
+            schedule = new BackupSchedule(current.Rules);
+        }
+
         await backup.PruneAsync(policy, schedule, token);
     }
 

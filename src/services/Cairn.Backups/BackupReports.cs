@@ -95,6 +95,9 @@ public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int
     /// The pool if the target is a cluster, whose configuration file is then the URL. Otherwise an empty string.
     /// </summary>
     public string Pool { get; init; } = "";
+
+    /// <summary>False if it cannot be used, because it was altered, or was added before the last lockout.</summary>
+    public bool IsApproved { get; init; } = true;
 }
 
 /// <summary>Selects the volumes to back up to a target, and says how often and how many backups to keep.</summary>
@@ -107,7 +110,13 @@ public sealed record BackupPolicy(
     IReadOnlyList<string> Rules,
     IReadOnlyList<string> Sources,
     IReadOnlyDictionary<string, string> Labels
-);
+)
+{
+    /// <summary>
+    /// False if it does not run, because it was written to the pool directly. It is ignored in a request.
+    /// </summary>
+    public bool IsApproved { get; init; } = true;
+}
 
 /// <summary>The status of a policy for one volume.</summary>
 /// <param name="LastSuccess">When the last run that produced a backup started, or null.</param>

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Cairn.Backups.Operations;
+using Cairn.Common;
 using Cairn.Control;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Losses;
@@ -153,6 +154,16 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         return new StatusRecord { Error = error };
     }
 
+    /// <summary>Returns a job that never runs, and only shows in the status why a policy is suspended.</summary>
+    private static Job CreateSuspendedJob(string name, PolicyRecord policy, string reason)
+    {
+        // Anyone who can write the pool may have written the record, so its rules are not even parsed.
+        BackupSchedule unusedSchedule = new(["daily=1"]);
+        string sources = string.Join(' ', policy.Sources.Select(static source => source.Name));
+        StatusRecord status = new() { Error = reason };
+        return new Job(name, policy, unusedSchedule, PrintableText.Sanitize(sources), Volume: null, status);
+    }
+
     /// <summary>Returns the keys of the status records that belong to no job.</summary>
     private static string[] FindObsoleteKeys(IEnumerable<string> statusKeys, List<Job> jobs)
     {
@@ -301,7 +312,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         // would look obsolete.
         Dictionary<string, byte[]> records = await ReadAllStatusAsync(token);
         BackupConfig config = await _catalog.ReadAsync(token);
-        await client.RefreshMapAsync(token); // A new policy may refer to a new pool.
+
+        // This also refreshes the map, which is needed because a new policy may refer to a new pool.
+        BackupApprovals approvals = await _catalog.GetApprovalsAsync(token);
 
         List<Job> jobs = [];
 
@@ -309,6 +322,13 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         Dictionary<long, Task<List<VolumeInfo>>> poolListings = [];
         foreach ((string name, PolicyRecord policy) in config.Policies)
         {
+            string? suspension = approvals.GetSuspensionReason(config, name, policy);
+            if (suspension is not null)
+            {
+                jobs.Add(CreateSuspendedJob(name, policy, suspension));
+                continue;
+            }
+
             BackupSchedule schedule = new(policy.Rules);
             foreach (PolicyRecord.Types.Source source in policy.Sources)
             {

@@ -83,12 +83,12 @@ public sealed class BucketMaintenance(BucketStore store)
     }
 
     /// <summary>Reads the current record of a bucket, in order to apply the lifecycle rules that it has now.</summary>
-    /// <returns>Null if the bucket has been removed, or if maintenance is suspended.</returns>
+    /// <returns>Null if the bucket has been removed, or if it or all maintenance is suspended.</returns>
     public async Task<BucketRecord?> FindForExpiryAsync(BucketRecord known, CancellationToken token)
     {
         S3CatalogView view = await store.Catalog.GetViewAsync();
         BucketRecord? current = await view.FindBucketAsync(known.Name, token);
-        if (current?.Id != known.Id)
+        if (current?.Id != known.Id || store.Catalog.IsSuspended(current))
         {
             return null;
         }

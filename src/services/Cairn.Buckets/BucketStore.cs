@@ -23,7 +23,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     private readonly BufferBudget _buffers = new(options.LargeBuffers);
     private UserUsageCache? _userUsage;
 
-    public S3Catalog Catalog { get; } = new(pool, new KnownLosses(client));
+    public S3Catalog Catalog { get; } = new(client, pool);
 
     public UserDirectory Users => new(Catalog, options);
 
@@ -90,6 +90,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         bucket.Id = options.NewId();
         bucket.CreatedMs = NowMs;
         bucket.PieceBytes = options.PieceBytes;
+        bucket.LockoutId = Catalog.LockoutId;
 
         await Catalog.UpdateAsync(transaction => BeginCreationAsync(transaction, bucket), token);
         await GetMap(bucket).Editor.CreateRootAsync(token);

@@ -11,7 +11,9 @@ namespace Cairn.Control;
 public sealed record CommandOutcome(string Message, uint Epoch, int? Osd, long? Pool)
 {
     /// <summary>The grants that the change has added or removed, by client.</summary>
-    /// <remarks>It is not serialized, because a program prints the changes of all steps of a workflow together.</remarks>
+    /// <remarks>
+    /// It is not serialized, because a program prints the changes of all steps of a workflow together.
+    /// </remarks>
     [JsonIgnore]
     public IReadOnlyList<CapabilityChange> CapabilityChanges { get; init; } = [];
 

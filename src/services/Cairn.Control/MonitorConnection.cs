@@ -41,7 +41,9 @@ internal sealed class MonitorConnection(
     /// <summary>The client on whose behalf all calls are made, or null.</summary>
     public string? User { get; private init; }
 
-    /// <summary>Receives each change of capabilities that a command makes. If it is null, they become notices.</summary>
+    /// <summary>
+    /// Receives each change of capabilities that a command makes. If it is null, they become notices.
+    /// </summary>
     public Action<CapabilityChange>? OnCapabilityChange { get; init; }
 
     public CairnConfig Config => Gateway?.Config ?? GetOrCreate(ref _config, LoadConfig);

@@ -6,7 +6,9 @@ using Google.Protobuf;
 
 namespace Cairn.Control;
 
-/// <summary>Gets a service's key from the monitors, and unseals its secrets. It is thread-safe.</summary>
+/// <summary>
+/// Gets a service's key from the monitors, unseals its secrets, and has its records approved. It is thread-safe.
+/// </summary>
 /// <remarks>
 /// A secret is sealed only with a key that the monitors have just returned, so a crash can leave an unused key, but
 /// never a secret without its key. Keys are cached for unsealing, which therefore works without a quorum. The monitors
@@ -23,7 +25,7 @@ public sealed class ServiceKeyring
     private readonly TimeProvider _time;
 
     /// <summary>Runs a request on a connection to the monitors.</summary>
-    private readonly Func<KeyRequest, Task<ServiceKey?>> _run;
+    private readonly Func<Func<MonitorConnection, Task>, Task> _run;
 
     /// <summary>Creates the keyring of a service's own process.</summary>
     /// <param name="connect">Creates a connection for one request. The keyring disposes it.</param>
@@ -34,7 +36,7 @@ public sealed class ServiceKeyring
         _run = async request =>
         {
             await using ServiceClient client = connect();
-            return await request(client.Monitors);
+            await request(client.Monitors);
         };
     }
 
@@ -45,13 +47,11 @@ public sealed class ServiceKeyring
         _run = request => request(monitors);
     }
 
-    private delegate Task<ServiceKey?> KeyRequest(MonitorConnection monitors);
-
     /// <summary>Gets the key for new secrets from the monitors, and creates it if the service has none.</summary>
     /// <exception cref="AdminException">The monitors are unreachable, or this client may not use the key.</exception>
     public async Task<ServiceKey> GetCurrentAsync(CancellationToken cancellationToken = default)
     {
-        ServiceKey key = await _run(monitors => FetchOrCreateAsync(monitors, cancellationToken))
+        ServiceKey key = await RequestKeyAsync(monitors => FetchOrCreateAsync(monitors, cancellationToken))
             ?? throw new AdminException(ErrorCode.Unavailable, $"the monitors have lost the new key of {_owner.Name}");
 
         lock (_lookups)
@@ -82,6 +82,24 @@ public sealed class ServiceKeyring
         return key?.TryUnseal(sealedSecret.Span, context);
     }
 
+    /// <summary>Changes which records of the service's catalog are in effect.</summary>
+    /// <param name="change">Its owner is ignored.</param>
+    /// <exception cref="AdminException">
+    /// The monitors are unreachable, or this client may not make the change.
+    /// </exception>
+    public Task ApproveAsync(ServiceApprove change, CancellationToken cancellationToken = default)
+    {
+        Command command = new() { ServiceApprove = new ServiceApprove(change) { Owner = _owner.Name } };
+        return _run(monitors => monitors.ApplyAsync(command, cancellationToken));
+    }
+
+    private async Task<ServiceKey?> RequestKeyAsync(Func<MonitorConnection, Task<ServiceKey?>> request)
+    {
+        ServiceKey? key = null;
+        await _run(async monitors => key = await request(monitors));
+        return key;
+    }
+
     /// <summary>Returns the outcome of the latest attempt to get a key, or starts a new attempt.</summary>
     private Task<ServiceKey?> FindAsync(ulong id)
     {
@@ -95,7 +113,7 @@ public sealed class ServiceKeyring
             RemoveExpiredFailures();
 
             // The attempt runs outside of the lock. It cannot be canceled, because callers share it.
-            Task<ServiceKey?> attempt = Task.Run(() => _run(monitors => FetchByIdAsync(monitors, id)));
+            Task<ServiceKey?> attempt = Task.Run(() => RequestKeyAsync(monitors => FetchByIdAsync(monitors, id)));
             _lookups[id] = new Lookup(attempt, _time.GetTimestamp());
             return attempt;
         }
@@ -119,8 +137,9 @@ public sealed class ServiceKeyring
 
     private async Task<ServiceKey?> FetchByIdAsync(MonitorConnection monitors, ulong id)
     {
-        ServiceKey? key = await FetchAsync(monitors, CancellationToken.None);
-        return key?.Id == id ? key : null;
+        GetServiceKeyReply reply = await FetchAllAsync(monitors, CancellationToken.None);
+        IEnumerable<ByteString> keys = reply.RetiredKeys.Append(reply.Key).Where(static key => !key.IsEmpty);
+        return keys.Select(static key => new ServiceKey(key.ToByteArray())).FirstOrDefault(key => key.Id == id);
     }
 
     private async Task<ServiceKey?> FetchOrCreateAsync(MonitorConnection monitors, CancellationToken token)
@@ -141,9 +160,14 @@ public sealed class ServiceKeyring
 
     private async Task<ServiceKey?> FetchAsync(MonitorConnection monitors, CancellationToken token)
     {
-        GetServiceKeyRequest request = new() { Owner = _owner.Name };
-        GetServiceKeyReply reply = await monitors.CallAsync((m, call) => m.GetServiceKeyAsync(request, call), token);
+        GetServiceKeyReply reply = await FetchAllAsync(monitors, token);
         return reply.Key.IsEmpty ? null : new ServiceKey(reply.Key.ToByteArray());
+    }
+
+    private Task<GetServiceKeyReply> FetchAllAsync(MonitorConnection monitors, CancellationToken token)
+    {
+        GetServiceKeyRequest request = new() { Owner = _owner.Name };
+        return monitors.CallAsync((m, call) => m.GetServiceKeyAsync(request, call), token);
     }
 
     /// <param name="Key">The key, or null if the monitors do not have it.</param>

@@ -24,7 +24,7 @@ public sealed class SecretKeyTests : IAsyncLifetime
         _cluster = await InProcessCluster.StartAsync();
         _admin = Connect("client.admin");
         await _cluster.CreatePoolAsync("s3");
-        await _admin.S3.SetUpAsync(dataPool: "s3");
+        await SetUpAsRelease01Async();
         _alice = await _admin.S3.CreateUserAsync("alice");
     }
 
@@ -46,7 +46,7 @@ public sealed class SecretKeyTests : IAsyncLifetime
 
         // The key belongs to the service, so a new client of the same name gets it too.
         await _cluster.CairnAsync("auth", "rm", "client.s3", "--yes-i-really-mean-it");
-        await _admin.S3.SetUpAsync();
+        await AddGatewayClientAsync();
         await using InProcessGateway gateway = new(_cluster, 7480);
         await gateway.StartAsync();
         await Hang.UntilAsync(() => _cluster.DumpPoolAsync("s3"), dump => !dump.Contains(old.SecretKey));
@@ -63,12 +63,25 @@ public sealed class SecretKeyTests : IAsyncLifetime
         AccessKeyRecord sealedRecord = (await view.FindKeyAsync(_alice.AccessKey, default))!;
         await WriteKeyAsync(store, "COPY", sealedRecord);
 
+        // Once the conversion is complete, a plain secret can only be from a client that lacks the service key.
+        await Hang.UntilAsync(IsAdoptedAsync);
+        S3Credentials planted = old with { AccessKey = "PLANTED" };
+        await WriteKeyAsync(store, planted.AccessKey, oldRecord);
+        Assert.Contains(await _admin.Encryption.CheckSecretsAsync(), static record => record.Name == "PLANTED");
+        await Hang.UntilAsync(() => SendAsync(gateway, planted), static status => status == HttpStatusCode.Forbidden);
+
         await _cluster.StopMonitorAsync();
         Assert.Equal(HttpStatusCode.OK, await SendAsync(gateway, _alice));
         Assert.Equal(HttpStatusCode.OK, await SendAsync(gateway, old));
         Assert.Equal(HttpStatusCode.Forbidden, await SendAsync(gateway, _alice with { AccessKey = "UNKNOWN" }));
         Assert.Equal(HttpStatusCode.InternalServerError, await SendAsync(gateway, _alice with { AccessKey = "COPY" }));
         await _cluster.StartMonitorAsync();
+
+        async Task<bool> IsAdoptedAsync()
+        {
+            await client.RefreshMapAsync();
+            return store.Catalog.IsAdopted;
+        }
     }
 
     [Fact]
@@ -105,6 +118,7 @@ public sealed class SecretKeyTests : IAsyncLifetime
     [Fact]
     public async Task A_backup_covers_later_keys_and_after_a_rebuild_each_lost_secret_is_named_and_can_be_replaced()
     {
+        await _admin.S3.SetUpAsync(dataPool: "s3");
         string backup = Path.Combine(_cluster.DataDirectory, "backup");
         await _cluster.CairnAsync("mon", "backup", backup);
         S3Credentials later = await _admin.S3.AddKeyAsync("alice");
@@ -179,6 +193,19 @@ public sealed class SecretKeyTests : IAsyncLifetime
         CliResult health = await _cluster.TryCairnAsync("health", "detail");
         return health.Output.Contains("SERVICE_KEY_LOST", StringComparison.Ordinal);
     }
+
+    /// <summary>Creates the catalog and the client. The setup of this release would also adopt the catalog.</summary>
+    private async Task SetUpAsRelease01Async()
+    {
+        await using CairnClient client = await _cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("s3");
+        S3Catalog catalog = new BucketStore(client, pool, new BucketOptions()).Catalog;
+        await catalog.InitializeAsync(default);
+        await catalog.ConfigureAsync(settings => settings.DataPool = pool.PoolId, default);
+        await AddGatewayClientAsync();
+    }
+
+    private Task AddGatewayClientAsync() => AddClientAsync("client.s3", "allow rx", "allow rw pool=s3");
 
     private CairnAdmin Connect(string client) => new(CairnClientOptions.FromFile(_cluster.ConfPath, client));
 

@@ -127,11 +127,11 @@ public sealed class EncryptionAdmin
     }
 
     /// <summary>
-    /// Reads the secrets of all S3 access keys and backup targets, and seals those that release 0.1 stored in plain
-    /// text. If all secrets of a service are readable, health stops reporting that its key was lost. This requires the
-    /// mon capability <c>allow *</c>.
+    /// Checks all S3 access keys and buckets, and all backup targets and policies, and adopts those of release 0.1. If
+    /// all records of a service are in effect, health stops reporting that its key was lost or that it was locked out.
+    /// This requires the mon capability <c>allow *</c>.
     /// </summary>
-    /// <returns>The secrets that have to be entered again.</returns>
+    /// <returns>The records that have to be approved or entered again.</returns>
     /// <exception cref="AdminException">A service has been set up, but its pool is missing.</exception>
     public async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken cancellationToken = default)
     {
@@ -144,13 +144,13 @@ public sealed class EncryptionAdmin
         IReadOnlyList<LostSecret> accessKeys = await new S3Admin(_monitors).CheckSecretsAsync(cancellationToken);
         if (accessKeys.Count == 0)
         {
-            await ClearLossAsync(ServiceKeyOwner.S3, cancellationToken);
+            await ClearLossAsync(ServiceKeyOwner.S3, map, cancellationToken);
         }
 
         IReadOnlyList<LostSecret> targets = await new BackupAdmin(_monitors).CheckSecretsAsync(cancellationToken);
         if (targets.Count == 0)
         {
-            await ClearLossAsync(ServiceKeyOwner.Backup, cancellationToken);
+            await ClearLossAsync(ServiceKeyOwner.Backup, map, cancellationToken);
         }
 
         return [.. accessKeys, .. targets];
@@ -171,12 +171,14 @@ public sealed class EncryptionAdmin
         }
     }
 
-    private async Task ClearLossAsync(ServiceKeyOwner owner, CancellationToken token)
+    /// <param name="map">The map from before the check.</param>
+    private async Task ClearLossAsync(ServiceKeyOwner owner, OsdMap map, CancellationToken token)
     {
-        OsdMap map = await _monitors.GetMapAsync(token);
-        if (map.Encryption.LostServiceKeys.Contains(owner.Name))
+        CatalogTrust? trust = owner.FindTrust(map);
+        if (map.Encryption.LostServiceKeys.Contains(owner.Name) || trust?.IsUnderReview == true)
         {
-            await _monitors.ApplyAsync(new() { ServiceKeyClearLoss = new() { Owner = owner.Name } }, token);
+            ServiceKeyClearLoss clear = new() { Owner = owner.Name, LockoutId = trust?.LockoutId ?? 0 };
+            await _monitors.ApplyAsync(new() { ServiceKeyClearLoss = clear }, token);
         }
     }
 

@@ -1,7 +1,10 @@
 namespace Cairn.Admin.Encryption;
 
-/// <summary>A record whose secret is unreadable, because it is damaged or the monitors have lost its key.</summary>
-/// <param name="Kind">"access key" or "backup target".</param>
-/// <param name="Name">The ID of the access key, or the name of the target.</param>
-/// <param name="Remedy">The commands that enter the secret again.</param>
+/// <summary>
+/// A record that is not in effect, because it was altered, a lockout has suspended it, or the monitors have lost the
+/// key of its secret.
+/// </summary>
+/// <param name="Kind">"access key", "bucket", "backup target" or "backup policy".</param>
+/// <param name="Name">The ID of the access key, or the name of the record.</param>
+/// <param name="Remedy">The commands that approve the record, or enter it again.</param>
 public sealed record LostSecret(string Kind, string Name, string Remedy);

@@ -36,6 +36,10 @@ public sealed class S3Admin
     private const int DefaultMaxBuckets = 1000;
     private const int PageSize = 1000;
 
+    private const string AclsDisabled =
+        "<OwnershipControls xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">"
+        + "<Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>";
+
     private const string AccessKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
     private const int AccessKeyLength = 20;
     private const string SecretKeyAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -90,9 +94,109 @@ public sealed class S3Admin
         }
 
         await NotifyOfInaccessibleBucketsAsync(store, cancellationToken);
+        await AdoptAsync(store, cancellationToken);
         await SaveSettingsAsync(store, dataContext.PoolId, isNewClient: !wasSetUpBefore, cancellationToken);
         IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
         return new S3Setup(BucketStore.Name, dataContext.PoolName, Client, issued.TlsDirectory);
+    }
+
+    /// <summary>
+    /// Locks out a thief of the gateways' key: revokes their certificates, replaces the service key, removes all access
+    /// keys, and suspends every bucket until it is approved. New objects get a new key for SSE-S3. If this fails, it
+    /// must be repeated.
+    /// </summary>
+    /// <param name="confirm">Confirms that all S3 requests fail until then.</param>
+    public async Task<CommandOutcome> RevokeAsync(bool confirm, CancellationToken cancellationToken = default)
+    {
+        const string Consequence = "remove all access keys and suspend every bucket until you approve it";
+        CommandOutcome outcome = await ServiceLockout.RunAsync(
+            _monitors,
+            ServiceKeyOwner.S3,
+            confirm,
+            Consequence,
+            cancellationToken
+        );
+
+        int keyCount = await RunWithLatestMapAsync(CleanUpAsync, cancellationToken);
+        return outcome with
+        {
+            Message =
+                $"{outcome.Message}; removed {keyCount} access key(s); "
+                + "run 'cairn s3 review' for the suspended buckets, and 'cairn s3 key create USER' for each user",
+        };
+
+        async Task<int> CleanUpAsync(BucketStore store)
+        {
+            await store.Catalog.ConfigureAsync(static settings => settings.MasterKey = "", cancellationToken);
+            return await store.Users.RemoveRevokedKeysAsync(cancellationToken);
+        }
+    }
+
+    /// <summary>Lists the buckets that a lockout has suspended, with everything that the thief may have set.</summary>
+    public async Task<IReadOnlyList<S3BucketSettings>> ListSuspendedBucketsAsync(
+        CancellationToken cancellationToken = default
+    )
+    {
+        return await RunWithLatestMapAsync(ListAsync, cancellationToken);
+
+        async Task<List<S3BucketSettings>> ListAsync(BucketStore store)
+        {
+            var suspended = store.Catalog.ListBucketsAsync(cancellationToken).Where(store.Catalog.IsSuspended);
+            return await suspended.Select(DescribeSettings).ToListAsync(cancellationToken);
+        }
+    }
+
+    /// <summary>Ends the suspension of a bucket, and returns the settings that it then has.</summary>
+    /// <param name="reset">
+    /// Whether to leave access only to the owner: to remove the policy and the lifecycle and CORS rules, and to disable
+    /// the ACLs of the bucket and of all its objects.
+    /// </param>
+    /// <exception cref="AdminException">The bucket does not exist, or is not suspended.</exception>
+    public Task<S3BucketSettings> ApproveBucketAsync(
+        string bucket,
+        bool reset = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        return RunWithLatestMapAsync(ApproveAsync, cancellationToken);
+
+        async Task<S3BucketSettings> ApproveAsync(BucketStore store)
+        {
+            BucketRecord current = await GetBucketAsync(store, bucket, cancellationToken);
+            if (!store.Catalog.IsSuspended(current))
+            {
+                throw new AdminException(ErrorCode.Refused, $"bucket '{bucket}' is not suspended");
+            }
+
+            ulong lockoutId = store.Catalog.LockoutId;
+            BucketRecord approved = await store.Catalog.UpdateBucketAsync(current, Approve, cancellationToken);
+            return DescribeSettings(approved);
+
+            void Approve(BucketRecord record)
+            {
+                record.LockoutId = lockoutId;
+                if (reset)
+                {
+                    ResetAccess(record);
+                }
+            }
+        }
+    }
+
+    private static void ResetAccess(BucketRecord bucket)
+    {
+        bucket.Grants.Clear();
+        bucket.Grants.Add(new Pair { Name = bucket.Owner, Value = "FULL_CONTROL" });
+        bucket.Documents.Remove("policy");
+        bucket.Documents.Remove("lifecycle");
+        bucket.Documents.Remove("cors");
+        bucket.Documents["ownershipControls"] = AclsDisabled;
+    }
+
+    private static S3BucketSettings DescribeSettings(BucketRecord bucket)
+    {
+        IEnumerable<string> grants = bucket.Grants.Select(static grant => $"{grant.Value} for {grant.Name}");
+        return new S3BucketSettings(bucket.Name, bucket.Owner, [.. grants], bucket.Documents.ToDictionary());
     }
 
     /// <summary>
@@ -236,7 +340,7 @@ public sealed class S3Admin
         UserRecord user = new() { Name = name, MaxBuckets = DefaultMaxBuckets };
         Apply(settings ?? new S3UserSettings(), user);
 
-        await RunAsync(CreateAsync, cancellationToken);
+        await RunWithLatestMapAsync(CreateAsync, cancellationToken);
         return key;
 
         async Task<UserRecord> CreateAsync(BucketStore store)
@@ -318,7 +422,7 @@ public sealed class S3Admin
         S3Credentials key = existing is null
             ? CreateCredentials(user.Name)
             : new S3Credentials(user.Name, existing.Value.AccessKey, existing.Value.SecretKey);
-        await RunAsync(AddAsync, cancellationToken);
+        await RunWithLatestMapAsync(AddAsync, cancellationToken);
         return key;
 
         async Task<UserRecord> AddAsync(BucketStore store)
@@ -442,7 +546,7 @@ public sealed class S3Admin
         CancellationToken cancellationToken = default
     ) => RunAsync(store => DescribeUploadsAsync(store, bucket, cancellationToken), cancellationToken);
 
-    /// <summary>Seals the secret keys of release 0.1, and lists the access keys whose secrets are unreadable.</summary>
+    /// <summary>Seals the secret keys of release 0.1, and lists the keys and buckets that are not in effect.</summary>
     internal async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken token)
     {
         CairnClient client = await _monitors.GetClientAsync(token);
@@ -457,12 +561,18 @@ public sealed class S3Admin
             return [];
         }
 
-        await PlainAccessKeys.ConvertAsync(store.Catalog, () => GetSealerAsync(token), token);
+        await AdoptAsync(store, token);
 
         ServiceKeyring keyring = new(ServiceKeyOwner.S3, _monitors);
         List<LostSecret> lost = [];
         await foreach ((string id, AccessKeyRecord key) in store.Catalog.ListKeysAsync(token))
         {
+            if (store.Catalog.IsRevoked(key))
+            {
+                lost.Add(new LostSecret("access key", id, AccessKeySecrets.FormatRemoval(id, key.User)));
+                continue;
+            }
+
             string? secret = await AccessKeySecrets.TryReadAsync(id, key, keyring.TryUnsealAsync, token);
             if (secret is null)
             {
@@ -470,7 +580,36 @@ public sealed class S3Admin
             }
         }
 
+        await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(token).Where(store.Catalog.IsSuspended))
+        {
+            const string Remedy = "check its settings with 'cairn s3 review', and run 'cairn s3 approve BUCKET'";
+            lost.Add(new LostSecret("bucket", bucket.Name, Remedy));
+        }
+
         return lost;
+    }
+
+    /// <summary>Seals the secret keys of release 0.1, after which no plain secret is accepted anymore.</summary>
+    private async Task AdoptAsync(BucketStore store, CancellationToken token)
+    {
+        CairnClient client = await _monitors.GetClientAsync(token);
+        await client.RefreshMapAsync(token);
+
+        ServiceKeyring keyring = new(ServiceKeyOwner.S3, _monitors);
+        await PlainAccessKeys.ConvertAsync(
+            store.Catalog,
+            getSealer: () => GetSealerAsync(token),
+            adopt: () => keyring.ApproveAsync(new() { Adopts = true }, token),
+            token
+        );
+    }
+
+    /// <summary>Runs an action that depends on the ID of the last lockout, which is in the map.</summary>
+    private async Task<T> RunWithLatestMapAsync<T>(Func<BucketStore, Task<T>> work, CancellationToken token)
+    {
+        CairnClient client = await _monitors.GetClientAsync(token);
+        await client.RefreshMapAsync(token);
+        return await RunAsync(work, token);
     }
 
     private async Task<SecretSealer> GetSealerAsync(CancellationToken token)

@@ -67,3 +67,13 @@ public sealed record S3UploadInfo(
 /// <param name="Client">The client that all gateways authenticate as.</param>
 /// <param name="TlsDirectory">The directory with that client's certificate for this host.</param>
 public sealed record S3Setup(string IndexPool, string DataPool, string Client, string TlsDirectory);
+
+/// <summary>The settings of a bucket that decide who can access it, and what is removed from it.</summary>
+/// <param name="Grants">Its ACL, with entries such as "READ for bob".</param>
+/// <param name="Documents">Its XML and JSON documents by subresource, such as "policy" and "lifecycle".</param>
+public sealed record S3BucketSettings(
+    string Name,
+    string Owner,
+    IReadOnlyList<string> Grants,
+    IReadOnlyDictionary<string, string> Documents
+);

@@ -155,12 +155,21 @@ public sealed class BackupAdmin
     /// <summary>
     /// Opens the targets and policies. The result is valid until the <see cref="CairnAdmin"/> is disposed.
     /// </summary>
-    /// <param name="create">Whether to create their pool if it does not exist.</param>
+    /// <param name="create">
+    /// Whether to create their pool if it does not exist, and to adopt the records of release 0.1. Only an
+    /// administrator can do that.
+    /// </param>
     public async Task<BackupCatalog> OpenAsync(bool create = false, CancellationToken cancellationToken = default)
     {
         CairnClient client = await _monitors.GetOperationClientAsync(cancellationToken);
         PoolContext pool = await OpenPoolAsync(create, cancellationToken);
-        return new BackupCatalog(client, pool, CreateKeyring(), _monitors.Time);
+        BackupCatalog catalog = new(client, pool, CreateKeyring(), _monitors.Time);
+        if (create)
+        {
+            await AdoptAsync(catalog, cancellationToken);
+        }
+
+        return catalog;
     }
 
     /// <summary>
@@ -213,6 +222,29 @@ public sealed class BackupAdmin
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
         PoolContext existing = await client.OpenPoolAsync(pool, cancellationToken);
         await GrantAsync([existing.PoolName], isMirrored, cancellationToken);
+    }
+
+    /// <summary>
+    /// Locks out a thief of the service's key: revokes its certificates, replaces its service key, and suspends every
+    /// target until it is added again. The backups stay readable. If this fails, it must be repeated.
+    /// </summary>
+    /// <param name="confirm">Confirms that all backups stop until then.</param>
+    public async Task<CommandOutcome> RevokeAsync(bool confirm, CancellationToken cancellationToken = default)
+    {
+        const string Consequence = "suspend every backup target until you add it again";
+        CommandOutcome outcome = await ServiceLockout.RunAsync(
+            _monitors,
+            ServiceKeyOwner.Backup,
+            confirm,
+            Consequence,
+            cancellationToken
+        );
+        return outcome with
+        {
+            Message =
+                $"{outcome.Message}; replace the credentials of the targets, and run 'cairn secret check', "
+                + "which shows how to add them again",
+        };
     }
 
     /// <summary>
@@ -275,7 +307,7 @@ public sealed class BackupAdmin
         await operations.RepeatAsync(operation.Request, count, token);
     }
 
-    /// <summary>Seals the secrets of release 0.1, and lists the targets whose secrets are unreadable.</summary>
+    /// <summary>Adopts the records of release 0.1, and lists the targets and policies that are not in effect.</summary>
     internal async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken token)
     {
         BackupCatalog catalog;
@@ -289,9 +321,22 @@ public sealed class BackupAdmin
             return [];
         }
 
-        await catalog.ConvertAsync(token);
-        IReadOnlyList<BackupTarget> lost = await catalog.ListLostTargetsAsync(token);
-        return [.. lost.Select(static t => new LostSecret("backup target", t.Name, BackupCatalog.FormatRemedy(t)))];
+        await AdoptAsync(catalog, token);
+        await catalog.WithdrawUnusedApprovalsAsync(token);
+
+        List<LostSecret> problems = [];
+        foreach (BackupTarget target in await catalog.ListUnusableTargetsAsync(token))
+        {
+            problems.Add(new LostSecret("backup target", target.Name, BackupCatalog.FormatRemedy(target)));
+        }
+
+        IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(token);
+        foreach (BackupPolicy policy in policies.Where(static policy => !policy.IsApproved))
+        {
+            problems.Add(new LostSecret("backup policy", policy.Name, BackupCatalog.FormatRemedy(policy)));
+        }
+
+        return problems;
     }
 
     /// <summary>
@@ -327,6 +372,14 @@ public sealed class BackupAdmin
                 "cannot check the backup policies; if one names the volume, "
                     + $"run 'cairn backup grant {after.Pool}': {e.Message}"
             );
+        }
+    }
+
+    private async Task AdoptAsync(BackupCatalog catalog, CancellationToken token)
+    {
+        foreach (string record in await catalog.AdoptAsync(token))
+        {
+            _monitors.Notify($"approved the backup {record}, which is from release 0.1; remove it unless it is yours");
         }
     }
 

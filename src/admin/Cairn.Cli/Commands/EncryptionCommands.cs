@@ -1,5 +1,6 @@
 using Cairn.Admin.Encryption;
 using Cairn.Cli.Shell;
+using Cairn.Common;
 
 namespace Cairn.Cli.Commands;
 
@@ -149,7 +150,7 @@ internal static class EncryptionCommands
     private static Command DefineSecretCheck() =>
         Define(
             "check",
-            "List the S3 access keys and backup targets whose secrets are unreadable, and seal those of release 0.1.",
+            "List the records of S3 and backups that are unreadable or suspended, and adopt those of release 0.1.",
             CheckSecretsAsync
         );
 
@@ -158,10 +159,12 @@ internal static class EncryptionCommands
         IReadOnlyList<LostSecret> lost = await cli.Admin.Encryption.CheckSecretsAsync(cli.Token);
         cli.HasFailed = lost.Count > 0;
 
-        IEnumerable<string> problems = lost.Select(static secret => $"{secret.Kind} {secret.Name}: {secret.Remedy}");
+        IEnumerable<string> problems = lost.Select(static secret =>
+            $"{secret.Kind} {PrintableText.Sanitize(secret.Name)}: {secret.Remedy}"
+        );
         string summary = cli.HasFailed
-            ? $"the secrets of {lost.Count} record(s) are unreadable; enter them again, and repeat this command"
-            : "all secrets of S3 and backups are sealed and readable";
+            ? $"{lost.Count} record(s) are unreadable or suspended; follow the advice, and repeat this command"
+            : "all secrets of S3 and backups are sealed and readable, and no record is suspended";
         await cli.Show(lost, _ => [.. problems, summary]);
     }
 

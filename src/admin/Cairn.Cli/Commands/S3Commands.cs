@@ -3,6 +3,7 @@ using System.Text;
 using Cairn.Admin.Losses;
 using Cairn.Admin.S3;
 using Cairn.Cli.Shell;
+using Cairn.Common;
 
 namespace Cairn.Cli.Commands;
 
@@ -61,7 +62,10 @@ internal static class S3Commands
             DefineBuckets(),
             DefineUsage(),
             DefineUploads(),
-            DefineRepair()
+            DefineRepair(),
+            DefineRevoke(),
+            DefineReview(),
+            DefineApprove()
         );
 
     /// <summary>Formats credentials so that a shell can evaluate them.</summary>
@@ -214,6 +218,44 @@ internal static class S3Commands
             Text("bucket", "Name of the bucket."),
             (cli, bucket) => cli.ShowAsync(cli.Admin.S3.ListUploadsAsync(bucket, cli.Token), FormatUploads)
         );
+
+    private static Command DefineRevoke() =>
+        Define(
+            "revoke",
+            "Lock out a thief of the gateways' key: revoke it and all access keys, and suspend all buckets.",
+            Confirm("Confirm that S3 is unavailable until you have approved the buckets and created new keys."),
+            (cli, confirm) => cli.ShowAsync(cli.Admin.S3.RevokeAsync(confirm, cli.Token))
+        );
+
+    private static Command DefineReview() =>
+        Define("review", "Show the owner, ACL, policy and rules of each bucket that a lockout has suspended.", cli =>
+            cli.ShowAsync(cli.Admin.S3.ListSuspendedBucketsAsync(cli.Token), FormatSuspendedBuckets)
+        );
+
+    private static Command DefineApprove() =>
+        Define(
+            "approve",
+            "Serve a suspended bucket again.",
+            Text("bucket", "Name of the bucket."),
+            Flag("--reset", "Remove its policy and its lifecycle and CORS rules, and disable all its ACLs."),
+            (cli, bucket, reset) =>
+                cli.ShowAsync(cli.Admin.S3.ApproveBucketAsync(bucket, reset, cli.Token), FormatBucketSettings)
+        );
+
+    private static IEnumerable<string> FormatSuspendedBuckets(IReadOnlyList<S3BucketSettings> buckets) =>
+        buckets.Count == 0 ? ["no bucket is suspended"] : buckets.SelectMany(FormatBucketSettings);
+
+    /// <summary>A thief may have written any of these texts, so none of them may control the terminal.</summary>
+    private static IEnumerable<string> FormatBucketSettings(S3BucketSettings bucket)
+    {
+        string[] lines =
+        [
+            $"bucket {bucket.Name}, owned by {bucket.Owner}",
+            .. bucket.Grants.Select(static grant => $"  acl: {grant}"),
+            .. bucket.Documents.Select(static document => $"  {document.Key}: {document.Value}"),
+        ];
+        return lines.Select(PrintableText.Sanitize);
+    }
 
     private static Command DefineRepair() =>
         Define(

@@ -112,6 +112,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<PgReport>))]
 [JsonSerializable(typeof(IReadOnlyList<PoolInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<S3BucketInfo>))]
+[JsonSerializable(typeof(IReadOnlyList<S3BucketSettings>))]
 [JsonSerializable(typeof(IReadOnlyList<S3UploadInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<S3User>))]
 [JsonSerializable(typeof(IReadOnlyList<S3UserUsage>))]

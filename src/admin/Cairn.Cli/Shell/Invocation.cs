@@ -177,8 +177,8 @@ internal sealed class Invocation(ParseResult parsed, CancellationToken cancellat
     public Task ShowAsync(Task<CommandOutcome> change) => ShowAsync(change, FormatOutcome);
 
     /// <summary>
-    /// Prints the changes of capabilities that no JSON result has included, as notices. That concerns a command that has
-    /// failed after the change, or whose result is a list.
+    /// Prints the changes of capabilities that no JSON result has included, as notices. That concerns a command that
+    /// has failed after the change, or whose result is a list.
     /// </summary>
     public void NotifyUnprintedChanges()
     {

@@ -75,6 +75,7 @@ internal static class BackupCommands
             Policies,
             DefineSetup(),
             DefineGrant(),
+            DefineRevoke(),
             DefineCreate(),
             DefineStatus(),
             DefineList(),
@@ -182,8 +183,10 @@ internal static class BackupCommands
     {
         string location = target.Pool == "" ? target.Url : $"pool {target.Pool} of {target.Url}";
         string encrypted = target.IsEncrypted ? "yes" : "no";
-        return [target.Name, location, encrypted, $"{target.DutyCycle}%"];
+        return [FormatName(target.Name, target.IsApproved), location, encrypted, $"{target.DutyCycle}%"];
     }
+
+    private static string FormatName(string name, bool isApproved) => isApproved ? name : $"{name} (not approved)";
 
     private static Command DefineTargetRemove() =>
         Define(
@@ -262,7 +265,7 @@ internal static class BackupCommands
         string rules = string.Join(' ', policy.Rules);
         string sources = string.Join(' ', policy.Sources);
         string labels = string.Join(' ', policy.Labels.Select(static label => $"{label.Key}={label.Value}"));
-        return [policy.Name, policy.Target, rules, sources, labels];
+        return [FormatName(policy.Name, policy.IsApproved), policy.Target, rules, sources, labels];
     }
 
     private static Command DefinePolicyRemove() =>
@@ -302,6 +305,14 @@ internal static class BackupCommands
         await cli.Admin.Backups.GrantPoolAsync(pool, isMirrored, cli.Token);
         await Show(cli, $"the service can back up the volumes of pool {pool}");
     }
+
+    private static Command DefineRevoke() =>
+        Define(
+            "revoke",
+            "Lock out a thief of the service's key: revoke it, and suspend all targets. Their backups stay readable.",
+            Confirm("Confirm that no backup runs until you have added the targets again."),
+            (cli, confirm) => cli.ShowAsync(cli.Admin.Backups.RevokeAsync(confirm, cli.Token))
+        );
 
     private static Command DefineCreate() =>
         Define(

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Cairn.Maps.Wire;
 
 namespace Cairn.Maps.Auth;
 
@@ -15,6 +16,9 @@ public sealed record ServiceKeyOwner(string Name, string Client, string Pool, st
     /// <summary>The length of a service key.</summary>
     public const int KeyBytes = 32;
 
+    /// <summary>The length of the digests in <see cref="CatalogTrust"/>.</summary>
+    public const int DigestBytes = 16;
+
     public static ServiceKeyOwner S3 { get; } = new("service.s3", ClientCaps.S3Gateway, "s3", "the S3 secret keys");
 
     public static ServiceKeyOwner Backup { get; } =
@@ -24,6 +28,14 @@ public sealed record ServiceKeyOwner(string Name, string Client, string Pool, st
 
     /// <summary>Returns the owner with a name, or null if there is none.</summary>
     public static ServiceKeyOwner? Find(string name) => All.FirstOrDefault(owner => owner.Name == name);
+
+    /// <summary>
+    /// Returns which records of the catalog are in effect. The object is shared, and must not be modified.
+    /// </summary>
+    /// <returns>
+    /// Null until the catalog has been adopted. Until then, all records are in effect, as in release 0.1.
+    /// </returns>
+    public CatalogTrust? FindTrust(OsdMap map) => map.Encryption.Catalogs.GetValueOrDefault(Name);
 
     /// <summary>
     /// Whether a client can create and read the key: the service itself, an administrator, or a client that has been

@@ -523,7 +523,9 @@ internal sealed class EntryApplier
         }
     }
 
-    /// <summary>Adds the grants that a command has changed to its result. Release 0.1 stored results without them.</summary>
+    /// <summary>
+    /// Adds the grants that a command has changed to its result. Release 0.1 stored results without them.
+    /// </summary>
     private static ChangeResult WithCapabilityReport(ChangeResult result, Draft draft, OsdMap before, Command command)
     {
         if (result.Status != CommandStatus.Ok || draft.IsFromRelease01 || ReferenceEquals(before, draft.Map))

@@ -99,6 +99,8 @@ internal static class CommandDispatcher
             Command.ActionOneofCase.SecretPut => SecretHandler.Put(draft, command.SecretPut),
             Command.ActionOneofCase.SecretRemove => SecretHandler.Remove(draft, command.SecretRemove),
             Command.ActionOneofCase.ServiceKeyCreate => ServiceKeyHandler.Create(draft, command.ServiceKeyCreate),
+            Command.ActionOneofCase.ServiceApprove => ServiceKeyHandler.Approve(draft, command.ServiceApprove),
+            Command.ActionOneofCase.ServiceLockOut => ServiceKeyHandler.LockOut(draft, command.ServiceLockOut),
             Command.ActionOneofCase.ServiceKeyClearLoss => ServiceKeyHandler.ClearLoss(
                 draft,
                 command.ServiceKeyClearLoss

@@ -16,6 +16,7 @@ internal static class EncryptionHealth
         CheckDiskKeys(input.Map, input.State.Secrets, checks);
         CheckUnencryptedOsds(input.Map, checks);
         CheckServiceKeys(input.Map.Encryption, checks);
+        CheckLockouts(input.Map, checks);
         CheckSecretLimits(input.State.Secrets, checks);
     }
 
@@ -29,6 +30,20 @@ internal static class EncryptionHealth
 
         checks.AddIfAny("SERVICE_KEY_LOST", HealthSeverity.HealthErr, detail, static count =>
             $"a monitor recovery has lost the key that protects the secrets of {count} service(s)"
+        );
+    }
+
+    private static void CheckLockouts(OsdMap map, HealthCheckCollector checks)
+    {
+        List<string> detail = [];
+        foreach (ServiceKeyOwner owner in ServiceKeyOwner.All.Where(o => o.FindTrust(map)?.IsUnderReview == true))
+        {
+            string records = owner == ServiceKeyOwner.S3 ? "buckets" : "backup targets";
+            detail.Add($"{owner.Client} was locked out; {records} are suspended until they have been reviewed");
+        }
+
+        checks.AddIfAny("SERVICE_LOCKED_OUT", HealthSeverity.HealthWarn, detail, static count =>
+            $"the records of {count} service(s) await review after a lockout"
         );
     }
 

@@ -84,6 +84,7 @@ public static class HealthCodes
         "OSD_UNENCRYPTED",
         "RECOVERY_KEY_UNCONFIRMED",
         "SECRET_STORE_FULL",
+        "SERVICE_LOCKED_OUT",
         "GATEWAY_ERROR",
         "BACKUP_FAILING",
         "BACKUP_SERVICE_DOWN",

@@ -127,7 +127,10 @@ public static class CommandPolicy
             or Action.MonRemove => (Write, Role.None),
             Action.MonAdd => (Write, Role.OsdHost),
             Action.SecretPut or Action.SecretRemove or Action.AuditRecord => (Write, Role.None),
-            Action.ServiceKeyCreate or Action.ServiceKeyClearLoss => (Access.All, Role.None),
+            Action.ServiceKeyCreate or Action.ServiceKeyClearLoss or Action.ServiceApprove or Action.ServiceLockOut => (
+                Access.All,
+                Role.None
+            ),
 
             // A client that can grant access can grant it to itself.
             Action.AuthCreateToken => (Access.All, Role.OsdHost | Role.VolumeHostIssuer),
@@ -167,7 +170,9 @@ public static class CommandPolicy
             or Action.HostGrant
             or Action.MonAdd
             or Action.ServiceKeyCreate
+            or Action.ServiceLockOut
             or Action.BlocklistRemove => true,
+            Action.ServiceApprove => command.ServiceApprove.Targets.Count > 0,
             Action.EncryptionSet => command.EncryptionSet.HasRecoveryKey,
             Action.Volume => command.Volume.Publish is not null,
             Action.PoolRename => IsNamedInCapabilities(map, command.PoolRename.NewName),
@@ -201,6 +206,12 @@ public static class CommandPolicy
         {
             ServiceKeyOwner? owner = ServiceKeyOwner.Find(command.ServiceKeyCreate.Owner);
             return owner is not null && state.Map is not null && owner.IsAccessibleTo(state.Map, client);
+        }
+
+        if (command.ServiceApprove is not null)
+        {
+            return state.Map is not null
+                && Secrets.ServiceKeyHandler.CanApprove(state.Map, client, command.ServiceApprove);
         }
 
         AuditRecord? record = command.AuditRecord;

@@ -33,9 +33,15 @@ internal static class AuthCommandFormatter
             Action.ServiceKeyCreate =>
                 $"secret put {SecretStore.ServiceKeyName} (for {command.ServiceKeyCreate.Owner})",
             Action.ServiceKeyClearLoss => $"secret check (for {command.ServiceKeyClearLoss.Owner})",
+            Action.ServiceApprove => FormatApproval(command.ServiceApprove),
+            Action.ServiceLockOut => $"revoke (for {command.ServiceLockOut.Owner})",
             Action.EncryptionSet => FormatEncryption(command.EncryptionSet),
             _ => null,
         };
+
+    private static string FormatApproval(ServiceApprove approve) =>
+        $"approve {approve.Targets.Count} target(s) and {approve.Policies.Count} policies, "
+        + $"withdraw {approve.Withdrawn.Count} (for {approve.Owner})";
 
     private static string FormatSetCaps(AuthCaps set) =>
         $"auth caps {set.Entity}{FormatCaps(set.Caps)}{FormatConfirmFlag(set.Confirm)}";

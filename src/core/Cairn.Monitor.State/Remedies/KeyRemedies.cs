@@ -111,6 +111,15 @@ internal sealed class KeyRemedies(HealthInput input, OsdRemedies osds)
         return [replace];
     }
 
+    public static IEnumerable<Remedy> ForLockedOutService() =>
+        [
+            Safe(
+                "Review the suspended records",
+                Run("secret check"),
+                Manually("Follow its advice for each bucket, target and policy, and run it again")
+            ),
+        ];
+
     public static IEnumerable<Remedy> ForLostServiceKey() =>
         [
             Safe(

@@ -141,6 +141,7 @@ public sealed class RemedyCatalog
             "OSD_KEY_ROTATION_PENDING" => ForEach(names, _keys.ForOldDiskKey),
             "OSD_UNENCRYPTED" => ForEach(names, _keys.ForUnencryptedOsd),
             "SERVICE_KEY_LOST" => KeyRemedies.ForLostServiceKey(),
+            "SERVICE_LOCKED_OUT" => KeyRemedies.ForLockedOutService(),
             "SECRET_STORE_FULL" => ForEach(names, KeyRemedies.ForTooManySecrets),
 
             // RemedyTests fails for a code that is missing above. A monitor must still report the check.

@@ -17,7 +17,7 @@ public sealed class SecretStore
     /// </summary>
     public const string Monitors = "mon";
 
-    /// <summary>The name of the only secret of a <see cref="ServiceKeyOwner"/>.</summary>
+    /// <summary>The name of the current key of a <see cref="ServiceKeyOwner"/>.</summary>
     internal const string ServiceKeyName = "key";
 
     private static readonly ImmutableSortedDictionary<string, Secret> NoSecrets = ImmutableSortedDictionary.Create<
@@ -45,6 +45,10 @@ public sealed class SecretStore
 
     /// <summary>Returns a service's key, or null if it has none.</summary>
     public Secret? FindServiceKey(ServiceKeyOwner owner) => Of(owner.Name).GetValueOrDefault(ServiceKeyName);
+
+    /// <summary>Returns the keys of a service that lockouts have replaced.</summary>
+    public IEnumerable<Secret> GetRetiredServiceKeys(ServiceKeyOwner owner) =>
+        Of(owner.Name).Values.Where(static secret => secret.Name != ServiceKeyName);
 
     public SecretStore With(Secret secret) =>
         new(_owners.SetItem(secret.Owner, Of(secret.Owner).SetItem(secret.Name, secret)));

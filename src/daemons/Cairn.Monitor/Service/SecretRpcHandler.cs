@@ -64,7 +64,8 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         RequireServiceKeyAccess(caller, map, owner);
 
         Secret? key = state.Secrets.FindServiceKey(owner);
-        return new GetServiceKeyReply { Key = key?.Value ?? ByteString.Empty };
+        IEnumerable<ByteString> retiredKeys = state.Secrets.GetRetiredServiceKeys(owner).Select(static s => s.Value);
+        return new GetServiceKeyReply { Key = key?.Value ?? ByteString.Empty, RetiredKeys = { retiredKeys } };
     }
 
     /// <summary>Returns the reason why the caller cannot read a service's key, or null if it can.</summary>

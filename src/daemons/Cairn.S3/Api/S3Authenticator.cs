@@ -33,6 +33,7 @@ internal sealed class S3Authenticator(S3Call call)
 
         AccessKeyRecord? key = await call.View.FindKeyAsync(signature.AccessKey, call.Token);
         Require(key is not null, InvalidAccessKeyId, "The access key does not exist.");
+        Require(!call.Gateway.Store.Catalog.IsRevoked(key), InvalidAccessKeyId, "The access key does not exist.");
         UserRecord? user = await call.View.FindUserAsync(key.User, call.Token);
         Require(user is not null, InvalidAccessKeyId, "The access key does not exist.");
 

@@ -72,6 +72,9 @@ internal sealed class S3Call : IDisposable
     public async Task<(Bucket Bucket, BucketConfig Config)> OpenAsync(string name, string ownerHeader)
     {
         BucketRecord record = await View.FindBucketAsync(name, Token) ?? throw S3Catalog.CreateNoSuchBucket(name);
+        bool isSuspended = Gateway.Store.Catalog.IsSuspended(record);
+        Require(!isSuspended, AccessDenied, "The bucket is suspended until an administrator has reviewed it.");
+
         UserRecord? owner = await View.FindUserAsync(record.Owner, Token);
         S3Authorizer.CheckBucketOwner(record, owner, expectedOwner: Request[ownerHeader]);
 

@@ -150,6 +150,13 @@ internal sealed class MasterKeys(Func<ServiceClient> connect, S3Catalog catalog)
             },
             token
         );
+
+        // A lockout clears the name in the catalog, and must then get a key that has never been in use.
+        if (updated.MasterKey == _createdName)
+        {
+            _createdName = null;
+        }
+
         return updated.MasterKey;
     }
 

@@ -137,7 +137,7 @@ internal sealed class S3MaintenanceLoop(
     {
         try
         {
-            await PlainAccessKeys.ConvertAsync(store.Catalog, GetSealerAsync, stopping);
+            await PlainAccessKeys.ConvertAsync(store.Catalog, GetSealerAsync, AdoptAsync, stopping);
             return true;
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
@@ -145,6 +145,8 @@ internal sealed class S3MaintenanceLoop(
             options.OnDeferred("seal the secret keys of release 0.1", e);
             return false;
         }
+
+        Task AdoptAsync() => keyring.ApproveAsync(new() { Adopts = true }, stopping);
 
         async Task<SecretSealer> GetSealerAsync()
         {

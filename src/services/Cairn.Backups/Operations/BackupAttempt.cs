@@ -117,7 +117,7 @@ internal sealed class BackupAttempt(
             );
         }
 
-        return target;
+        return await catalog.RequireApprovedAsync(request.BackupTarget, target, token);
     }
 
     private async Task<BackupRepository> OpenTargetAsync(CancellationToken token)

@@ -44,6 +44,15 @@ public static class AccessKeySecrets
             + $"or 'cairn s3 key create {safeUser}'";
     }
 
+    /// <summary>Returns the command that removes an access key that is revoked.</summary>
+    public static string FormatRemoval(string id, string user)
+    {
+        string safeId = IsPlainWord(id) ? id : "KEY";
+        string safeUser = IsPlainWord(user) ? user : "USER";
+        return "it is refused, because it predates a lockout or was written to the pool directly; "
+            + $"run 'cairn s3 key rm {safeUser} {safeId}'";
+    }
+
     internal static AccessKeyRecord CreateRecord(string id, string user, string secret, SecretSealer seal)
     {
         byte[] sealedSecret = seal(Encoding.UTF8.GetBytes(secret), GetContext(id, user));

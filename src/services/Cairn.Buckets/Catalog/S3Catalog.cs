@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Cairn.Buckets.Losses;
 using Cairn.Common;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Losses;
 
 namespace Cairn.Buckets.Catalog;
@@ -30,6 +31,7 @@ public sealed class S3Catalog
     internal static readonly string ObjectName = ServiceObject.S3Catalog.Name;
 
     private readonly Lock _gate = new();
+    private readonly CairnClient _client;
     private readonly PoolContext _pool;
     private readonly KnownLosses _losses;
 
@@ -46,11 +48,30 @@ public sealed class S3Catalog
     /// <summary>The last loss when <see cref="_view"/> was created.</summary>
     private uint _viewLastLoss;
 
-    internal S3Catalog(PoolContext pool, KnownLosses losses)
+    internal S3Catalog(CairnClient client, PoolContext pool)
     {
+        _client = client;
         _pool = pool;
-        _losses = losses;
+        _losses = new KnownLosses(client);
     }
+
+    /// <summary>Whether the access keys of release 0.1 have been sealed, so that no plain secret is accepted.</summary>
+    public bool IsAdopted => ServiceKeyOwner.S3.FindTrust(_client.Map) is not null;
+
+    /// <summary>
+    /// The ID that access keys and buckets must have to be in effect. Each lockout chooses a new one at random, after
+    /// the thief has lost the ability to write records.
+    /// </summary>
+    public ulong LockoutId => ServiceKeyOwner.S3.FindTrust(_client.Map)?.LockoutId ?? 0;
+
+    /// <summary>
+    /// Whether an access key predates the last lockout, or was written by a client without the service key.
+    /// </summary>
+    public bool IsRevoked(AccessKeyRecord key) =>
+        key.LockoutId != LockoutId || (AccessKeySecrets.IsPlain(key) && IsAdopted);
+
+    /// <summary>Whether a bucket predates the last lockout, and has not been approved since.</summary>
+    public bool IsSuspended(BucketRecord bucket) => bucket.LockoutId != LockoutId;
 
     public static S3Exception CreateNoSuchBucket(string name) =>
         new(S3Error.NoSuchBucket, $"The bucket '{name}' does not exist.");

@@ -63,6 +63,27 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         }
     }
 
+    /// <summary>Removes the access keys that are revoked, also from their users' lists. It can be repeated.</summary>
+    /// <returns>The number of keys that it has removed.</returns>
+    public async Task<int> RemoveRevokedKeysAsync(CancellationToken token)
+    {
+        // A thief may have written keys without users, and users who list missing keys, so the two are cleaned
+        // separately.
+        int count = 0;
+        await foreach ((string id, _) in catalog.ListKeysAsync(token))
+        {
+            bool isRemoved = await catalog.UpdateAsync(transaction => TryRemoveRevokedKeyAsync(transaction, id), token);
+            count += isRemoved ? 1 : 0;
+        }
+
+        await foreach (UserRecord user in catalog.ListUsersAsync(token))
+        {
+            await catalog.UpdateAsync(transaction => DropMissingKeysAsync(transaction, user.Name), token);
+        }
+
+        return count;
+    }
+
     /// <summary>Returns a reference to the user who has a name now.</summary>
     public async Task<ResourceReference> ResolveAsync(string name, CancellationToken token)
     {
@@ -137,6 +158,41 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         }
     }
 
+    /// <summary>Removes the access keys that a user does not have from that user's list.</summary>
+    /// <returns>The user, or null if there is none.</returns>
+    private static async Task<UserRecord?> DropMissingKeysAsync(CatalogTransaction transaction, string name)
+    {
+        UserRecord? user = await transaction.GetAsync<UserRecord>(S3Catalog.Users + name);
+        if (user is null)
+        {
+            return null;
+        }
+
+        foreach (string id in user.AccessKeys.ToArray())
+        {
+            AccessKeyRecord? key = await transaction.GetAsync<AccessKeyRecord>(S3Catalog.Keys + id);
+            if (key?.User != name)
+            {
+                user.AccessKeys.Remove(id);
+            }
+        }
+
+        transaction.Set(S3Catalog.Users + name, user);
+        return user;
+    }
+
+    private async Task<bool> TryRemoveRevokedKeyAsync(CatalogTransaction transaction, string id)
+    {
+        AccessKeyRecord? key = await transaction.GetAsync<AccessKeyRecord>(S3Catalog.Keys + id);
+        if (key is null || !catalog.IsRevoked(key))
+        {
+            return false;
+        }
+
+        transaction.Remove(S3Catalog.Keys + id);
+        return true;
+    }
+
     /// <summary>Adds an access key to the catalog and to the user's record, which the caller must then save.</summary>
     private async Task AddKeyAsync(
         CatalogTransaction transaction,
@@ -162,6 +218,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         user.AccessKeys.Add(id);
         AccessKeyRecord key = AccessKeySecrets.CreateRecord(id, user.Name, secret, seal);
         key.Id = options.NewId();
+        key.LockoutId = catalog.LockoutId;
         transaction.Set(S3Catalog.Keys + id, key);
     }
 

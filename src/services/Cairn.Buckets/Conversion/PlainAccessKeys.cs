@@ -9,14 +9,25 @@ namespace Cairn.Buckets.Conversion;
 /// </remarks>
 public static class PlainAccessKeys
 {
-    /// <summary>Converts every record that has a plain secret. It reads all access keys once.</summary>
+    /// <summary>
+    /// Converts every record that has a plain secret, and then has the monitors record that no further one is accepted.
+    /// It reads all access keys once, and does nothing if it has been completed before.
+    /// </summary>
     /// <param name="getSealer">Called only if there is something to convert.</param>
+    /// <param name="adopt">Sends the adoption to the monitors.</param>
     public static async Task ConvertAsync(
         S3Catalog catalog,
         Func<Task<SecretSealer>> getSealer,
+        Func<Task> adopt,
         CancellationToken token
     )
     {
+        // A plain secret that appears later is from a client without the service key, so it must not be sealed.
+        if (catalog.IsAdopted)
+        {
+            return;
+        }
+
         SecretSealer? seal = null;
         await foreach ((string id, AccessKeyRecord key) in catalog.ListKeysAsync(token))
         {
@@ -26,6 +37,8 @@ public static class PlainAccessKeys
                 await catalog.UpdateAsync(transaction => TryConvertAsync(transaction, id, seal), token);
             }
         }
+
+        await adopt();
     }
 
     /// <returns>False if the key has been converted or removed since it was listed.</returns>
