@@ -44,6 +44,30 @@ public sealed class PoolQuotaTests
         await pool.WriteAsync("o", 0, new byte[1]);
     }
 
+    [Fact]
+    public async Task Omaps_xattrs_and_empty_objects_fill_a_quota_until_they_are_removed()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 2);
+        await cluster.CreatePoolAsync("data", size: 2, pgs: 4);
+        await using CairnClient client = await cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("data");
+
+        // The quota is reached only if all three kinds count.
+        await pool.SetOmapAsync("omap", [new("k", new byte[10_000])]);
+        await pool.SetXattrAsync("xattr", "x", new byte[10_000]);
+        for (int i = 0; i < 80; i++)
+        {
+            await pool.WriteFullAsync($"empty{i}", ReadOnlyMemory<byte>.Empty);
+        }
+
+        await cluster.CairnAsync("pool", "set", "data", "quota_max_bytes", "30000");
+        await client.WaitForAsync("a full pool", _ => IsFull(client));
+        await Assert.ThrowsAsync<NoSpaceException>(() => pool.SetOmapAsync("omap", [new("more", new byte[1])]));
+
+        await pool.RemoveAsync("omap");
+        await client.WaitForAsync("a pool below its quota", _ => !IsFull(client));
+    }
+
     private static async Task WriteAndReadAsMonitorAsync(TestCluster cluster)
     {
         CairnConfig config = KnownOptions.LoadConfig(cluster.ConfPath, "mon.a");
@@ -66,6 +90,7 @@ public sealed class PoolQuotaTests
         {
             using JsonDocument df = JsonDocument.Parse(await cluster.CairnAsync("df", "--format", "json"));
             long Get(string name) => df.RootElement.GetProperty("pools")[0].GetProperty(name).GetInt64();
-            return (Get("bytes"), Get("snapshot_bytes"), Get("used_bytes")) == (stored, snapshots, 2 * stored);
+            long total = stored + Get("metadata_bytes");
+            return (Get("bytes"), Get("snapshot_bytes"), Get("used_bytes")) == (total, snapshots, 2 * total);
         });
 }

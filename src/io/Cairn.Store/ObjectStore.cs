@@ -229,6 +229,8 @@ public sealed class ObjectStore : IObjectStore
 
     public long GetCloneBytes(PgId pg) => View.GetCloneBytes(pg);
 
+    public long GetMetadataBytes(PgId pg) => View.GetMetadataBytes(pg);
+
     public IReadOnlyList<UsageEntry>? ListUsage(PgId pg, UsageQuery query, int max) => View.ListUsage(pg, query, max);
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => View.GetXattr(pg, id, name);

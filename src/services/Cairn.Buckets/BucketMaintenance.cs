@@ -399,12 +399,12 @@ public sealed class BucketMaintenance(BucketStore store)
         long weight = ShardMap.GetUsage(shard).Weight;
         await map.PublishAsync(shard.Id, token);
 
-        if (ShardMap.GetObjectSize(shard) != weight)
+        if (ShardMap.GetObjectSize(shard) > 0)
         {
-            // The entries are in an omap, which a pool's quota and statistics ignore. Setting the length of the shard's
-            // object to their size makes them count, without writing any data.
-            ObjectOperation resize = new ObjectOperation().AssertExists().Truncate(weight);
-            await map.TryAsync(shard.Id, resize, token).SkipIfFullAsync();
+            // Release 0.1 did not count omaps, and gave each shard's object the length of its entries instead. They
+            // would now count twice.
+            ObjectOperation truncate = new ObjectOperation().AssertExists().Truncate(0);
+            await map.TryAsync(shard.Id, truncate, token).SkipIfFullAsync();
         }
 
         if (!shard.IsActive)

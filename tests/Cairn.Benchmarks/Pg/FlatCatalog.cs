@@ -39,6 +39,8 @@ internal sealed class FlatCatalog : IObjectCatalog
 
     public long GetCloneBytes(PgId pg) => 0;
 
+    public long GetMetadataBytes(PgId pg) => 0;
+
     public IReadOnlyList<UsageEntry>? ListUsage(PgId pg, UsageQuery query, int max) => [];
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => null;

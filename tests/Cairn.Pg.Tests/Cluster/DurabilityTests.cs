@@ -221,6 +221,36 @@ public sealed class DurabilityTests
     }
 
     [Fact]
+    public void Omap_writes_that_claim_to_free_space_cannot_fill_a_pool_beyond_its_quota()
+    {
+        var cluster = new TestCluster(3, 0, 1, 2);
+        cluster.Run();
+        cluster.Execute("a", new OmapSetOp([new("k", new byte[100])]));
+        ExceedQuota(cluster);
+        cluster.Run();
+
+        const int StepsPerOperation = 50;
+        const int ValueBytes = 4000;
+        OpStatus SetLargeEntries(int round)
+        {
+            OmapSetOp Set(int step) => new([new($"{round}.{step}", new byte[ValueBytes])]) { IsForReclaim = true };
+            return cluster.Execute("a", [.. Enumerable.Range(0, StepsPerOperation).Select(Set)]).Status;
+        }
+
+        OpStatus[] results = [.. Enumerable.Range(0, 30).Select(SetLargeEntries)];
+        long storedBytes = results.Count(static status => status == OpStatus.Ok) * StepsPerOperation * ValueBytes;
+        Assert.InRange(storedBytes, 4_000_000, 4_400_000);
+        Assert.Equal(OpStatus.QuotaExceeded, results[^1]);
+
+        OmapCompareOp isOld = new("k", Comparison.Equal, new byte[100]);
+        OmapSetOp shrink = new([new("k", new byte[8])]);
+        OmapSetOp addEntry = new([new("new", new byte[8])]);
+        Assert.Equal(OpStatus.QuotaExceeded, cluster.Execute("a", isOld, shrink, new OmapAddOp("new", 1)).Status);
+        Assert.Equal(OpStatus.QuotaExceeded, cluster.Execute("a", isOld, shrink, addEntry).Status);
+        Assert.Equal(OpStatus.Ok, cluster.Execute("a", isOld, new OmapRemoveKeysOp(["k"]), addEntry).Status);
+    }
+
+    [Fact]
     public void An_omap_entry_can_be_replaced_with_a_smaller_one_on_a_full_OSD()
     {
         var cluster = new TestCluster(3, 0, 1, 2);

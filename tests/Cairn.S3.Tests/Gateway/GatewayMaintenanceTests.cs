@@ -143,14 +143,16 @@ public sealed class GatewayMaintenanceTests(GatewayFixture s3) : GatewayTestBase
     }
 
     [Fact]
-    public async Task Small_objects_count_toward_the_size_of_their_pool()
+    public async Task An_index_shard_loses_the_length_that_the_first_release_gave_it()
     {
-        await Task.WhenAll(Enumerable.Range(0, 10).Select(i => PutAsync($"{i}", new string('x', 4000))));
+        await PutAsync("k", new string('x', 4000));
         await using CairnClient cluster = await S3.Cluster.ConnectAsync();
         PoolContext pool = await cluster.OpenPoolAsync("s3");
         Bucket bucket = await OpenBucketAsync(cluster, new());
+        string shard = $"index.{bucket.Record.Id}";
+        await pool.TruncateAsync(shard, 4000);
 
-        await MaintainUntilAsync(async () => (await pool.StatAsync($"index.{bucket.Record.Id}")).Size >= 40_000);
+        await MaintainUntilAsync(async () => (await pool.StatAsync(shard)).Size == 0);
     }
 
     [Fact]

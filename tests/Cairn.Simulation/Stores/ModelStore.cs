@@ -269,6 +269,27 @@ public sealed class ModelStore : IObjectCatalog
         return bytes;
     }
 
+    /// <remarks>Unlike the real store, this model charges each clone for its whole omap.</remarks>
+    public long GetMetadataBytes(PgId pg)
+    {
+        long bytes = 0;
+        foreach ((ObjectId id, ModelObject version) in GetCollection(pg).Objects)
+        {
+            if (id.IsPending || id.IsTemp)
+            {
+                continue;
+            }
+
+            bytes += MetadataSize.GetObjectBytes(id);
+            foreach ((string key, byte[] value) in version.Xattrs.Concat(version.Omap))
+            {
+                bytes += MetadataSize.GetOmapEntryBytes(key, value.Length);
+            }
+        }
+
+        return bytes;
+    }
+
     public IReadOnlyList<UsageEntry>? ListUsage(PgId pg, UsageQuery query, int max)
     {
         ModelCollection collection = GetCollection(pg);

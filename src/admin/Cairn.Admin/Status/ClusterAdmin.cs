@@ -82,6 +82,7 @@ public sealed class ClusterAdmin
             p.Objects,
             p.Bytes,
             p.SnapshotBytes,
+            p.MetadataBytes,
             p.UsedBytes,
             p.AvailableBytes
         )

@@ -120,7 +120,8 @@ public sealed record SpaceUsage(
 );
 
 /// <summary>The usage of one pool.</summary>
-/// <param name="Bytes">The data stored, including snapshots and excluding replication.</param>
+/// <param name="Bytes">The data stored, including snapshots and metadata, and excluding replication.</param>
+/// <param name="MetadataBytes">The part of the stored bytes that is object names, xattrs and omaps.</param>
 /// <param name="UsedBytes">The raw space used, including replication.</param>
 /// <param name="AvailableBytes">The data that can still be stored before the first OSD is full.</param>
 public sealed record PoolUsage(
@@ -130,6 +131,7 @@ public sealed record PoolUsage(
     ulong Objects,
     ulong Bytes,
     ulong SnapshotBytes,
+    ulong MetadataBytes,
     ulong UsedBytes,
     ulong AvailableBytes
 )

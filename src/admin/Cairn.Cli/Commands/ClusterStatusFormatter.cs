@@ -65,7 +65,7 @@ internal static class ClusterStatusFormatter
 
     public static IEnumerable<string> FormatSpaceUsage(SpaceUsage usage)
     {
-        const string Header = "POOL|>ID|>PGS|>OBJECTS|>STORED|>(SNAPSHOTS)|>USED|>MAX AVAIL";
+        const string Header = "POOL|>ID|>PGS|>OBJECTS|>STORED|>(SNAPSHOTS)|>(METADATA)|>USED|>MAX AVAIL";
 
         string percentUsed = FormatPercent(usage.UsedBytes, usage.CapacityBytes);
         string total =
@@ -277,6 +277,7 @@ internal static class ClusterStatusFormatter
             FormatCount(pool.Objects),
             FormatBytes(pool.Bytes),
             FormatBytes(pool.SnapshotBytes),
+            FormatBytes(pool.MetadataBytes),
             FormatBytes(pool.UsedBytes),
             FormatBytes(pool.AvailableBytes),
         ];

@@ -100,6 +100,10 @@ internal static class PoolMetrics
             "cairn_pool_snapshot_bytes",
             "Bytes in a pool that only snapshots reference, before replication."
         );
+        MetricFamily metadataBytes = page.AddGauge(
+            "cairn_pool_metadata_bytes",
+            "Bytes in a pool that are object names, xattrs and omaps, before replication."
+        );
         MetricFamily storedRaw = page.AddGauge(
             "ceph_pool_stored_raw",
             "Bytes stored in a pool, including all replicas."
@@ -116,6 +120,7 @@ internal static class PoolMetrics
         {
             stored.Add(view.Summary.Bytes, view.IdLabel);
             snapshotBytes.Add(view.Summary.SnapshotBytes, view.IdLabel);
+            metadataBytes.Add(view.Summary.MetadataBytes, view.IdLabel);
             storedRaw.Add(view.UsedBytes, view.IdLabel);
             used.Add(view.UsedBytes, view.IdLabel);
             AddIfKnown(available, view.AvailableBytes, view);

@@ -16,7 +16,7 @@ internal static class PoolQuota
             string snapshots =
                 summary.SnapshotBytes > 0 ? $", including {summary.SnapshotBytes} used by snapshots" : "";
             return $"pool '{pool.Name}' has reached its quota: "
-                + $"{summary.Bytes} of {pool.QuotaMaxBytes} bytes used{snapshots}";
+                + $"{summary.Bytes} of {pool.QuotaMaxBytes} bytes used{snapshots}{DescribeMetadata(summary)}";
         }
 
         if (pool.QuotaMaxObjects > 0 && summary.Objects >= pool.QuotaMaxObjects)
@@ -30,4 +30,7 @@ internal static class PoolQuota
 
     public static bool HasReachedByteQuota(Pool pool, PgSummary summary) =>
         pool.QuotaMaxBytes > 0 && summary.Bytes >= pool.QuotaMaxBytes;
+
+    private static string DescribeMetadata(PgSummary summary) =>
+        summary.MetadataBytes > 0 ? $"; object names, xattrs and omaps take {summary.MetadataBytes}" : "";
 }

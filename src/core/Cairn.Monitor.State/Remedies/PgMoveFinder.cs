@@ -193,7 +193,7 @@ internal sealed class PgMoveFinder
 
     private double GetReplicaBytes(PgView view)
     {
-        ulong pgBytes = view.Stat is null ? 0 : view.Stat.Bytes + view.Stat.SnapshotBytes;
+        ulong pgBytes = view.Stat?.Bytes ?? 0;
         return pgBytes / Math.Max(1.0, _map.Pools[view.Pg.Pool].DataShards);
     }
 

@@ -165,7 +165,7 @@ internal static class CapacityChecker
     /// </summary>
     private static double GetLogicalBytes(OsdMap map, PgView view)
     {
-        ulong pgBytes = view.Stat is null ? 0 : view.Stat.Bytes + view.Stat.SnapshotBytes;
+        ulong pgBytes = view.Stat?.Bytes ?? 0;
         double dataShards = Math.Max(1.0, map.Pools[view.Pg.Pool].DataShards);
         return 1.0 + (pgBytes / dataShards);
     }

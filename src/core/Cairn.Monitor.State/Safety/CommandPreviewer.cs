@@ -110,7 +110,7 @@ public static class CommandPreviewer
     /// </summary>
     private static long GetBytesPerCopy(Pool pool, PgView view)
     {
-        long pgBytes = view.Stat is null ? 0 : (long)(view.Stat.Bytes + view.Stat.SnapshotBytes);
+        long pgBytes = (long)(view.Stat?.Bytes ?? 0);
 
         // A replicated pool has no data shards.
         return pgBytes / Math.Max(1, pool.DataShards);

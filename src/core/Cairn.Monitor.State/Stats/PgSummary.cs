@@ -17,6 +17,9 @@ public sealed class PgSummary
     /// <summary>The part of <see cref="Bytes"/> that only snapshots reference.</summary>
     public ulong SnapshotBytes { get; private set; }
 
+    /// <summary>The part of <see cref="Bytes"/> that is object names, xattrs and omaps.</summary>
+    public ulong MetadataBytes { get; private set; }
+
     public ulong Degraded { get; private set; }
 
     public ulong Misplaced { get; private set; }
@@ -55,6 +58,7 @@ public sealed class PgSummary
         Objects += stat.Objects;
         Bytes += stat.Bytes;
         SnapshotBytes += stat.SnapshotBytes;
+        MetadataBytes += stat.MetadataBytes;
         Degraded += stat.ObjectsDegraded;
         Misplaced += stat.ObjectsMisplaced;
         Unfound += stat.ObjectsUnfound;

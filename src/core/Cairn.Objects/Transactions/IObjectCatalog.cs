@@ -29,6 +29,13 @@ public interface IObjectCatalog
     long GetCloneBytes(PgId pg);
 
     /// <summary>
+    /// Returns the size of the PG's metadata: the names, xattrs and omaps of its objects and their clones. See
+    /// <see cref="MetadataSize"/>. It does not read the disk. While the store is still counting the PG, after a split
+    /// or an upgrade, the result covers only the objects that it has counted.
+    /// </summary>
+    long GetMetadataBytes(PgId pg);
+
+    /// <summary>
     /// Lists up to <paramref name="max"/> counts of allocated bytes, omitting those that are 0. The cost does not
     /// depend on the number of objects. Temporary objects and pending data are not counted.
     /// </summary>

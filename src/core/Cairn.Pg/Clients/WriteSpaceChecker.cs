@@ -16,6 +16,12 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
     /// <summary>A smaller hole frees no block, and splits an extent, which takes space in the store's index.</summary>
     private const ulong MinReclaimBytes = 4096;
 
+    /// <summary>
+    /// How much the PG's metadata may grow while something is full. Clients record pending deletions in omaps, and the
+    /// OSD cannot distinguish them from other entries. Beyond this, an operation must prove that it adds nothing.
+    /// </summary>
+    internal const long MaxMetadataGrowthBytes = 4 << 20;
+
     private static readonly OpError QuotaExceededError = new(
         OpStatus.QuotaExceeded,
         "remove objects or snapshots, or raise quota_max_bytes or quota_max_objects with 'cairn pool set'"
@@ -25,6 +31,9 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
         OpStatus.NoSpace,
         "the cluster, the pool or an OSD is full; deletes are still allowed"
     );
+
+    /// <summary>The smallest size of the PG's metadata that was seen since something became full, or null.</summary>
+    private long? _lowestMetadataBytes;
 
     /// <summary>Whether this OSD or the OSD of any replica is full.</summary>
     public bool IsOsdFull => pg.Fullness == StoreFullness.Full || writeReplicator.IsReplicaFull;
@@ -38,7 +47,13 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
         // quota.
         bool isPoolFull = pg.Pool.Flags.HasFlag(PoolFlags.Full) && !op.Client.IsMonitor;
         bool isAnythingFull = isPoolFull || IsOsdFull || pg.Map.Flags.HasFlag(OsdMapFlags.Full);
-        if (!isAnythingFull || NeedsNoSpace(op.Op.Steps, id))
+        if (!isAnythingFull)
+        {
+            _lowestMetadataBytes = null;
+            return null;
+        }
+
+        if (NeedsNoSpace(op.Op.Steps, id))
         {
             return null;
         }
@@ -52,6 +67,12 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
 
     private bool IsAllowedWhenFull(ObjectOp step, IReadOnlyList<ObjectOp> steps, ObjectId id)
     {
+        bool setsEntries = step is OmapSetOp or OmapAddOp;
+        if (setsEntries && HasUsedMetadataAllowance())
+        {
+            return ShrinksOmap(steps) && AddsNoOmapEntries(steps, id);
+        }
+
         bool helpsFreeSpace = (step.Traits & (StepTraits.FreesSpace | StepTraits.EnablesReclaim)) != 0;
         if (!step.IsWrite || helpsFreeSpace)
         {
@@ -68,6 +89,38 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
             AcquireLeaseOp => IsExistingIntent(id),
             _ => false,
         };
+    }
+
+    /// <summary>
+    /// Measures the PG's metadata, and returns whether it has grown too much while something is full.
+    /// </summary>
+    private bool HasUsedMetadataAllowance()
+    {
+        long bytes = pg.Catalog.GetMetadataBytes(pg.Id);
+        _lowestMetadataBytes = Math.Min(_lowestMetadataBytes ?? bytes, bytes);
+        return bytes - _lowestMetadataBytes > MaxMetadataGrowthBytes;
+    }
+
+    /// <summary>Whether an operation leaves the omap with no more entries than it has. This reads the store.</summary>
+    private bool AddsNoOmapEntries(IReadOnlyList<ObjectOp> steps, ObjectId id)
+    {
+        // The entries are unknown until the object has been recovered, and the operation is checked again then.
+        if (pg.Missing.Contains(id))
+        {
+            return true;
+        }
+
+        bool Exists(string key) => pg.Catalog.GetOmap(pg.Id, id, key) is not null;
+
+        // A new counter would add a key whose length ShrinksOmap does not consider.
+        if (!steps.OfType<OmapAddOp>().All(add => Exists(add.Key)))
+        {
+            return false;
+        }
+
+        HashSet<string> setKeys = [.. steps.OfType<OmapSetOp>().SelectMany(static step => step.OmapKeys)];
+        IEnumerable<string> removedKeys = steps.OfType<OmapRemoveKeysOp>().SelectMany(static step => step.Keys);
+        return setKeys.Count(key => !Exists(key)) <= removedKeys.Except(setKeys).Count(Exists);
     }
 
     private bool IsExistingIntent(ObjectId id) =>

@@ -44,6 +44,11 @@ public sealed record PgStats
     /// <summary>The size of the data that only snapshot clones reference, according to the primary's store.</summary>
     public long SnapshotBytes { get; init; }
 
+    /// <summary>
+    /// The size of the names, xattrs and omaps of the objects and their clones, in the primary's store.
+    /// </summary>
+    public long MetadataBytes { get; init; }
+
     /// <summary>The number of object copies that are missing or out of date.</summary>
     public long Degraded { get; init; }
 

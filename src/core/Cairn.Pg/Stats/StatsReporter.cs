@@ -78,6 +78,9 @@ internal sealed class StatsReporter(
 
         // With erasure coding, the other data shards are assumed to hold as many bytes of clones as this one.
         long snapshotBytes = pg.Catalog.GetCloneBytes(pg.Id) * pg.Backend.DataShards;
+
+        // Every shard stores all of the metadata, so it takes as much raw space as that many times its size in data.
+        long metadataBytes = pg.Catalog.GetMetadataBytes(pg.Id) * pg.Backend.DataShards;
         bool mayHaveUnfound = pg.IsActive && copies.Missing > 0;
         long unfound = mayHaveUnfound ? missingLocator.Unfound.Count() : 0;
         bool mayLackData = pg.State is Down or Incomplete || unfound > 0 || scrubErrors > 0;
@@ -100,6 +103,7 @@ internal sealed class StatsReporter(
             Objects = objects,
             Bytes = bytes,
             SnapshotBytes = snapshotBytes,
+            MetadataBytes = metadataBytes,
             Degraded = copies.Degraded,
             Misplaced = copies.Misplaced,
             Unfound = unfound,

@@ -91,6 +91,7 @@ internal static class DfReplyBuilder
             Objects = sum.Objects,
             Bytes = sum.Bytes,
             SnapshotBytes = sum.SnapshotBytes,
+            MetadataBytes = sum.MetadataBytes,
             UsedBytes = (ulong)pool.EstimateRawBytes(sum.Bytes, sum.Objects),
             StripeBytes = (uint)(pool.DataShards * pool.StripeUnitBytes),
             AvailableBytes = PoolCapacityEstimator.GetAvailableBytes(map, stats, pgs) ?? 0,

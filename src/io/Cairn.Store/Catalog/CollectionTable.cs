@@ -29,6 +29,10 @@ internal sealed class CollectionTable(
 
     public Collection? Find(PgId pg) => _byPg.GetValueOrDefault(pg);
 
+    /// <summary>Finds the collection that stores the objects with a sort hash in a keyspace, if there is one.</summary>
+    public Collection? FindByKeyspace(ulong keyspace, uint sortHash) =>
+        _byPg.Values.FirstOrDefault(collection => collection.Keyspaces.Find(sortHash).Keyspace == keyspace);
+
     public Collection Create(PgId pg)
     {
         var collection = new Collection(ids.Allocate(), pg) { IsDirty = true };

@@ -27,6 +27,9 @@ internal sealed class CollectionUsage
     /// </summary>
     public ulong LowestUncountedChange { get; set; } = EndOfHashes;
 
+    /// <inheritdoc cref="IObjectCatalog.GetMetadataBytes"/>
+    public long MetadataBytes { get; set; }
+
     /// <summary>What must be added to the counts in the index. No value is 0.</summary>
     public Dictionary<UsageKey, long> Changes { get; } = [];
 
@@ -35,7 +38,13 @@ internal sealed class CollectionUsage
         var reader = new ByteReader(value);
         ulong tableId = reader.ReadVarUInt();
         ulong countedUpTo = reader.ReadVarUInt();
-        CollectionUsage usage = new() { TableId = tableId, CountedUpTo = countedUpTo };
+        long metadataBytes = reader.ReadVarInt();
+        CollectionUsage usage = new()
+        {
+            TableId = tableId,
+            CountedUpTo = countedUpTo,
+            MetadataBytes = metadataBytes,
+        };
         while (reader.Remaining > 0)
         {
             UsageEntry change = UsageEntry.Decode(ref reader);
@@ -49,6 +58,7 @@ internal sealed class CollectionUsage
     {
         writer.WriteVarUInt(TableId);
         writer.WriteVarUInt(CountedUpTo);
+        writer.WriteVarInt(MetadataBytes);
         foreach ((UsageKey key, long bytes) in Changes)
         {
             new UsageEntry(key, bytes).Encode(writer);

@@ -1,3 +1,4 @@
+using Cairn.Objects.Transactions;
 using Cairn.Store.Index;
 
 namespace Cairn.Store.Catalog;
@@ -8,7 +9,13 @@ namespace Cairn.Store.Catalog;
 /// sees the first such value at or after its own generation, or else the current one. So a snapshot costs only what
 /// changes. Guarded by the store's lock.
 /// </summary>
-internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, RecordCache cache, GarbageQueue garbage)
+internal sealed class OmapTable(
+    IndexStore index,
+    CatalogIdAllocator ids,
+    RecordCache cache,
+    GarbageQueue garbage,
+    OmapSizeTable sizes
+)
 {
     private readonly RecordWriter _records = new(index);
 
@@ -43,10 +50,14 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
         {
             cache.MarkDirty(head);
             head.OmapId = ids.Allocate();
+            sizes.Create(head);
         }
 
         Preserve(head, key);
-        _records.PutWrapped(GetKey(head.OmapId, key), value);
+        RecordKey recordKey = GetKey(head.OmapId, key);
+        long addedBytes = MetadataSize.GetOmapEntryBytes(key, value.Length) - GetStoredBytes(recordKey, key);
+        _records.PutWrapped(recordKey, value);
+        sizes.OnRecordChanged(head, recordKey, addedBytes);
     }
 
     public void Remove(Onode head, string key)
@@ -54,18 +65,24 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
         if (head.OmapId != 0)
         {
             Preserve(head, key);
-            index.Delete(GetKey(head.OmapId, key));
+            RecordKey recordKey = GetKey(head.OmapId, key);
+            long removedBytes = GetStoredBytes(recordKey, key);
+            index.Delete(recordKey);
+            sizes.OnRecordChanged(head, recordKey, -removedBytes);
         }
     }
 
     /// <summary>Looks up the records that are needed to change a key.</summary>
-    /// <param name="isCloned">Whether the object will be cloned first.</param>
-    public void Prefetch(Onode head, string key, bool isCloned)
+    public void Prefetch(Onode head, string key)
     {
-        if (isCloned || FindUnpreserved(head, key) is not null)
+        if (head.OmapId == 0)
         {
-            index.TryGet(GetKey(head.OmapId, key), out _);
+            return;
         }
+
+        FindUnpreserved(head, key);
+        index.TryGet(GetKey(head.OmapId, key), out _);
+        sizes.Find(head.OmapId);
     }
 
     /// <summary>Gives a new clone the head's current omap.</summary>
@@ -103,12 +120,12 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
         OmapSharing? sharing = FindSharing(omap);
         if (sharing is null)
         {
-            garbage.Add(GarbageKind.Omap, omap);
+            Discard(onode);
         }
         else
         {
             // Snapshot clones share the omap, and the generation says which version of it this object sees.
-            RemoveUser(omap, sharing, onode.OmapGeneration);
+            RemoveUser(onode, sharing);
         }
 
         cache.MarkDirty(onode);
@@ -120,10 +137,12 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
     /// Removes one user of a shared omap (an object's key-value map), and queues what is no longer needed for deletion.
     /// The users are the live object (the head) and its snapshot clones, each known by its generation.
     /// </summary>
-    private void RemoveUser(ulong omap, OmapSharing sharing, ulong generation)
+    private void RemoveUser(Onode user, OmapSharing sharing)
     {
+        ulong omap = user.OmapId;
+
         // Only clones have their generation listed. If Remove finds nothing, the user being removed is the head.
-        bool wasClone = sharing.Generations.Remove(generation);
+        bool wasClone = sharing.Generations.Remove(user.OmapGeneration);
         bool headRemains = wasClone && sharing.HasHead;
         bool clonesRemain = sharing.Generations.Count > 0;
 
@@ -139,7 +158,7 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
 
         if (!headRemains && !clonesRemain)
         {
-            garbage.Add(GarbageKind.Omap, omap);
+            Discard(user);
         }
 
         // The history keeps overwritten values for the clones. Some may have been needed only by the removed one.
@@ -148,6 +167,17 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
             garbage.Add(GarbageKind.OmapHistory, omap);
         }
     }
+
+    /// <summary>Queues the omap of its last user for deletion.</summary>
+    private void Discard(Onode lastUser)
+    {
+        sizes.Remove(lastUser);
+        garbage.Add(GarbageKind.Omap, lastUser.OmapId);
+    }
+
+    /// <summary>Returns the bytes that the current entry of a key counts for, or 0 if there is none.</summary>
+    private long GetStoredBytes(RecordKey recordKey, string key) =>
+        index.TryGet(recordKey, out ReadOnlySpan<byte> record) ? OmapSizeTable.GetRecordBytes(key, record) : 0;
 
     /// <summary>Copies a key's value to the history if a clone needs it. Must be called before it changes.</summary>
     private void Preserve(Onode head, string key)
@@ -160,7 +190,9 @@ internal sealed class OmapTable(IndexStore index, CatalogIdAllocator ids, Record
 
         bool exists = index.TryGet(GetKey(head.OmapId, key), out ReadOnlySpan<byte> value);
         byte[] old = exists ? value.ToArray() : Absent.ToArray();
-        index.Put(GetHistoryKey(head.OmapId, key, generation.Value), old, isNew: true);
+        RecordKey historyKey = GetHistoryKey(head.OmapId, key, generation.Value);
+        index.Put(historyKey, old, isNew: true);
+        sizes.OnRecordChanged(head, historyKey, OmapSizeTable.GetRecordBytes(key, old));
     }
 
     /// <returns>The generation under which the key's value must be preserved, or null if there is no need.</returns>

@@ -1,5 +1,6 @@
 using Cairn.Objects;
 using Cairn.Objects.Binary;
+using Cairn.Objects.Transactions;
 using Cairn.Store.Extents;
 using Cairn.Store.Reading;
 
@@ -91,6 +92,9 @@ internal sealed class Onode(ulong uid, ulong keyspace, Collection collection, Ob
 
     /// <summary>The encoded size of the xattrs.</summary>
     public long XattrBytes { get; private set; }
+
+    /// <summary>What the onode counts for in its collection's usage. The omap is counted separately.</summary>
+    public long MetadataBytes => MetadataSize.GetObjectBytes(Id) + XattrBytes;
 
     /// <summary>The next onode in the same hash chain of the cache.</summary>
     public ref Onode? NextInChain => ref _nextInChain;

@@ -55,4 +55,7 @@ internal enum RecordKind : byte
 
     /// <summary>The table ID, the section, the namespace and the snapshot. See <see cref="UsageTable"/>.</summary>
     Usage,
+
+    /// <summary>The omap ID. See <see cref="OmapSizeTable"/>.</summary>
+    OmapSize,
 }

@@ -49,7 +49,7 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
             clone.SetXattr(name, value);
         }
 
-        catalog.OnXattrsChanged(clone);
+        catalog.OnXattrsChanged(clone, bytesBefore: 0);
     }
 
     /// <summary>Links a clone between the head and the clone that was the newest until now.</summary>
@@ -109,7 +109,8 @@ internal sealed class SnapshotCloneManager(StoreCatalog catalog)
 
             Onode moved = catalog.CreateOnode(collection, target.AtSnapshot(onode.Id.Snapshot), onode.Uid);
             moved.CopyFrom(onode);
-            catalog.OnXattrsChanged(moved);
+            catalog.OnXattrsChanged(moved, bytesBefore: 0);
+            catalog.OmapSizes.ChangeOwner(onode, moved);
             catalog.Usage.Add(moved, bytes);
             onode = older;
         }

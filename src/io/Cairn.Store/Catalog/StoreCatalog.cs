@@ -50,7 +50,8 @@ internal sealed class StoreCatalog
         Log = new LogTable(index, _ids);
         Usage = new UsageTable(index, _ids, Garbage);
         Collections = new CollectionTable(index, _ids, Log, Garbage, Usage);
-        Omap = new OmapTable(index, _ids, _cache, Garbage);
+        OmapSizes = new OmapSizeTable(index, Collections);
+        Omap = new OmapTable(index, _ids, _cache, Garbage, OmapSizes);
         Clones = new SnapshotCloneManager(this);
     }
 
@@ -59,6 +60,8 @@ internal sealed class StoreCatalog
     public LogTable Log { get; }
 
     public OmapTable Omap { get; }
+
+    public OmapSizeTable OmapSizes { get; }
 
     public SnapshotCloneManager Clones { get; }
 
@@ -151,6 +154,7 @@ internal sealed class StoreCatalog
         _cache.Add(onode);
         _cache.MarkDirty(onode);
         ObjectCount++;
+        UsageTable.AddMetadata(onode, onode.MetadataBytes);
         _lastLookup = new Lookup(range.Keyspace, id, onode);
         return onode;
     }
@@ -195,6 +199,7 @@ internal sealed class StoreCatalog
         }
 
         ObjectCount--;
+        UsageTable.AddMetadata(onode, -onode.MetadataBytes);
     }
 
     /// <summary>Returns a chunk that an object owns, from the cache or else from the index.</summary>
@@ -300,8 +305,15 @@ internal sealed class StoreCatalog
     /// <summary>Marks the onode dirty. Must be called before it changes.</summary>
     public void MarkDirty(Onode onode) => _cache.MarkDirty(onode);
 
-    /// <summary>Updates the cache weight of an onode. Must be called after its xattrs have changed.</summary>
-    public void OnXattrsChanged(Onode onode) => _cache.UpdateWeight(onode);
+    /// <summary>
+    /// Updates the cache weight and the usage of an onode. Must be called after its xattrs have changed.
+    /// </summary>
+    /// <param name="bytesBefore">The value of <see cref="Onode.XattrBytes"/> before the change.</param>
+    public void OnXattrsChanged(Onode onode, long bytesBefore)
+    {
+        _cache.UpdateWeight(onode);
+        UsageTable.AddMetadata(onode, onode.XattrBytes - bytesBefore);
+    }
 
     /// <summary>Puts an extent into a chunk, replacing any overlapping data.</summary>
     public Chunk PutExtent(Onode onode, uint number, in Extent extent)

@@ -6,7 +6,8 @@ using Cairn.Store.Index;
 namespace Cairn.Store.Catalog;
 
 /// <summary>
-/// Counts the allocated bytes of each collection by namespace and snapshot. Guarded by the store's lock.
+/// Counts the allocated bytes of each collection by namespace and snapshot, and the total of its metadata. Guarded by
+/// the store's lock.
 /// </summary>
 /// <remarks>
 /// A count is the sum of a record in the index and a change in memory, so a write never has to read the disk for it.
@@ -65,6 +66,37 @@ internal sealed class UsageTable(IndexStore index, CatalogIdAllocator ids, Garba
         byte[] prefix = new RecordKey().Begin(RecordKind.Usage).Number(table).ToArray();
         scan(CreateScan(prefix, int.MaxValue, out List<UsageEntry> found));
         return found;
+    }
+
+    /// <summary>
+    /// Records that the metadata of an object or a clone has grown, or shrunk if the number is negative.
+    /// </summary>
+    public static void AddMetadata(Onode onode, long bytes)
+    {
+        if (IsCountable(onode.Id))
+        {
+            AddMetadata(onode.Collection, onode.Id.SortHash, bytes);
+        }
+    }
+
+    /// <summary>Records a change in the metadata of a countable object, which is known only by its sort hash.</summary>
+    public static void AddMetadata(Collection collection, uint sortHash, long bytes)
+    {
+        if (bytes == 0)
+        {
+            return;
+        }
+
+        CollectionUsage usage = collection.Usage;
+        if (sortHash >= usage.CountedUpTo)
+        {
+            // The background count may have read the old size already, and must discard it.
+            usage.LowestUncountedChange = Math.Min(usage.LowestUncountedChange, sortHash);
+            return;
+        }
+
+        usage.MetadataBytes += bytes;
+        collection.IsDirty = true;
     }
 
     /// <summary>Records that an object or a clone has gained bytes, or lost them if the number is negative.</summary>

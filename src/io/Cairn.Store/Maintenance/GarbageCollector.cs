@@ -173,21 +173,21 @@ internal sealed class GarbageCollector(EngineContext engine)
     {
         RecordKind kind = GetRecordKind(garbage.Kind);
 
-        // Each run of the scan adds the keys of the next batch to this list.
-        List<byte[]> batchKeys = [];
-        IndexScan scan = CreateBatchScan(kind, garbage.Id, batchKeys);
+        // Each run of the scan adds the records of the next batch to this list.
+        List<ListedRecord> batch = [];
+        IndexScan scan = CreateBatchScan(kind, garbage.Id, batch);
 
         // Whether a clone sees an old value depends on the entry before it, which may be in the previous batch.
         HistoryEntry lastExamined = new(Name: "", Generation: 0);
         while (!scan.IsAtEnd)
         {
             engine.IndexReader.Scan(scan);
-            DeleteRecordBatch(kind, garbage.Id, batchKeys, ref lastExamined);
+            DeleteRecordBatch(kind, garbage.Id, batch, ref lastExamined);
             yield return true;
 
             // A full batch sets IsDone, whereas IsAtEnd means that no records remain. Clearing IsDone resumes the scan.
             scan.IsDone = false;
-            batchKeys.Clear();
+            batch.Clear();
         }
     }
 
@@ -199,61 +199,76 @@ internal sealed class GarbageCollector(EngineContext engine)
             _ => RecordKind.Usage,
         };
 
-    /// <summary>Creates a scan that adds the keys under an ID to a list, and pauses when a batch is full.</summary>
-    private IndexScan CreateBatchScan(RecordKind kind, ulong id, List<byte[]> batchKeys)
+    /// <summary>Creates a scan that adds the records under an ID to a list, and pauses when a batch is full.</summary>
+    private IndexScan CreateBatchScan(RecordKind kind, ulong id, List<ListedRecord> batch)
     {
-        bool CollectKey(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        bool CollectRecord(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
-            batchKeys.Add(key.ToArray());
-            return batchKeys.Count < BatchSize;
+            long countedBytes = kind == RecordKind.OmapHistory ? OmapSizeTable.GetRecordBytes(key, value) : 0;
+            batch.Add(new ListedRecord(key.ToArray(), countedBytes));
+            return batch.Count < BatchSize;
         }
 
-        return _key.Begin(kind).Number(id).ToScan(CollectKey);
+        return _key.Begin(kind).Number(id).ToScan(CollectRecord);
     }
 
-    /// <summary>Deletes the records with these keys, except for history records that a clone still sees.</summary>
-    private void DeleteRecordBatch(RecordKind kind, ulong id, List<byte[]> keys, ref HistoryEntry lastExamined)
+    /// <summary>Deletes these records, except for history records that a clone still sees.</summary>
+    private void DeleteRecordBatch(RecordKind kind, ulong id, List<ListedRecord> batch, ref HistoryEntry lastExamined)
     {
         lock (engine.StoreLock)
         {
-            List<byte[]> unneeded = keys;
             if (kind == RecordKind.OmapHistory)
             {
-                unneeded = FindUnseenValues(omapId: id, keys, ref lastExamined);
+                DeleteUnseenValues(omapId: id, batch, ref lastExamined);
+                return;
             }
 
-            foreach (byte[] key in unneeded)
+            foreach (ListedRecord record in batch)
             {
-                engine.Index.Delete(key);
+                engine.Index.Delete(record.Key);
             }
+        }
+    }
+
+    /// <summary>Deletes old values of an omap, and deducts them from its size. The caller holds the lock.</summary>
+    private void DeleteUnseenValues(ulong omapId, List<ListedRecord> batch, ref HistoryEntry lastExamined)
+    {
+        // This query only loads the size into the cache.
+        OmapSizeTable sizes = engine.Catalog.OmapSizes;
+        engine.IndexReader.Query(omapId, sizes.Find);
+
+        foreach (ListedRecord record in FindUnseenValues(omapId, batch, ref lastExamined))
+        {
+            engine.Index.Delete(record.Key);
+            sizes.OnOldValueDeleted(omapId, record.Key, record.CountedBytes);
         }
     }
 
     /// <summary>
-    /// Returns the keys of the old values in an omap's history that no snapshot clone needs. The caller holds the
+    /// Returns the old values in an omap's history that no snapshot clone needs. The caller holds the
     /// store's lock.
     /// </summary>
     /// <param name="omapId">The omap whose history is being scanned.</param>
-    /// <param name="keys">The next record keys of that history, in order.</param>
+    /// <param name="batch">The next records of that history, in order.</param>
     /// <param name="previous">The last entry that has been examined, which is carried over between batches.</param>
-    private List<byte[]> FindUnseenValues(ulong omapId, List<byte[]> keys, ref HistoryEntry previous)
+    private List<ListedRecord> FindUnseenValues(ulong omapId, List<ListedRecord> batch, ref HistoryEntry previous)
     {
         // An omap without a sharing record has no clones, so none of its old values is needed.
         OmapSharing? sharing = engine.IndexReader.Query(omapId, engine.Catalog.Omap.FindSharing);
         if (sharing is null)
         {
-            return keys;
+            return batch;
         }
 
         // An old value was current from the generation of the same key's previous old value until its own. A clone sees
         // it, and so needs it, only if the clone's generation is in that interval.
-        List<byte[]> unseen = [];
-        foreach (byte[] key in keys)
+        List<ListedRecord> unseen = [];
+        foreach (ListedRecord record in batch)
         {
-            HistoryEntry entry = HistoryEntry.FromRecordKey(key);
+            HistoryEntry entry = HistoryEntry.FromRecordKey(record.Key);
             if (!IsSeenByAnyClone(sharing, entry, previous))
             {
-                unseen.Add(key);
+                unseen.Add(record);
             }
 
             previous = entry;
@@ -271,6 +286,10 @@ internal sealed class GarbageCollector(EngineContext engine)
         ulong previousGeneration = entry.Name == previous.Name ? previous.Generation : 0;
         return sharing.HasCloneIn(previousGeneration, entry.Generation);
     }
+
+    /// <param name="Key">The key of the record.</param>
+    /// <param name="CountedBytes">What an old value counts for in the size of its omap, and otherwise 0.</param>
+    private readonly record struct ListedRecord(byte[] Key, long CountedBytes);
 
     /// <summary>Identifies an old value in the history of an omap.</summary>
     private readonly record struct HistoryEntry(string Name, ulong Generation)

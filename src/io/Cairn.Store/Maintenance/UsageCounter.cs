@@ -84,7 +84,8 @@ internal sealed class UsageCounter(EngineContext engine)
         {
             if (!TryReadVersions(collection, head, out List<ObjectBytes> versionsOfHead))
             {
-                // The object is changing, so this batch ends before its hash, and the next one starts there.
+                // The object is changing, or its omap is being measured. This batch therefore ends before its hash, and
+                // the next one starts there.
                 return new Batch(usage, versions, End: head.SortHash);
             }
 
@@ -105,6 +106,7 @@ internal sealed class UsageCounter(EngineContext engine)
             foreach (ObjectBytes version in batch.Versions.Where(v => usage.HasCounted(v.Id)))
             {
                 usage.Add(version.Id.Namespace, version.Id.Snapshot, version.Bytes);
+                usage.MetadataBytes += version.MetadataBytes;
             }
 
             collection.IsDirty = true;
@@ -142,21 +144,20 @@ internal sealed class UsageCounter(EngineContext engine)
     /// <summary>
     /// Reads the sizes of a live object (the head) and its snapshot clones. The lock is taken separately for each.
     /// </summary>
-    /// <returns>False if one of them has been removed meanwhile.</returns>
+    /// <returns>False if one of them has been removed meanwhile, or the size of an omap is not known yet.</returns>
     private bool TryReadVersions(Collection collection, ObjectId head, out List<ObjectBytes> versions)
     {
         versions = [];
         ObjectId? next = head;
+        ulong countedOmap = 0;
         while (next is not null)
         {
-            ObjectBytes? version;
-            engine.StoreLock.YieldToWaiters();
-            lock (engine.StoreLock)
+            ObjectBytes? version = ReadVersion(collection, next, countedOmap);
+            if (version is null)
             {
-                // Query repeats the callback until the index pages it needs are in memory. The lookup may grow the
-                // cache.
-                version = engine.IndexReader.Query(next, id => ReadVersion(collection, id));
-                Catalog.TrimCache();
+                // Most omaps are small enough to be measured in one step.
+                ContinueMeasurement();
+                version = ReadVersion(collection, next, countedOmap);
             }
 
             if (version is null)
@@ -166,12 +167,47 @@ internal sealed class UsageCounter(EngineContext engine)
 
             versions.Add(version);
             next = version.Older;
+            countedOmap = version.Omap;
         }
 
         return true;
     }
 
-    private ObjectBytes? ReadVersion(Collection collection, ObjectId id)
+    /// <summary>Reads the sizes of a head or a clone, or starts to measure its omap if that has no size yet.</summary>
+    /// <param name="countedOmap">The omap of the next newer version, which is not counted a second time.</param>
+    /// <returns>Null if the version does not exist, or its omap has no size yet.</returns>
+    private ObjectBytes? ReadVersion(Collection collection, ObjectId id, ulong countedOmap)
+    {
+        engine.StoreLock.YieldToWaiters();
+        lock (engine.StoreLock)
+        {
+            // Query repeats the callback until the index pages it needs are in memory. The lookup may grow the cache.
+            VersionRecords? records = engine.IndexReader.Query(id, wanted => FindRecords(collection, wanted));
+            Catalog.TrimCache();
+            if (records is null)
+            {
+                return null;
+            }
+
+            Onode onode = records.Onode;
+            if (onode.OmapId != 0 && records.OmapSize is null)
+            {
+                Catalog.OmapSizes.StartMeasurement(onode);
+                return null;
+            }
+
+            long metadataBytes = onode.MetadataBytes;
+            if (records.OmapSize is not null && onode.OmapId != countedOmap)
+            {
+                metadataBytes += records.OmapSize.Value.Bytes;
+            }
+
+            ObjectId? older = onode.OlderSnapshot == 0 ? null : onode.OlderId;
+            return new ObjectBytes(id, records.DataBytes, metadataBytes, onode.OmapId, older);
+        }
+    }
+
+    private VersionRecords? FindRecords(Collection collection, ObjectId id)
     {
         Onode? onode = Catalog.Find(collection, id);
         if (onode is null)
@@ -179,12 +215,36 @@ internal sealed class UsageCounter(EngineContext engine)
             return null;
         }
 
-        ObjectId? older = onode.OlderSnapshot == 0 ? null : onode.OlderId;
-        return new ObjectBytes(id, Catalog.GetDataBytes(onode), older);
+        OmapSize? omapSize = onode.OmapId == 0 ? null : Catalog.OmapSizes.Find(onode.OmapId);
+        return new VersionRecords(onode, Catalog.GetDataBytes(onode), omapSize);
     }
 
-    /// <summary>The bytes that a head or a clone owns, and the next older clone, if there is one.</summary>
-    internal sealed record ObjectBytes(ObjectId Id, long Bytes, ObjectId? Older);
+    /// <summary>Runs one step of the measurement of an omap, if one is in progress.</summary>
+    private void ContinueMeasurement()
+    {
+        OmapMeasurement? measurement;
+        lock (engine.StoreLock)
+        {
+            measurement = Catalog.OmapSizes.Measurement;
+        }
+
+        measurement?.RunStep(engine.IndexReader.Scan);
+        lock (engine.StoreLock)
+        {
+            Catalog.OmapSizes.SaveCompleteMeasurement();
+        }
+    }
+
+    /// <summary>The sizes of a head or a clone.</summary>
+    /// <param name="Id">The head or the clone.</param>
+    /// <param name="Bytes">The data that it owns.</param>
+    /// <param name="MetadataBytes">Its metadata, with its omap unless a newer version shares that.</param>
+    /// <param name="Omap">The ID of its omap, or 0.</param>
+    /// <param name="Older">The next older clone, if there is one.</param>
+    internal sealed record ObjectBytes(ObjectId Id, long Bytes, long MetadataBytes, ulong Omap, ObjectId? Older);
+
+    /// <summary>What the index has about a head or a clone.</summary>
+    private sealed record VersionRecords(Onode Onode, long DataBytes, OmapSize? OmapSize);
 
     /// <summary>What one step has read.</summary>
     /// <param name="Usage">The counts that the step continues.</param>

@@ -80,6 +80,10 @@ internal sealed class StoreView(EngineContext engine)
         return Query(pg, SaveSum, defaultValue: 0L);
     }
 
+    /// <inheritdoc cref="IObjectCatalog.GetMetadataBytes"/>
+    public long GetMetadataBytes(PgId pg) =>
+        Query(pg, static collection => collection.Usage.MetadataBytes, defaultValue: 0);
+
     /// <inheritdoc cref="IObjectCatalog.ListUsage"/>
     /// <remarks>
     /// Only the PG's own thread changes its objects, and only that thread calls this, so the records stay complete

@@ -24,6 +24,10 @@ internal sealed class Fsck(EngineContext engine)
 
     /// <summary>The live bytes that have been counted in each slot.</summary>
     private readonly Dictionary<int, long> _liveBytesBySlot = [];
+
+    /// <summary>The omaps of the current collection that have been checked. Clones may share an omap.</summary>
+    private readonly HashSet<ulong> _checkedOmaps = [];
+
     private readonly DiskReader _disk = new(engine.Buffers);
     private long _objects;
     private long _dataBytes;
@@ -125,6 +129,7 @@ internal sealed class Fsck(EngineContext engine)
         long cloneBytes = 0;
         int earlierErrors = _errors.Count;
         CollectionUsage actualUsage = new();
+        _checkedOmaps.Clear();
         foreach (ObjectId id in EnumerateClonesAndHeads(collection))
         {
             CheckedSize size = CheckObject(collection, id, isRemoved);
@@ -135,6 +140,7 @@ internal sealed class Fsck(EngineContext engine)
             if (UsageTable.IsCountable(id) && collection.Usage.HasCounted(id))
             {
                 actualUsage.Add(id.Namespace, id.Snapshot, size.DataBytes);
+                actualUsage.MetadataBytes += size.MetadataBytes;
             }
         }
 
@@ -157,6 +163,14 @@ internal sealed class Fsck(EngineContext engine)
     /// <summary>Subtracts a collection's recorded counts from the actual ones, which must leave nothing.</summary>
     private void CheckUsage(Collection collection, CollectionUsage actual)
     {
+        if (collection.Usage.MetadataBytes != actual.MetadataBytes)
+        {
+            _errors.Add(
+                $"pg {collection.Pg} is recorded as having {collection.Usage.MetadataBytes} bytes of metadata, "
+                    + $"but actually has {actual.MetadataBytes}"
+            );
+        }
+
         foreach ((UsageKey key, long bytes) in UsageTable.ListAll(engine.Index.ScanBlocking, collection.Usage.TableId))
         {
             actual.AddChange(key, -bytes);
@@ -236,12 +250,13 @@ internal sealed class Fsck(EngineContext engine)
             }
 
             long dataBytes = CheckObjectData(onode, name);
-            return new CheckedSize(dataBytes, CloneBytes: onode.OwnedBytes);
+            long metadataBytes = onode.MetadataBytes + CheckOmapSize(onode, name);
+            return new CheckedSize(dataBytes, CloneBytes: onode.OwnedBytes, metadataBytes);
         }
         catch (Exception e) when (e is StoreFailedException or FormatException or Cairn.Common.InvariantException)
         {
             _errors.Add($"{name}: {e.Message}");
-            return new CheckedSize(DataBytes: 0, CloneBytes: 0);
+            return new CheckedSize(DataBytes: 0, CloneBytes: 0, MetadataBytes: 0);
         }
         finally
         {
@@ -276,6 +291,31 @@ internal sealed class Fsck(EngineContext engine)
                 _errors.Add($"{name}: the newer clone or head is missing or does not link back to this clone");
             }
         }
+    }
+
+    /// <summary>Compares the recorded size of an object's omap, if it has one yet, with the omap's records.</summary>
+    /// <returns>The size of the records, or 0 if there is no omap or it has been checked before.</returns>
+    private long CheckOmapSize(Onode onode, string name)
+    {
+        if (onode.OmapId == 0 || _checkedOmaps.Contains(onode.OmapId))
+        {
+            return 0;
+        }
+
+        _checkedOmaps.Add(onode.OmapId);
+        OmapMeasurement actual = new(onode.OmapId, OmapOwner.Of(onode));
+        while (!actual.IsComplete)
+        {
+            actual.RunStep(engine.Index.ScanBlocking);
+        }
+
+        OmapSize? recorded = engine.Catalog.OmapSizes.Find(onode.OmapId);
+        if (recorded is not null && recorded != actual.Size)
+        {
+            _errors.Add($"{name}: the omap is recorded as {recorded}, but actually is {actual.Size}");
+        }
+
+        return actual.Size.Bytes;
     }
 
     /// <summary>Checks an object's chunks, and adds their size to the total.</summary>
@@ -491,5 +531,6 @@ internal sealed class Fsck(EngineContext engine)
 
     /// <param name="DataBytes">The bytes that a head or a clone owns.</param>
     /// <param name="CloneBytes">The same for a clone, and 0 for a head.</param>
-    private readonly record struct CheckedSize(long DataBytes, long CloneBytes);
+    /// <param name="MetadataBytes">Its metadata, with its omap unless that was counted for another version.</param>
+    private readonly record struct CheckedSize(long DataBytes, long CloneBytes, long MetadataBytes);
 }

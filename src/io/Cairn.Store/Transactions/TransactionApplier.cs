@@ -177,8 +177,9 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
                 onode.IsWhiteout = set.IsWhiteout;
                 break;
             case SetXattr set:
+                long xattrBytesBefore = onode.XattrBytes;
                 onode.SetXattr(set.Name, set.Value.ToArray());
-                catalog.OnXattrsChanged(onode);
+                catalog.OnXattrsChanged(onode, xattrBytesBefore);
                 break;
             default:
                 throw new InvariantException($"unsupported store operation {op.GetType().Name}");
@@ -188,17 +189,18 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     /// <summary>Removes one or all of an object's xattrs or omap entries.</summary>
     private void RemoveXattrsOrOmap(Onode onode, PerObjectStoreOp op)
     {
+        long xattrBytesBefore = onode.XattrBytes;
         switch (op)
         {
             case RemoveXattr remove:
                 catalog.MarkDirty(onode);
                 onode.RemoveXattr(remove.Name);
-                catalog.OnXattrsChanged(onode);
+                catalog.OnXattrsChanged(onode, xattrBytesBefore);
                 break;
             case ClearXattrs:
                 catalog.MarkDirty(onode);
                 onode.ClearXattrs();
-                catalog.OnXattrsChanged(onode);
+                catalog.OnXattrsChanged(onode, xattrBytesBefore);
                 break;
             case RemoveOmap remove:
                 catalog.Omap.Remove(onode, remove.Key);

@@ -37,19 +37,12 @@ internal static class TransactionPrefetcher
     /// <summary>Loads the object and log records for each operation of a transaction into the cache.</summary>
     private static void PrefetchOps(StoreCatalog catalog, Collection collection, StoreTransaction transaction)
     {
-        // After a clone, an omap change also needs the old value of its key, which the clone keeps.
-        bool followsClone = false;
         foreach (StoreOp op in transaction)
         {
-            if (op is CloneObject)
-            {
-                followsClone = true;
-            }
-
             switch (op)
             {
                 case PerObjectStoreOp objectOp:
-                    PrefetchObjectOp(catalog, collection, objectOp, followsClone);
+                    PrefetchObjectOp(catalog, collection, objectOp);
                     break;
                 case SetLog set:
                     catalog.Log.Prefetch(collection, set.Version);
@@ -165,13 +158,7 @@ internal static class TransactionPrefetcher
     /// <summary>
     /// Loads the records for one operation on an object into the cache. The results of the lookups are not needed.
     /// </summary>
-    /// <param name="followsClone">Whether the transaction has cloned any object up to this operation.</param>
-    private static void PrefetchObjectOp(
-        StoreCatalog catalog,
-        Collection collection,
-        PerObjectStoreOp op,
-        bool followsClone
-    )
+    private static void PrefetchObjectOp(StoreCatalog catalog, Collection collection, PerObjectStoreOp op)
     {
         Onode? onode = catalog.Find(collection, op.Object);
         if (op is RenameObject rename)
@@ -206,11 +193,10 @@ internal static class TransactionPrefetcher
                 PrefetchWrite(catalog, onode, truncate.Size, GetBytesAfter(onode, truncate.Size));
                 break;
             case SetOmap set:
-                // After a clone, changing a key saves its old value for the clone, so that value is loaded too.
-                catalog.Omap.Prefetch(onode, set.Key, followsClone);
+                catalog.Omap.Prefetch(onode, set.Key);
                 break;
             case RemoveOmap remove:
-                catalog.Omap.Prefetch(onode, remove.Key, followsClone);
+                catalog.Omap.Prefetch(onode, remove.Key);
                 break;
             case ClearOmap:
                 PrefetchSharing(catalog, onode);
@@ -259,12 +245,13 @@ internal static class TransactionPrefetcher
         }
     }
 
-    /// <summary>Looks up the record that describes how the object's omap is shared with its clones.</summary>
+    /// <summary>Looks up the size of the object's omap, and how it is shared with the object's clones.</summary>
     private static void PrefetchSharing(StoreCatalog catalog, Onode onode)
     {
         if (onode.OmapId != 0)
         {
             catalog.Omap.FindSharing(onode.OmapId);
+            catalog.OmapSizes.Find(onode.OmapId);
         }
     }
 

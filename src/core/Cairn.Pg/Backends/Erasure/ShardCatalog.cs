@@ -79,6 +79,8 @@ internal sealed class ShardCatalog(IObjectCatalog store, ShardedOp? clientOp = n
 
     public long GetCloneBytes(PgId pg) => store.GetCloneBytes(pg);
 
+    public long GetMetadataBytes(PgId pg) => store.GetMetadataBytes(pg);
+
     public IReadOnlyList<UsageEntry>? ListUsage(PgId pg, UsageQuery query, int max) => store.ListUsage(pg, query, max);
 
     public byte[]? GetXattr(PgId pg, ObjectId id, string name) => store.GetXattr(pg, id, name);
