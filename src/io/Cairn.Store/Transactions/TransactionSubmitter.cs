@@ -39,6 +39,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     private const int ChunkRecordBytes = 600;
 
     private readonly InPlaceDestager _inPlaceDestager = new(engine);
+    private readonly ExtentCoalescer _coalescer = new(engine);
     private readonly TransactionPreparer _preparer = new(
         engine.Options,
         commits.MaxRecordBytes,
@@ -62,6 +63,47 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         bool more
     )
     {
+        HashSet<FragmentedChunk>? fragmented = SubmitOne(pg, transaction, sink, token, shouldCache, more);
+        if (fragmented is null)
+        {
+            return;
+        }
+
+        foreach (FragmentedChunk chunk in fragmented)
+        {
+            Coalesce(pg, chunk, more);
+        }
+    }
+
+    /// <summary>Submits the rewrite of a chunk that has too many extents. Nothing waits for it to be durable.</summary>
+    private void Coalesce(PgId pg, FragmentedChunk chunk, bool more)
+    {
+        StoreTransaction rewrite = _coalescer.BuildRewrite(pg, chunk);
+        if (rewrite.IsEmpty)
+        {
+            return;
+        }
+
+        try
+        {
+            SubmitOne(pg, rewrite, IgnoringCommitSink.Instance, token: 0, shouldCache: false, more);
+        }
+        catch (StoreFullException)
+        {
+            // The caller's transaction has been accepted. The next write to the chunk causes another attempt.
+        }
+    }
+
+    /// <returns>The chunks that have too many extents after the transaction, or null if there are none.</returns>
+    private HashSet<FragmentedChunk>? SubmitOne(
+        PgId pg,
+        StoreTransaction transaction,
+        ICommitSink sink,
+        ulong token,
+        bool shouldCache,
+        bool more
+    )
+    {
         engine.ThrowIfFailed();
         PendingTransaction pending = commits.Pool.Rent();
         bool isAdmitted = false;
@@ -74,7 +116,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             {
                 // The call sets isAdmitted on admission, even if it throws later. If more is true, the caller is about
                 // to submit further transactions, and starts the commit itself after the last one.
-                AdmitAndEnqueue(transaction, pending, more, ref isAdmitted);
+                return AdmitAndEnqueue(transaction, pending, more, ref isAdmitted);
             }
         }
         finally
@@ -92,7 +134,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     /// store's lock. <paramref name="isAdmitted"/> is passed by reference so that the caller sees it after an
     /// exception.
     /// </summary>
-    private void AdmitAndEnqueue(
+    /// <returns>See <see cref="TransactionApplier.FragmentedChunks"/>.</returns>
+    private HashSet<FragmentedChunk>? AdmitAndEnqueue(
         StoreTransaction transaction,
         PendingTransaction pending,
         bool hasMoreToSubmit,
@@ -106,10 +149,12 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             isAdmitted = true;
 
             Apply(transaction, pending);
+            HashSet<FragmentedChunk>? fragmented = engine.Applier.FragmentedChunks;
             commits.Enqueue(pending, hasMoreToSubmit);
 
             // Each submitter also gives a few earlier writes their permanent location, so that no backlog builds up.
             _inPlaceDestager.DestageDurableWrites();
+            return fragmented;
         }
         catch (Exception e) when (isAdmitted || !IsRejection(e))
         {
@@ -486,4 +531,11 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
 
     /// <summary>The values that a waiting submitter watches to see whether maintenance is making progress.</summary>
     private readonly record struct SpaceSample(long FreeBytes, long StagedBytes);
+
+    private sealed class IgnoringCommitSink : ICommitSink
+    {
+        public static IgnoringCommitSink Instance { get; } = new();
+
+        public void OnCommitted(PgId pg, ulong token) { }
+    }
 }

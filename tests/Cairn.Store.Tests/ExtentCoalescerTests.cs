@@ -1,0 +1,76 @@
+using Cairn.Maps;
+using Cairn.Objects;
+using Cairn.Objects.Transactions;
+using Cairn.Store.Engine;
+using Cairn.Store.Tests.Faults;
+using Cairn.Store.Tools;
+using Cairn.Store.Transactions;
+
+namespace Cairn.Store.Tests;
+
+public sealed class ExtentCoalescerTests
+{
+    private const int ObjectBytes = 100_000;
+
+    private static readonly PgId Pg = new(1, 0);
+    private static readonly ObjectId Id = new(1, "", "o");
+    private static readonly StoreOptions Options = TemporaryStore.Small;
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task One_byte_changes_leave_few_extents_and_the_right_data_after_a_crash(bool punchesHoles)
+    {
+        FaultStorage storage = new();
+        ObjectStore.Create(storage, TemporaryStore.Identity, Options);
+        ObjectStore store = ObjectStore.Open(storage, Options);
+
+        // The first half of the object is a hole, which the rewrite must keep as zeroes.
+        Random random = new(1);
+        byte[] original = new byte[ObjectBytes];
+        random.NextBytes(original.AsSpan(ObjectBytes / 2));
+        StoreTransaction create = new StoreTransaction()
+            .Add(new CreateCollection())
+            .Add(new WriteData(Id, ObjectBytes / 2, original.AsMemory(ObjectBytes / 2)))
+            .Add(new CloneObject(Id, Id.AtSnapshot(1)));
+        await store.SubmitAsync(Pg, create, CancellationToken.None);
+
+        byte[] expected = [.. original];
+        for (int round = 0; round < 50; round++)
+        {
+            var changes = new StoreTransaction();
+            for (int i = 0; i < 100; i++)
+            {
+                int offset = random.Next(ObjectBytes);
+                expected[offset] = punchesHoles ? (byte)0 : (byte)random.Next();
+                byte[] data = [expected[offset]];
+                changes.Add(punchesHoles ? new ZeroData(Id, (ulong)offset, 1) : new WriteData(Id, (ulong)offset, data));
+            }
+
+            await store.SubmitAsync(Pg, changes, CancellationToken.None);
+            if (round % 10 == 0)
+            {
+                await store.CheckpointAsync();
+            }
+        }
+
+        // This commit makes a rewrite durable that the last round may have caused.
+        await store.SubmitAsync(Pg, new StoreTransaction().Add(new TouchObject(Id)), CancellationToken.None);
+        await store.CloseWithoutCheckpointAsync();
+        using (EngineContext engine = StoreLoader.Load(storage, Options))
+        {
+            Assert.InRange(engine.GetFirstExtents(Pg, Id).Length, 1, ExtentCoalescer.MaxExtents);
+            Assert.Empty(Fsck.Run(engine).Errors);
+        }
+
+        await using ObjectStore again = ObjectStore.Open(storage, Options);
+        Assert.Equal(expected, await ReadAsync(again, Id));
+        Assert.Equal(original, await ReadAsync(again, Id.AtSnapshot(1)));
+    }
+
+    private static async Task<byte[]> ReadAsync(ObjectStore store, ObjectId id)
+    {
+        using StoreBuffer? data = await store.ReadAsync(Pg, id, 0, 2 * ObjectBytes, CancellationToken.None);
+        return data!.Memory.ToArray();
+    }
+}
