@@ -33,8 +33,8 @@ public sealed record PgEnvironment(OsdId Whoami, IObjectCatalog Catalog, PgMappe
     public Func<long, int, Memory<byte>> Allocate { get; init; } = static (_, length) => new byte[length];
 
     /// <summary>
-    /// Takes a connection token and the number of bytes that its operation will allocate. If it returns false, the
-    /// operation waits.
+    /// Takes a connection token and the total number of bytes that its operation will allocate for its work and its
+    /// reply. If it returns false, the operation waits, and asks again later.
     /// </summary>
     public Func<long, long, bool> TryReserve { get; init; } = static (_, _) => true;
 }

@@ -2,8 +2,10 @@ using System.Collections.Immutable;
 using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Backends.Erasure;
+using Cairn.Pg.Clients;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Info;
 using Cairn.Pg.Inputs;
@@ -99,6 +101,9 @@ public sealed class PlacementGroup
     /// The objects for which <see cref="IsUnfound"/> is true, for <c>pg query</c>. It is empty until the PG is active.
     /// </summary>
     public IEnumerable<ObjectId> Unfound => IsActive ? _core.MissingLocator.Unfound.Select(static m => m.Object) : [];
+
+    /// <summary>Estimates the memory that an operation would need now. It need not have been validated.</summary>
+    public OpMemory EstimateMemory(OsdOp op) => _core.Clients.EstimateMemory(op);
 
     internal PgCore Core => _core;
 

@@ -358,6 +358,8 @@ internal sealed class OsdDaemon : IAsyncDisposable
             Scheduling = options.Scheduling,
             OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
             RequestBudget = RequestBudget,
+            ReplyBudget = new ReceiveBudget(options.MaxReplyBytes, options.MaxRequests, Time),
+            RejectionLog = _network.RejectionLog,
             Clients = _clients,
             TraceRatio = options.Traces.Ratio,
             SlowOps = new SlowOpHistory { ThresholdUs = (long)options.OpHistoryThreshold.TotalMicroseconds },

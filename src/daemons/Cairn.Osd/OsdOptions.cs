@@ -65,6 +65,9 @@ internal sealed record OsdOptions
 
     public required long MaxRequestBytes { get; init; }
 
+    /// <summary>The limit on the memory for running operations and for replies that have not been sent.</summary>
+    public long MaxReplyBytes => MaxRequestBytes / 2;
+
     public required int MaxRequests { get; init; }
 
     public required int MaxBackfills { get; init; }

@@ -40,6 +40,8 @@ public sealed class ShardRestartTests : IDisposable
 
     private readonly ReceiveBudget _requests = new(1 << 20, 100, TimeProvider.System);
 
+    private readonly ReceiveBudget _replies = new(16 << 20, 100, TimeProvider.System);
+
     private int _shardCount = 1;
     private SharedMapCache _maps = new();
 
@@ -482,6 +484,72 @@ public sealed class ShardRestartTests : IDisposable
         Assert.Equal((0, 0), (_requests.Bytes, _requests.Count));
     }
 
+    /// <param name="growsLater">Whether the reads arrive while the object is still empty.</param>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Large_reads_wait_until_their_client_has_received_the_earlier_replies(bool growsLater)
+    {
+        const int ObjectBytes = 12 << 20;
+        const int Reads = 12;
+        OsdMap map = CreateMap() with { Osds = [CreateUpOsd() with { UpThru = new Epoch(10) }, CreateUpOsd()] };
+        map = WithPool(map, Idle.Pool, pgNum: 1);
+        StoreIdentity identity = new(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value);
+        ObjectStore.Create(_directory, identity, new StoreOptions { CapacityBytes = 64 << 20 });
+        await using ObjectStore store = await OpenAsync();
+        ShardSet shards = await StartAsync(store, [map]);
+
+        ulong sequence = 0;
+        void Post(FakeClient client, string name, params ObjectOp[] steps)
+        {
+            sequence++;
+            OsdOp op = new(new RequestId(1, sequence), Idle, new ObjectId(Idle.Pool, "", name), map.Epoch, steps);
+            shards.GetShard(Idle).Post(new ClientRequestWorkItem(new(op, client, PooledBuffer.Empty, 0)));
+        }
+
+        async Task WaitForRepliesAsync(FakeClient client, int count)
+        {
+            while (client.Frames.Count < count)
+            {
+                await DrainAsync(shards);
+            }
+        }
+
+        FakeClient writer = new();
+        Post(writer, "o", new WriteOp(growsLater ? 0 : ObjectBytes - 1UL, new byte[1]));
+        await WaitForRepliesAsync(writer, 1);
+
+        // The shard receives these requests in one round, and the comparison makes the write wait for the store.
+        FakeClient reader = new() { ConsumesReplies = false };
+        shards
+            .GetShard(Idle)
+            .Post(
+                new CallbackWorkItem(_ =>
+                {
+                    Post(writer, "o", new CompareExtentOp(0, new byte[1]), new WriteOp(ObjectBytes - 1, new byte[1]));
+                    for (int i = 0; i < Reads; i++)
+                    {
+                        Post(reader, "o", new ReadOp(0, 0));
+                    }
+                })
+            );
+
+        FakeClient other = new() { Peer = EntityName.Client("other") };
+        for (int received = 1; received <= Reads; received++)
+        {
+            await WaitForRepliesAsync(reader, received);
+            Post(other, "p", new ReadOp(0, 1 << 20));
+            await WaitForRepliesAsync(other, received);
+
+            Assert.Equal(received, reader.Frames.Count);
+            Assert.Equal(ObjectBytes, reader.Frames.Last().PayloadLength);
+            reader.ConsumeReplies(max: 1);
+        }
+
+        await DrainAsync(shards);
+        Assert.Equal((0, 0), (_replies.Bytes, _replies.Count));
+    }
+
     [Fact]
     public async Task The_commit_span_of_a_write_to_an_erasure_coded_pool_ends()
     {
@@ -549,6 +617,8 @@ public sealed class ShardRestartTests : IDisposable
             },
             OpComplaintMs = 30_000,
             RequestBudget = _requests,
+            ReplyBudget = _replies,
+            RejectionLog = new RejectionLog(TimeProvider.System),
             ReservationManager = new ReservationManager(shards, 1),
             Shards = shards,
             Clock = new OsdClock(TimeProvider.System),
@@ -638,7 +708,7 @@ public sealed class ShardRestartTests : IDisposable
 
     private sealed class FakeClient : IFrameSink
     {
-        public EntityName Peer => EntityName.Client("admin");
+        public EntityName Peer { get; init; } = EntityName.Client("admin");
 
         public Credential Credential => new(Peer);
 
@@ -662,10 +732,15 @@ public sealed class ShardRestartTests : IDisposable
             return true;
         }
 
-        public void ConsumeReplies()
+        public void ConsumeReplies(int max = int.MaxValue)
         {
-            while (PendingReleases.TryDequeue(out IDisposable? pendingReleases))
+            for (int i = 0; i < max; i++)
             {
+                if (!PendingReleases.TryDequeue(out IDisposable? pendingReleases))
+                {
+                    return;
+                }
+
                 pendingReleases?.Dispose();
             }
         }

@@ -120,6 +120,16 @@ public sealed class AttributeStepTests
     }
 
     [Fact]
+    public void The_values_that_all_steps_of_an_operation_read_are_limited()
+    {
+        var pg = new OpFixture(OpLimits.Default with { MaxReplyValueBytes = 10 });
+        pg.MustRun(new WriteFullOp(new byte[20]), new OmapSetOp([new("k", new byte[5])]));
+
+        pg.MustRun(new ReadOp(0, 0), new OmapGetKeysOp(["k", "k"]));
+        Assert.Equal(OpStatus.TooLarge, pg.Run(new OmapGetKeysOp(["k", "k"]), new OmapGetRangeOp(null, 1)).Status);
+    }
+
+    [Fact]
     public void The_results_of_an_operation_must_fit_in_one_reply()
     {
         var pg = new OpFixture(OpLimits.Default with { MaxReplyBytes = 10, MaxReplyNamesBytes = 50 });

@@ -38,6 +38,12 @@ public sealed record OpLimits
     public long MaxReplyBytes { get; init; } = ObjectLimits.MaxReplyBytes;
 
     /// <summary>
+    /// The maximum size of the omap and xattr values that one operation returns. Unlike data, they are not read into
+    /// pooled buffers, and take memory until the next garbage collection.
+    /// </summary>
+    public long MaxReplyValueBytes { get; init; } = 16 << 20;
+
+    /// <summary>
     /// The maximum size of the names and keys that one operation returns. The rest of the header is reserved for other
     /// fields.
     /// </summary>

@@ -1,4 +1,5 @@
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Info;
 using Cairn.Pg.Locking;
@@ -99,6 +100,11 @@ internal abstract class PoolBackend
     /// <see cref="Gather"/>.
     /// </summary>
     public virtual bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes) => false;
+
+    /// <summary>
+    /// Returns the reason why a write for which <see cref="NeedsGather"/> is true must be rejected instead, or null.
+    /// </summary>
+    public virtual OpError? GetPlanError(WaitingOp op) => null;
 
     /// <summary>Collects what <see cref="NeedsGather"/> has found to be necessary from other copies.</summary>
     /// <remarks>

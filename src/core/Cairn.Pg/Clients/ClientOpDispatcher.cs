@@ -245,6 +245,8 @@ internal sealed class ClientOpDispatcher
         }
     }
 
+    public OpMemory EstimateMemory(OsdOp op) => OpMemory.Estimate(op, _pg.Backend.Catalog, _pg.Id, _pg.Options.Limits);
+
     public void OnReadable() => _reads.OnReadable();
 
     public void OnCommitted(ObjectId id)
@@ -279,6 +281,14 @@ internal sealed class ClientOpDispatcher
         if (NeedsRecovery(op, id) && !WillBeRejectedAsFull(op, id))
         {
             _recovery.PrioritizeObject(id);
+            return false;
+        }
+
+        // The shell has usually reserved this memory already, but the object may have grown since then.
+        OpMemory memory = EstimateMemory(op.Op);
+        if (memory.NeedsReservation && !_pg.Environment.TryReserve(op.ConnectionToken, memory.TotalBytes))
+        {
+            _locks.RetryLater(id);
             return false;
         }
 

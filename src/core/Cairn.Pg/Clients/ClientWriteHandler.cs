@@ -84,6 +84,13 @@ internal sealed class ClientWriteHandler(
         OpOutcome outcome = Execute(op, id, version, changes, fetched);
         if (pg.Backend.NeedsGather(op, outcome, changes))
         {
+            OpError? planError = pg.Backend.GetPlanError(op);
+            if (planError is not null)
+            {
+                Reject(op, id, lockState, planError);
+                return;
+            }
+
             // In an erasure-coded pool, the write needs more from other shards, or must wait for memory. The backend
             // keeps what it gathers, so fetched is unchanged.
             lockState.Exclusive = op;

@@ -16,6 +16,8 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
     /// <summary>The maximum number of idle lock states that are kept for reuse.</summary>
     private const int MaxFreeStates = 64;
 
+    private const long RetryDelayMs = 10;
+
     private readonly Dictionary<ObjectId, ObjectLockState> _states = [];
     private readonly Stack<ObjectLockState> _freeStates = [];
     private readonly List<ObjectId> _waitingForNextInput = [];
@@ -196,6 +198,17 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
         _waitingForNextInput.Add(id);
         pg.WakeAt(pg.NowMs);
         return true;
+    }
+
+    /// <summary>Retries the object's waiting operations soon, because no event will report that they can run.</summary>
+    public void RetryLater(ObjectId id)
+    {
+        if (!_waitingForNextInput.Contains(id))
+        {
+            _waitingForNextInput.Add(id);
+        }
+
+        pg.WakeAt(pg.NowMs + RetryDelayMs);
     }
 
     public void OnTick()

@@ -18,6 +18,7 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
     private int _consumedExtents;
     private long _replyBytes;
     private long _replyNameBytes;
+    private long _replyValueBytes;
 
     public WorkingObject Object => target;
 
@@ -76,6 +77,7 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
         _consumedExtents = 0;
         _replyBytes = 0;
         _replyNameBytes = 0;
+        _replyValueBytes = 0;
         _requiredExtents.Clear();
         RequiredObject = null;
         NeedsData = false;
@@ -96,6 +98,23 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
             OpStatus.TooLarge,
             $"the reply would exceed the limit of {Limits.MaxReplyBytes} bytes of data or "
                 + $"{Limits.MaxReplyNamesBytes} bytes of names and keys"
+        );
+    }
+
+    /// <summary>Adds the size of a step's omap or xattr entries to the size of the reply.</summary>
+    /// <returns>Null if these entries and all earlier results fit in one reply.</returns>
+    public OpError? ReserveReplyValues(long valueBytes, long names = 0)
+    {
+        _replyValueBytes += valueBytes;
+        if (_replyValueBytes <= Limits.MaxReplyValueBytes)
+        {
+            return ReserveReplyBytes(valueBytes, names);
+        }
+
+        return new OpError(
+            OpStatus.TooLarge,
+            $"the operation would read more than {Limits.MaxReplyValueBytes} bytes of omap and xattr values; "
+                + "ask for fewer keys at a time"
         );
     }
 
@@ -165,7 +184,7 @@ internal sealed class OpContext(WorkingObject target, Func<OpLimits> limits)
     /// request expensive.
     /// </summary>
     public OpError? ReserveDiscardedValues(List<KeyValuePair<string, ReadOnlyMemory<byte>>> entries) =>
-        ReserveReplyBytes(entries.Sum(static e => (long)e.Value.Length));
+        ReserveReplyValues(entries.Sum(static e => (long)e.Value.Length));
 
     /// <summary>
     /// Reads one page of the omap (key-value entries) in a range. The page ends at the limit on entries or on bytes.

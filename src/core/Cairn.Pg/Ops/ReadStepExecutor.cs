@@ -216,6 +216,7 @@ internal static class ReadStepExecutor
     private static OpError? OmapGetKeys(OmapGetKeysOp step, OpContext context, ref StepResult result)
     {
         var entries = new List<KeyValuePair<string, ReadOnlyMemory<byte>>>(step.Keys.Count);
+        long valueBytes = 0;
         foreach (string key in step.Keys)
         {
             // Nonexistent keys are omitted from the result, as in Ceph.
@@ -223,6 +224,13 @@ internal static class ReadStepExecutor
             if (stored is not null)
             {
                 entries.Add(new(key, stored.Value));
+                valueBytes += stored.Value.Length;
+            }
+
+            // The step fails below, so more values would only take memory.
+            if (valueBytes > context.Limits.MaxReplyValueBytes)
+            {
+                break;
             }
         }
 
@@ -259,7 +267,7 @@ internal static class ReadStepExecutor
 
         long valueBytes = entries.Sum(static entry => (long)entry.Value.Length);
         long keyBytes = entries.Sum(static entry => StepValidator.GetAttributeBytes(entry.Key, 0));
-        return context.ReserveReplyBytes(valueBytes, keyBytes);
+        return context.ReserveReplyValues(valueBytes, keyBytes);
     }
 
     private static OpError? AssertVersion(Eversion expected, OpContext context)

@@ -1,9 +1,11 @@
 using Cairn.Common;
 using Cairn.Hosting;
 using Cairn.Hosting.Wire;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Security;
+using Grpc.Core;
 
 namespace Cairn.Osd.Gateway;
 
@@ -37,6 +39,16 @@ internal sealed class GrpcReplySink(Credential peer, string host, CancellationTo
 
     public bool Send(Frame frame, IDisposable? release = null)
     {
+        if (frame.PayloadLength > GrpcChannelFactory.MaxMessageBytes)
+        {
+            // The server would refuse to send the reply, but only after it has been copied twice.
+            release?.Dispose();
+            string message =
+                $"the reply has {frame.PayloadLength} bytes, which exceeds the limit of "
+                + $"{GrpcChannelFactory.MaxMessageBytes} for a gRPC message; read the object in several parts";
+            return _result.TrySetException(new RpcException(new Status(StatusCode.ResourceExhausted, message)));
+        }
+
         // A PG drops a write that it has executed only after its interval has ended, which takes a newer map.
         WasDroppedUnexecuted = frame is OpRejectedFrame rejection && rejection.Epoch <= rejection.OpEpoch;
 

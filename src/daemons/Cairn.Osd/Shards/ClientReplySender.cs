@@ -2,6 +2,7 @@ using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects.Operations;
+using Cairn.Osd.Scheduling;
 using Cairn.Osd.Tracing;
 using Cairn.Pg.Effects;
 
@@ -14,9 +15,15 @@ internal sealed class ClientReplySender(
     BufferRegistry buffers,
     DiskScheduler disk,
     OpCounters opCounters,
+    FairClientQueue<ClientRequest> fairQueue,
     ShardTracer tracer
 )
 {
+    /// <summary>
+    /// A frame without data counts against its client's budget only if more than this is waiting on its connection.
+    /// </summary>
+    private const int MaxUnchargedQueueBytes = 16 << 10;
+
     /// <summary>The memory of the current reply. The list is reused to avoid an allocation.</summary>
     private readonly List<ReadOnlyMemory<byte>> _replyData = [];
 
@@ -32,6 +39,7 @@ internal sealed class ClientReplySender(
             return;
         }
 
+        long reservedBytes = request.Reservation?.Bytes ?? 0;
         long replyBytes = ReplySizeEstimator.GetActualSize(reply);
         SendRetainingBuffers(request, reply, replyBytes);
 
@@ -40,6 +48,7 @@ internal sealed class ClientReplySender(
         services.SlowOps.Record(request, reply.Status, nowUs, services.Clock);
         tracer.OnFinished(request, reply.Status);
         disk.OnReplied(request, replyBytes, nowUs);
+        ChargeIfOversized(request, reservedBytes, replyBytes, nowUs);
         requestTable.Release(request);
     }
 
@@ -51,13 +60,16 @@ internal sealed class ClientReplySender(
         if (requestTable.TryRemove(drop.ConnectionToken, out ClientRequest? request))
         {
             uint backoff = drop.IsBackoff ? host.IssueBackoff(request) : 0;
-            request.Connection.Send(new OpRejectedFrame(drop.Id, request.Op.MapEpoch, drop.MapEpoch, backoff));
+            SendAndCharge(
+                request.Connection,
+                new OpRejectedFrame(drop.Id, request.Op.MapEpoch, drop.MapEpoch, backoff)
+            );
             tracer.OnFinished(request, status: null);
             requestTable.Release(request);
         }
         else if (_parked.Remove(drop.ConnectionToken, out ParkedRequest parked))
         {
-            parked.Connection.Send(new OpRejectedFrame(drop.Id, parked.MapEpoch, drop.MapEpoch));
+            SendAndCharge(parked.Connection, new OpRejectedFrame(drop.Id, parked.MapEpoch, drop.MapEpoch));
         }
     }
 
@@ -91,6 +103,26 @@ internal sealed class ClientReplySender(
         }
     }
 
+    /// <summary>Delays a client's next requests if the one that has just ended has handled very much data.</summary>
+    private void ChargeIfOversized(ClientRequest request, long reservedBytes, long replyBytes, long nowUs)
+    {
+        const long MaxOrdinaryBytes = FairClientQueue<ClientRequest>.MaxOrdinaryBytes;
+        if (request.DataBytes > MaxOrdinaryBytes)
+        {
+            fairQueue.ChargeOversized(request.Connection.Peer, request.DataBytes, request.StartedUs, nowUs);
+            return;
+        }
+
+        // The reply has many omap values, the object has grown since the request arrived, or a write needed a lot of
+        // parity. The queue cannot recognize the next such request, so it pauses all of them.
+        long unexpectedBytes = Math.Max(replyBytes, reservedBytes - request.Memory.TotalBytes);
+        if (unexpectedBytes > MaxOrdinaryBytes)
+        {
+            long transferUs = unexpectedBytes / FairClientQueue<ClientRequest>.NetworkBytesPerUs;
+            fairQueue.Charge(request.Connection.Peer, request.StartedUs, nowUs + transferUs);
+        }
+    }
+
     private void RecordStats(ClientRequest request, long replyBytes, long latencyUs)
     {
         bool isWrite = request.Op.IsWrite;
@@ -109,8 +141,18 @@ internal sealed class ClientReplySender(
     {
         if (_parked.Remove(token, out ParkedRequest parked))
         {
-            parked.Connection.Send(new OsdOpReplyFrame(reply));
+            SendAndCharge(parked.Connection, new OsdOpReplyFrame(reply));
         }
+    }
+
+    /// <summary>
+    /// Sends a frame whose request no longer holds any budget. The frame is charged to its client until it has been
+    /// sent, so that a client that does not read cannot make the OSD queue frames on any number of connections.
+    /// </summary>
+    private void SendAndCharge(IFrameSink connection, Frame frame)
+    {
+        ClientReceiveBudget share = services.RequestBudget.GetClientBudget(connection.Credential);
+        connection.Send(frame, share.Charge(frame.PayloadLength));
     }
 
     /// <summary>
@@ -123,7 +165,10 @@ internal sealed class ClientReplySender(
         var frame = new OsdOpReplyFrame(reply);
         IDisposable? dataOwners = buffers.Retain(_replyData);
         IDisposable? budgetOwner = RetainBudgetUntilSent(request, replyBytes);
-        request.Connection.Send(frame, CombineOwners(dataOwners, budgetOwner));
+        IDisposable? reservation = requestTable.TakeReservationForReply(request, replyBytes);
+
+        // The data is released first, so that the operation that gets the reservation next can reuse its buffers.
+        request.Connection.Send(frame, CombineOwners(dataOwners, CombineOwners(budgetOwner, reservation)));
     }
 
     /// <summary>
@@ -134,7 +179,7 @@ internal sealed class ClientReplySender(
     private static IDisposable? RetainBudgetUntilSent(ClientRequest request, long replyBytes)
     {
         request.Payload.ReserveForReply(replyBytes);
-        if (replyBytes == 0)
+        if (replyBytes == 0 && request.Connection.QueuedBytes <= MaxUnchargedQueueBytes)
         {
             return null;
         }

@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using Cairn.Messaging.DataPlane;
 using Cairn.Objects.Operations;
+using Cairn.Osd.Scheduling;
+using Cairn.Pg.Clients;
 using Cairn.Pg.Hosting;
 using ListOpsReply = Cairn.Hosting.Wire.ListOpsReply;
 
@@ -38,11 +40,23 @@ internal sealed class ClientRequest(OsdOp op, IFrameSink connection, PooledBuffe
     /// <summary>The buffers that the PG has allocated for this request.</summary>
     public List<RefCountedBuffer?>? Allocated { get; set; }
 
-    /// <summary>The memory that the PG has reserved for this request, beyond what its payload accounts for.</summary>
-    public long ReservedBytes { get; set; }
+    /// <summary>The memory that the operation was expected to need when it reached its shard.</summary>
+    public OpMemory Memory { get; set; }
 
-    /// <summary>The time at which <see cref="ReservedBytes"/> became nonzero.</summary>
+    /// <summary>The data that the request brings, reads or generates, by which its work is measured.</summary>
+    public long DataBytes => Payload.Length + Memory.DataBytes;
+
+    /// <summary>The request's part of <see cref="ShardServices.ReplyBudget"/>, or null.</summary>
+    public MemoryReservation? Reservation { get; set; }
+
+    /// <summary>The time at which the reservation was made.</summary>
     public long ReservedAtMs { get; set; }
+
+    /// <summary>The request's entry in its client's window, or null if no other client was competing.</summary>
+    public ClientWindow.Entry? WindowEntry { get; set; }
+
+    /// <summary>Whether the request has been answered, rejected or parked.</summary>
+    public bool IsReleased { get; set; }
 
     /// <summary>Describes the request for <c>cairn osd ops</c>.</summary>
     public ListOpsReply.Types.Op Describe(string state, long nowMs) =>

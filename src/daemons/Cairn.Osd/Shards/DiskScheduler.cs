@@ -47,6 +47,12 @@ internal sealed class DiskScheduler(
     public IEnumerable<ClientRequest> Waiting =>
         _scheduler.GetQueuedItems(WorkClass.Client).Select(static work => work.Request!);
 
+    /// <summary>
+    /// Whether a client request is queued here. If so, the others stay in the <see cref="FairClientQueue{T}"/>, where
+    /// no client waits behind another's backlog.
+    /// </summary>
+    public bool HasQueuedRequest => _scheduler.GetCount(WorkClass.Client) > 0;
+
     private bool HasCapacity => _inFlight < services.Scheduling.MaxDepth;
 
     /// <summary>Applies the current options of <see cref="ShardServices"/>.</summary>
@@ -64,16 +70,21 @@ internal sealed class DiskScheduler(
     /// <returns>False if the request was queued in the scheduler; <see cref="TryDequeue"/> returns it later.</returns>
     public bool TryAdmit(ClientRequest request)
     {
-        double cost = services.Scheduling.GetCost(request.Payload.Length);
-        if (HasCapacity && _scheduler.GetCount(WorkClass.Client) == 0)
+        if (HasCapacity && !HasQueuedRequest)
         {
-            _scheduler.Charge(WorkClass.Client, cost, services.Clock.MonotonicUs);
+            _scheduler.Charge(WorkClass.Client, GetCost(request), services.Clock.MonotonicUs);
             return true;
         }
 
-        var work = new ScheduledWork(request, Pg: default, Read: null);
-        _scheduler.Enqueue(WorkClass.Client, cost, work, services.Clock.MonotonicUs);
+        Enqueue(request);
         return false;
+    }
+
+    /// <summary>Queues a request, which then competes with recovery and scrubs for its turn.</summary>
+    public void Enqueue(ClientRequest request)
+    {
+        var work = new ScheduledWork(request, Pg: default, Read: null);
+        _scheduler.Enqueue(WorkClass.Client, GetCost(request), work, services.Clock.MonotonicUs);
     }
 
     /// <summary>Starts a read that a client is waiting for, and queues any other.</summary>
@@ -186,6 +197,8 @@ internal sealed class DiskScheduler(
             shard.ScheduleWakeupAfter(nextEligibleUs.Value);
         }
     }
+
+    private double GetCost(ClientRequest request) => services.Scheduling.GetCost(request.DataBytes);
 
     private void StartRead(PgId pg, ReadData read)
     {

@@ -20,11 +20,20 @@ internal sealed class EffectRunner(
     ShardSpaceTracker space,
     DiskScheduler disk,
     CommitDelayPolicy commitDelay,
+    FairClientQueue<ClientRequest> fairQueue,
     OpCounters opCounters
 )
 {
     private readonly MessageSender _messages = new(services, buffers, shard.Tracer);
-    private readonly ClientReplySender _replies = new(services, requestTable, buffers, disk, opCounters, shard.Tracer);
+    private readonly ClientReplySender _replies = new(
+        services,
+        requestTable,
+        buffers,
+        disk,
+        opCounters,
+        fairQueue,
+        shard.Tracer
+    );
 
     /// <summary>The data of the current transaction. The list is reused to avoid an allocation.</summary>
     private readonly List<ReadOnlyMemory<byte>> _transactionData = [];

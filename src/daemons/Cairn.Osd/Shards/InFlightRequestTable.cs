@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using Cairn.Maps;
 using Cairn.Messaging.DataPlane;
 using Cairn.Objects;
+using Cairn.Pg.Clients;
 
 namespace Cairn.Osd.Shards;
 
@@ -9,40 +10,26 @@ namespace Cairn.Osd.Shards;
 /// The client requests that a shard's PGs are processing. Each has a token, which the PG uses to identify it in the
 /// reply.
 /// </summary>
-internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> getNowMs)
+internal sealed class InFlightRequestTable(BufferRegistry buffers, ReceiveBudget replyBudget, Func<long> getNowMs)
 {
     /// <summary>The size from which buffers are pooled. Smaller arrays are cheap for the garbage collector.</summary>
     private const int MinPooledBytes = 16 << 10;
 
     /// <summary>
-    /// A request may use buffers of this many times its payload without a reservation. The budget for requests limits
-    /// payloads, and thus limits these buffers too.
-    /// </summary>
-    private const long UnreservedFactor = 4;
-
-    /// <summary>The bytes that a request may use without a reservation, in addition to that multiple.</summary>
-    private const long UnreservedBytes = 256 << 10;
-
-    /// <summary>
-    /// The limit for all reservations together. The request that has reserved first may exceed it, so that it can
-    /// finish.
-    /// </summary>
-    private const long MaxReservedBytes = 16 << 20;
-
-    /// <summary>
     /// How long a reservation counts. A request that takes longer is probably stuck in an inactive PG, and must no
-    /// longer hold up those of other PGs.
+    /// longer hold up those of other PGs. If it has not been executed yet, its PG reserves the memory again.
     /// </summary>
     private const long ReservationTimeoutMs = 5000;
 
     private readonly Dictionary<long, ClientRequest> _requests = [];
 
-    /// <summary>The requests that have a reservation, oldest reservation first.</summary>
-    private readonly List<ClientRequest> _reservingRequests = [];
     private long _lastToken;
-    private long _reservedBytes;
 
     public IEnumerable<ClientRequest> All => _requests.Values;
+
+    /// <summary>Whether a request's client has room for the memory that the request is expected to need.</summary>
+    public bool HasRoomFor(ClientRequest request) =>
+        !request.Memory.NeedsReservation || GetShare(request).HasRoom((int)request.Memory.TotalBytes);
 
     /// <summary>Adds a request, and registers its payload so that frames and transactions can retain it.</summary>
     /// <returns>The request's token.</returns>
@@ -53,6 +40,9 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
 
         _lastToken++;
         _requests.Add(_lastToken, request);
+
+        // If another shard has taken the memory since it was checked, the request waits for it in its PG.
+        TryReserve(request, request.Memory.TotalBytes);
         return _lastToken;
     }
 
@@ -62,34 +52,36 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     /// <summary>Reserves memory for the buffers that a request's operation is about to allocate.</summary>
     /// <param name="token">The request's token. Nothing is reserved for a request that is not in the table.</param>
     /// <param name="bytes">The total that the operation will allocate.</param>
-    /// <returns>False if other requests have reserved too much, so that the operation must wait.</returns>
-    public bool TryReserve(long token, long bytes)
+    /// <returns>False if the client has used up its share of the budget, so that the operation must wait.</returns>
+    public bool TryReserve(long token, long bytes) =>
+        !_requests.TryGetValue(token, out ClientRequest? request) || TryReserve(request, bytes);
+
+    /// <summary>Turns a request's reservation into one for its reply, which the caller must dispose.</summary>
+    /// <returns>Null if the reply is too small to need one.</returns>
+    public MemoryReservation? TakeReservationForReply(ClientRequest request, long replyBytes)
     {
-        if (!_requests.TryGetValue(token, out ClientRequest? request))
+        if (replyBytes <= OpMemory.MaxUnreservedBytes)
         {
-            return true;
+            return null;
         }
 
-        // Each request has an allowance that grows with its payload. Only the excess needs a reservation.
-        long allowance = (UnreservedFactor * request.Payload.Length) + UnreservedBytes;
-        long additionalBytes = bytes - allowance - request.ReservedBytes;
-        if (additionalBytes <= 0)
+        MemoryReservation reservation = request.Reservation ?? GetShare(request).Charge((int)replyBytes);
+        request.Reservation = null;
+        reservation.Resize(replyBytes);
+        return reservation;
+    }
+
+    /// <summary>Ends the reservations of the requests that have been in their PGs for too long.</summary>
+    public void EndTimedOutReservations()
+    {
+        long nowMs = getNowMs();
+        foreach (ClientRequest request in _requests.Values)
         {
-            return true;
+            if (nowMs - request.ReservedAtMs >= ReservationTimeoutMs)
+            {
+                EndReservation(request);
+            }
         }
-
-        // Older reservations expire after a timeout, so that a stuck request cannot block this one indefinitely.
-        EndTimedOutReservationsBefore(request);
-
-        // The oldest reservation may exceed the limit, so that one request can always finish.
-        bool isOldest = _reservingRequests.Count == 0 || _reservingRequests[0] == request;
-        if (!isOldest && _reservedBytes + additionalBytes > MaxReservedBytes)
-        {
-            return false;
-        }
-
-        AddToReservation(request, additionalBytes);
-        return true;
     }
 
     /// <inheritdoc cref="Pg.PgEnvironment.Allocate"/>
@@ -111,6 +103,8 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     public void Release(ClientRequest request)
     {
         EndReservation(request);
+        request.WindowEntry?.Remove();
+        request.IsReleased = true;
         if (request.Allocated is not null)
         {
             foreach (RefCountedBuffer? allocated in request.Allocated)
@@ -135,41 +129,27 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, Func<long> ge
     public bool HasPendingWrite(PgId pg, ObjectId id) =>
         _requests.Values.Any(r => r.Op.IsWrite && r.Op.Pg == pg && id.Equals(r.Op.Object));
 
-    /// <summary>Ends the reservations that have timed out and are older than that of the given request.</summary>
-    private void EndTimedOutReservationsBefore(ClientRequest request)
+    private static void EndReservation(ClientRequest request)
     {
-        while (_reservingRequests.Count > 0)
-        {
-            ClientRequest oldest = _reservingRequests[0];
-            if (oldest == request || getNowMs() - oldest.ReservedAtMs < ReservationTimeoutMs)
-            {
-                return;
-            }
-
-            EndReservation(oldest);
-        }
+        request.Reservation?.Dispose();
+        request.Reservation = null;
     }
 
-    private void AddToReservation(ClientRequest request, long additionalBytes)
+    private bool TryReserve(ClientRequest request, long bytes)
     {
-        bool isNewReservation = request.ReservedBytes == 0;
-        if (isNewReservation)
+        long reservedBytes = request.Reservation?.Bytes ?? OpMemory.MaxUnreservedBytes;
+        if (bytes <= reservedBytes)
         {
-            request.ReservedAtMs = getNowMs();
-            _reservingRequests.Add(request);
+            return true;
         }
 
-        _reservedBytes += additionalBytes;
-        request.ReservedBytes += additionalBytes;
+        // A waiting request holds no reservation, so requests that need more memory never wait for each other.
+        EndReservation(request);
+        request.Reservation = GetShare(request).TryReserve((int)Math.Min(bytes, int.MaxValue));
+        request.ReservedAtMs = getNowMs();
+        return request.Reservation is not null;
     }
 
-    private void EndReservation(ClientRequest request)
-    {
-        if (request.ReservedBytes > 0)
-        {
-            _reservingRequests.Remove(request);
-            _reservedBytes -= request.ReservedBytes;
-            request.ReservedBytes = 0;
-        }
-    }
+    private ClientReceiveBudget GetShare(ClientRequest request) =>
+        replyBudget.GetClientBudget(request.Connection.Credential);
 }

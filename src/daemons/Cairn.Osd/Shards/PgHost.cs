@@ -9,6 +9,14 @@ namespace Cairn.Osd.Shards;
 /// <summary>A PG in its shard, with the shard's state for it.</summary>
 internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
 {
+    /// <summary>
+    /// An expensive request that has been in the PG for this long is stuck, and no longer causes work.
+    /// </summary>
+    private const long MaxExpensiveRequestUs = 5_000_000;
+
+    /// <summary>The expensive requests that the PG could not finish at once, oldest first.</summary>
+    private readonly List<ClientRequest> _expensiveRequests = [];
+
     /// <summary>The backoffs of each client connection, or null until the first backoff is issued.</summary>
     private ConditionalWeakTable<IFrameSink, BackoffTracker>? _backoffs;
 
@@ -21,13 +29,29 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
     /// <summary>Whether the PG was blocking clients at the last check, a second ago.</summary>
     public bool WasBlockingClients { get; set; }
 
+    public bool MayHaveExpensiveRequest => _expensiveRequests.Count > 0;
+
+    /// <summary>
+    /// Records an expensive request that waits in the PG, and so will be executed during a later input.
+    /// </summary>
+    public void AddExpensiveRequest(ClientRequest request) => _expensiveRequests.Add(request);
+
+    /// <summary>Returns the oldest expensive request that is still in the PG, or null.</summary>
+    public ClientRequest? FindExpensiveRequest(long nowUs)
+    {
+        _expensiveRequests.RemoveAll(request =>
+            request.IsReleased || nowUs - request.StartedUs > MaxExpensiveRequestUs
+        );
+        return _expensiveRequests.FirstOrDefault();
+    }
+
     /// <summary>
     /// Decides whether the client must back off, which means holding the request and resending it later. That applies
-    /// to a request that would block while half of the OSD's request memory is in use, so that blocked requests cannot
-    /// take it all.
+    /// to a request that would block while half of one of the OSD's budgets is in use, so that blocked requests
+    /// cannot take it all.
     /// </summary>
     /// <returns>The backoff, or null if the request is admitted.</returns>
-    public BackoffNotice? MaybeIssueBackoff(ClientRequest request, ReceiveBudget budget)
+    public BackoffNotice? MaybeIssueBackoff(ClientRequest request, bool isMemoryShort)
     {
         // A request must not overtake those of its client that were rejected earlier, so it gets a backoff too.
         OsdOp op = request.Op;
@@ -39,7 +63,7 @@ internal sealed class PgHost(PlacementGroup group) : HostedPg(group)
 
         // A client that supports backoff always sends a nonzero backoff number, even before its first backoff.
         bool supportsBackoff = op.Backoff != 0;
-        if (!supportsBackoff || !budget.IsHalfUsed)
+        if (!supportsBackoff || !isMemoryShort)
         {
             return null;
         }

@@ -31,6 +31,14 @@ internal sealed class RequestDispatcher(
     /// <summary>An operation with more steps than this counts as expensive, whatever the steps are.</summary>
     private const int MaxSimpleSteps = 8;
 
+    /// <summary>A step that changes more omap keys than this counts as expensive.</summary>
+    private const int MaxSimpleKeys = 16;
+
+    /// <summary>
+    /// A client that holds most of the memory for replies is reported once a request waits this long.
+    /// </summary>
+    private const long ReportedMemoryWaitMs = 1000;
+
     private static readonly BackoffRequested ShedRequestsInput = new();
 
     private readonly RecentReadTracker _recentReadTracker = new();
@@ -45,21 +53,71 @@ internal sealed class RequestDispatcher(
             .Concat(WithState(FairQueue.Waiting, "queued (client fairness)"));
 
     /// <summary>Requests pass this per-client queue first, and then the disk scheduler.</summary>
-    public FairClientQueue<ClientRequest> FairQueue { get; } = new();
+    public FairClientQueue<ClientRequest> FairQueue { get; } =
+        new(
+            canStart: request => !disk.HasQueuedRequest && inFlightRequests.HasRoomFor(request),
+            getBytes: static request => request.DataBytes
+        );
 
-    /// <summary>Starts a scheduled request, and charges its client if the request may be expensive.</summary>
-    public void StartRequest(ClientRequest request)
+    private bool IsMemoryShort => services.RequestBudget.IsHalfUsed || services.ReplyBudget.IsHalfUsed;
+
+    /// <summary>Starts a request that has arrived, unless the fair queue or the disk scheduler queues it.</summary>
+    public void Admit(ClientRequest request)
     {
-        if (!FairQueue.IsContended(request.ArrivedUs) || !IsExpensive(request.Op))
+        EntityName client = request.Connection.Peer;
+        if (FairQueue.HasWaiting && KeepsLeaseAlive(request.Op) && FairQueue.TryOvertake(client))
         {
-            RouteRequest(request);
+            // A client must not lose its locks and watches while its other requests are delayed.
+            StartRequest(request);
             return;
         }
 
-        EntityName client = request.Connection.Peer;
-        long startedUs = services.Clock.MonotonicUs;
-        RouteRequest(request);
-        FairQueue.Charge(client, startedUs, services.Clock.MonotonicUs);
+        request.Memory = pgs.Find(request.Op.Pg)?.Group.EstimateMemory(request.Op) ?? default;
+        if (!FairQueue.TryAdmit(client, request, request.ArrivedUs))
+        {
+            return;
+        }
+
+        if (disk.TryAdmit(request))
+        {
+            StartRequest(request);
+        }
+    }
+
+    /// <summary>Starts the next queued request whose turn has come, if there is one.</summary>
+    public bool TryStartQueuedRequest()
+    {
+        // A request is queued twice: first for fairness among clients, and then for its turn at the disk.
+        if (FairQueue.HasWaiting && FairQueue.TryDequeue(services.Clock.MonotonicUs, out ClientRequest? next))
+        {
+            disk.Enqueue(next);
+        }
+
+        if (!disk.TryDequeue(out ClientRequest? request))
+        {
+            return false;
+        }
+
+        StartRequest(request);
+        return true;
+    }
+
+    /// <summary>
+    /// Ends stale reservations, and reports the clients that are being delayed by their own requests.
+    /// </summary>
+    public void TickLimits()
+    {
+        inFlightRequests.EndTimedOutReservations();
+        FairQueue.AgeRecentRequests();
+        foreach (EntityName client in FairQueue.ListPausedClients(services.Clock.MonotonicUs))
+        {
+            services.RejectionLog.RecordExcess(client, "time for expensive operations");
+        }
+
+        foreach (ClientRequest request in FairQueue.FirstWaiting.Where(WaitsForItsClientsReplies))
+        {
+            services.RejectionLog.RecordExcess(request.Connection.Peer, "memory for replies");
+        }
     }
 
     /// <summary>Delivers a request to its PG, leaves it queued in the registry, or rejects it.</summary>
@@ -121,7 +179,7 @@ internal sealed class RequestDispatcher(
     public void ShedBlockedRequests(PgHost host)
     {
         bool isBlocking = host.Group.IsBlockingClients;
-        if (isBlocking && host.WasBlockingClients && services.RequestBudget.IsHalfUsed)
+        if (isBlocking && host.WasBlockingClients && IsMemoryShort)
         {
             shard.HandleInput(host, ShedRequestsInput);
         }
@@ -157,7 +215,7 @@ internal sealed class RequestDispatcher(
             SlowOps = slowOps,
             OldestOpMs = oldestOpMs,
             OpsInFlight = opsInFlight,
-            OpsQueued = disk.Waiting.Count(),
+            OpsQueued = disk.Waiting.Count() + FairQueue.Waiting.Count(),
         };
     }
 
@@ -193,9 +251,14 @@ internal sealed class RequestDispatcher(
         {
             OmapGetRangeOp or OmapGetKeysOp or OmapRemoveRangeOp => true,
             GetXattrsOp or ListExtentsOp or ListChangedExtentsOp => true,
-            ChecksumOp or WriteSameOp or NotifyOp => true,
+            ChecksumOp or WriteSameOp or NotifyOp or RollbackOp => true,
+            OmapSetOp set => set.Values.Count > MaxSimpleKeys,
+            OmapRemoveKeysOp remove => remove.Keys.Count > MaxSimpleKeys,
             _ => false,
         };
+
+    private static bool KeepsLeaseAlive(OsdOp op) =>
+        op.Steps.Count == 1 && op.Steps[0].Traits.HasFlag(StepTraits.KeepsAlive);
 
     /// <summary>Returns how many bytes an operation writes by repeating a pattern from its payload.</summary>
     private static int GetRepeatedBytes(OsdOp op)
@@ -209,6 +272,27 @@ internal sealed class RequestDispatcher(
         // The reply size of a write-same step is the length that it writes.
         long bytes = op.Steps.OfType<WriteSameOp>().Sum(static step => step.ReplyBytes);
         return (int)Math.Min(bytes, Objects.ObjectLimits.MaxWriteSameBytes);
+    }
+
+    /// <summary>Starts a scheduled request, and charges its client if the request may be expensive.</summary>
+    private void StartRequest(ClientRequest request)
+    {
+        EntityName client = request.Connection.Peer;
+        if (!FairQueue.IsContended(client, request.ArrivedUs) || !IsExpensive(request.Op))
+        {
+            RouteRequest(request);
+            return;
+        }
+
+        long startedUs = services.Clock.MonotonicUs;
+        RouteRequest(request);
+        FairQueue.Charge(client, startedUs, services.Clock.MonotonicUs);
+    }
+
+    private bool WaitsForItsClientsReplies(ClientRequest request)
+    {
+        bool hasWaitedLong = services.Clock.MonotonicMs - request.ArrivedMs >= ReportedMemoryWaitMs;
+        return hasWaitedLong && services.ReplyBudget.GetClientBudget(request.Connection.Credential).HoldsMostBytes;
     }
 
     /// <summary>Whether a request needs a later epoch than the shard's map. False if the shard has no map.</summary>
@@ -261,7 +345,7 @@ internal sealed class RequestDispatcher(
     /// <summary>Passes a request to its PG, unless its client has to back off.</summary>
     private void DispatchToPg(ClientRequest request, PgHost host, ClientPermissions caps)
     {
-        BackoffNotice? backoff = host.MaybeIssueBackoff(request, services.RequestBudget);
+        BackoffNotice? backoff = host.MaybeIssueBackoff(request, IsMemoryShort);
         if (backoff is not null)
         {
             RejectWithBackoff(request, host, backoff.Value);
@@ -297,8 +381,20 @@ internal sealed class RequestDispatcher(
     private void StartInPg(ClientRequest request, long requestToken, PgHost host, ClientPermissions caps)
     {
         request.StartedUs = services.Clock.MonotonicUs;
+        EntityName client = request.Connection.Peer;
+        if (FairQueue.IsContended(client, request.StartedUs))
+        {
+            request.WindowEntry = FairQueue.AddToWindow(client, request, request.StartedUs);
+        }
+
         shard.Tracer.OnStarted(request);
         shard.HandleInput(host, new ClientOp(request.Op, requestToken, caps));
+
+        bool wasContended = request.WindowEntry is not null;
+        if (wasContended && !request.IsReleased && IsExpensive(request.Op))
+        {
+            host.AddExpensiveRequest(request);
+        }
     }
 
     private static void RejectWithBackoff(ClientRequest request, PgHost host, BackoffNotice backoff)

@@ -86,7 +86,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             period: Timeout.InfiniteTimeSpan
         );
 
-        var requestTable = new InFlightRequestTable(_buffers, () => services.Clock.MonotonicMs);
+        var requestTable = new InFlightRequestTable(_buffers, services.ReplyBudget, () => services.Clock.MonotonicMs);
         _environment = services.CreatePgEnvironment() with
         {
             Allocate = requestTable.Allocate,
@@ -116,6 +116,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             space,
             _disk,
             _commitDelay,
+            _requests.FairQueue,
             OpCounters
         );
     }
@@ -185,8 +186,14 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
             _runner.Execute(host, _effects);
         }
 
-        host.Group.Handle(input, _services.Clock.Now, _effects);
-        _runner.Execute(host, _effects);
+        // A new request is timed by the request dispatcher.
+        if (host.MayHaveExpensiveRequest && input is not ClientOp)
+        {
+            RunInputAndCharge(host, input);
+            return;
+        }
+
+        RunInput(host, input);
     }
 
     /// <summary>Schedules a tick, at or shortly after the given time, for the PGs whose timers have expired.</summary>
@@ -220,6 +227,27 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     void ICommitSink.OnCommitted(PgId pg, ulong token) => Post(new CommitCompletedWorkItem(pg, token));
 
     void IThreadPoolWorkItem.Execute() => Run();
+
+    private void RunInput(PgHost host, PgInput input)
+    {
+        host.Group.Handle(input, _services.Clock.Now, _effects);
+        _runner.Execute(host, _effects);
+    }
+
+    /// <summary>
+    /// Charges the time of an input to the client whose expensive request waits in the PG. Such a request is executed
+    /// when the write or the read that it waits for completes.
+    /// </summary>
+    private void RunInputAndCharge(PgHost host, PgInput input)
+    {
+        long startedUs = _services.Clock.MonotonicUs;
+        ClientRequest? expensive = host.FindExpensiveRequest(startedUs);
+        RunInput(host, input);
+        if (expensive is not null)
+        {
+            _requests.FairQueue.Charge(expensive.Connection.Peer, startedUs, _services.Clock.MonotonicUs);
+        }
+    }
 
     /// <summary>Marks the shard as scheduled.</summary>
     /// <returns>True if it was not scheduled before. The caller must then arrange for it to run.</returns>
@@ -269,16 +297,14 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         _requests.FairQueue.BeginRound();
         RunPostedWork();
 
-        // A request may be queued twice: first for fairness among clients, and then for its turn at the disk.
-        if (!_stopped && _requests.FairQueue.HasWaiting)
+        while (!_stopped && _requests.TryStartQueuedRequest())
         {
-            RunFairQueue();
+            AdvancePgs();
         }
 
-        while (!_stopped && _disk.TryDequeue(out ClientRequest? request))
+        if (!_stopped && _requests.FairQueue.HasWaiting)
         {
-            _requests.StartRequest(request);
-            AdvancePgs();
+            ScheduleRunForWaitingClients(_requests.FairQueue);
         }
 
         // The transactions of this round are committed now, unless they should wait for those of the next round.
@@ -310,31 +336,8 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     }
 
     /// <summary>
-    /// Passes the requests that are within their client's quota to the disk scheduler, and schedules another run of the
-    /// shard for the rest.
-    /// </summary>
-    private void RunFairQueue()
-    {
-        FairClientQueue<ClientRequest> fairQueue = _requests.FairQueue;
-        while (fairQueue.TryDequeue(_services.Clock.MonotonicUs, out ClientRequest? request))
-        {
-            // If the disk scheduler does not admit the request now, it queues the request, which is started later.
-            if (_disk.TryAdmit(request))
-            {
-                _requests.StartRequest(request);
-                AdvancePgs();
-            }
-        }
-
-        if (fairQueue.HasWaiting)
-        {
-            ScheduleRunForWaitingClients(fairQueue);
-        }
-    }
-
-    /// <summary>
     /// Schedules the run in which the fair queue can continue. A client that has used up its quota gets a new one in
-    /// the next round, but one that is paused after expensive requests must wait until its pause ends.
+    /// the next round, but one that is paused or lacks room must wait.
     /// </summary>
     private void ScheduleRunForWaitingClients(FairClientQueue<ClientRequest> fairQueue)
     {
@@ -417,25 +420,11 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
     {
         if (work is ClientRequestWorkItem client)
         {
-            AdmitRequest(client.Request);
+            _requests.Admit(client.Request);
         }
         else
         {
             _messages.Receive((PeerMessageWorkItem)work);
-        }
-    }
-
-    /// <summary>Starts a request, unless the fair queue or the disk scheduler queues it for later.</summary>
-    private void AdmitRequest(ClientRequest request)
-    {
-        if (!_requests.FairQueue.TryAdmit(request.Connection.Peer, request, request.ArrivedUs))
-        {
-            return;
-        }
-
-        if (_disk.TryAdmit(request))
-        {
-            _requests.StartRequest(request);
         }
     }
 
@@ -559,6 +548,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
 
         OpCounters.Clients.Tick(nowMs);
         _requests.DropDisconnectedClientRequests();
+        _requests.TickLimits();
         Stats = _requests.CollectStats(nowMs) with
         {
             Pgs = _pgs.All.Count,

@@ -40,6 +40,15 @@ internal sealed class ShardServices
     /// <summary>Limits the memory held by client requests from arrival to reply.</summary>
     public required ReceiveBudget RequestBudget { get; init; }
 
+    /// <summary>
+    /// Limits the memory that operations allocate, from their start until their replies have been sent. It is separate
+    /// from <see cref="RequestBudget"/>, so that the requests queued behind an operation cannot keep it from starting.
+    /// </summary>
+    public required ReceiveBudget ReplyBudget { get; init; }
+
+    /// <summary>The log in which the shards name the clients that they keep delaying.</summary>
+    public required RejectionLog RejectionLog { get; init; }
+
     public ClientCapsCache Clients { get; init; } = new();
 
     public SlowOpHistory SlowOps { get; init; } = new();

@@ -25,6 +25,9 @@ public interface IFrameSink
     /// </summary>
     bool SupportsSendFile => false;
 
+    /// <summary>The number of bytes that wait to be sent, including an overhead for each frame.</summary>
+    long QueuedBytes => 0;
+
     /// <summary>Sends a frame. Does not block.</summary>
     /// <param name="frame">The frame. Its data is borrowed until <paramref name="release"/> is disposed.</param>
     /// <param name="release">Disposed exactly once, on any thread, when the frame has been sent or dropped.</param>

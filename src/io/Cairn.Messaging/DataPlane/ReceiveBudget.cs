@@ -154,6 +154,32 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
         }
     }
 
+    /// <summary>Whether <see cref="TryAcquire"/> would succeed now.</summary>
+    internal bool HasRoom(ClientReceiveBudget share, int bytes)
+    {
+        lock (_lock)
+        {
+            return CanAdmit(share, bytes);
+        }
+    }
+
+    /// <summary>Reserves budget for memory that is already in use, even if the budget is exhausted.</summary>
+    internal void ForceAcquire(ClientReceiveBudget share, int bytes)
+    {
+        lock (_lock)
+        {
+            Reserve(share, bytes, pendingBytes: 0);
+        }
+    }
+
+    internal bool HoldsMostBytes(ClientReceiveBudget share)
+    {
+        lock (_lock)
+        {
+            return share.Bytes > _maxBytes / 2;
+        }
+    }
+
     /// <summary>Adjusts a share when the request, or its reply, is larger or smaller than what was reserved.</summary>
     /// <param name="pendingBytes">The change in the bytes that have not arrived yet.</param>
     internal void Adjust(ClientReceiveBudget share, long bytes, long pendingBytes)
@@ -310,6 +336,25 @@ public sealed class ClientReceiveBudget
     internal int Count { get; set; }
 
     internal bool HasWaiters => _budget.HasWaiters;
+
+    /// <summary>Whether this client holds more than half of the budget's bytes.</summary>
+    public bool HoldsMostBytes => _budget.HoldsMostBytes(this);
+
+    /// <summary>Whether <see cref="TryReserve"/> would succeed now.</summary>
+    public bool HasRoom(int bytes) => _budget.HasRoom(this, bytes);
+
+    /// <summary>Reserves memory before it is allocated.</summary>
+    /// <returns>Null if the client must wait.</returns>
+    public MemoryReservation? TryReserve(int bytes) => TryAcquire(bytes) ? new MemoryReservation(this, bytes) : null;
+
+    /// <summary>
+    /// Charges the client for memory that is in use. If that exceeds its share, its next requests wait.
+    /// </summary>
+    public MemoryReservation Charge(int bytes)
+    {
+        _budget.ForceAcquire(this, bytes);
+        return new MemoryReservation(this, bytes);
+    }
 
     /// <summary>
     /// Accounts for the growth or shrinkage of a receive buffer on one of the client's connections. A header is

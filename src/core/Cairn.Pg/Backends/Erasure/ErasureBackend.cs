@@ -283,6 +283,8 @@ internal sealed class ErasureBackend : PoolBackend
     public override bool NeedsGather(WaitingOp op, OpOutcome outcome, StoreTransaction changes) =>
         GetShardedOp(op).EndExecution(outcome, changes);
 
+    public override OpError? GetPlanError(WaitingOp op) => GetShardedOp(op).PlanError;
+
     public override void Gather(WaitingOp op, Action<string?> callback)
     {
         ShardedOp sharded = GetShardedOp(op);

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using Cairn.Common;
 using Cairn.Erasure;
 using Cairn.Objects;
+using Cairn.Objects.Operations;
 using Cairn.Objects.Transactions;
 using Cairn.Pg.Buffers;
 using Cairn.Pg.Locking;
@@ -29,6 +30,20 @@ internal sealed class ShardedOp : IGatherObserver
     /// as in a rollback.
     /// </summary>
     private const int MemoryPerByteRead = 3;
+
+    /// <summary>
+    /// A write may use buffers of this many times its payload without a reservation, up to
+    /// <see cref="MaxUnreservedBytes"/>. The budget for requests limits payloads, and thus limits these buffers too.
+    /// </summary>
+    private const int UnreservedFactor = 2;
+
+    private const long MaxUnreservedBytes = 16 << 20;
+
+    /// <summary>The most memory that a write may need beyond what a contiguous write of its data can take.</summary>
+    private const long MaxOverheadBytes = 64 << 20;
+
+    /// <summary>The memory for the partial stripes at the ends of a contiguous write, in stripes with parity.</summary>
+    private const int PartialStripeFactor = 4;
 
     private readonly ErasureBackend _backend;
     private readonly PgContext _pg;
@@ -102,6 +117,9 @@ internal sealed class ShardedOp : IGatherObserver
     /// <summary>Whether the latest execution must wait for memory, before anything is gathered for it.</summary>
     public bool NeedsMemory => _bytesToReserve > 0;
 
+    /// <summary>The reason why the latest execution's changes cannot be encoded, or null.</summary>
+    public OpError? PlanError { get; private set; }
+
     /// <summary>Whether the latest execution asked for extents that the shards have not listed yet.</summary>
     private bool NeedsExtents => _unansweredQueries.Count > 0;
 
@@ -132,10 +150,19 @@ internal sealed class ShardedOp : IGatherObserver
     }
 
     /// <summary>Ends one attempt to execute the operation: plans its write, and reserves memory for that.</summary>
-    /// <returns>Whether the operation must wait for the shards or for memory, and then be executed again.</returns>
+    /// <returns>
+    /// Whether the operation must wait for the shards or for memory, and then be executed again, or has a
+    /// <see cref="PlanError"/>.
+    /// </returns>
     public bool EndExecution(OpOutcome outcome, StoreTransaction changes)
     {
         UpdatePlan(outcome, changes);
+
+        PlanError = CheckPlanSize(changes);
+        if (PlanError is not null)
+        {
+            return true;
+        }
 
         _bytesToReserve = _op.IsWrite ? EstimateWriteMemory(outcome) : 0;
         if (_bytesToReserve > 0)
@@ -164,7 +191,9 @@ internal sealed class ShardedOp : IGatherObserver
     /// <summary>Asks the shell to reserve memory. If it refuses, <see cref="NeedsMemory"/> stays true.</summary>
     public void RequestMemory()
     {
-        bool isReserved = _pg.Environment.TryReserve(_op.ConnectionToken, _bytesToReserve);
+        long payloadBytes = _op.Op.Steps.Sum(static step => step.PayloadBytes);
+        long unreservedBytes = Math.Min(UnreservedFactor * payloadBytes, MaxUnreservedBytes);
+        bool isReserved = _pg.Environment.TryReserve(_op.ConnectionToken, _bytesToReserve - unreservedBytes);
         if (isReserved)
         {
             _bytesToReserve = 0;
@@ -331,6 +360,33 @@ internal sealed class ShardedOp : IGatherObserver
     }
 
     private Memory<byte> Allocate(int length) => _pg.Environment.Allocate(_op.ConnectionToken, length);
+
+    /// <summary>
+    /// Rejects a write that changes parts of so many stripes that their parity needs too much memory.
+    /// </summary>
+    /// <returns>Null if there is no plan, or it is within the limit.</returns>
+    private OpError? CheckPlanSize(StoreTransaction changes)
+    {
+        if (_plan is null)
+        {
+            return null;
+        }
+
+        long encodedBytes = changes.DataBytes * _backend.Code.Shards / _backend.Code.DataShards;
+        long partialStripeBytes = (long)PartialStripeFactor * _backend.Code.Shards * _pg.Pool.StripeUnitBytes;
+        long maxBytes = encodedBytes + partialStripeBytes + MaxOverheadBytes;
+        long bufferBytes = _plan.BufferBytes;
+        if (bufferBytes <= maxBytes)
+        {
+            return null;
+        }
+
+        return new OpError(
+            OpStatus.TooLarge,
+            $"the operation changes parts of so many stripes that their parity needs {bufferBytes} bytes of memory, "
+                + $"which exceeds the limit of {maxBytes}; split it into several operations"
+        );
+    }
 
     private long EstimateWriteMemory(OpOutcome outcome)
     {
