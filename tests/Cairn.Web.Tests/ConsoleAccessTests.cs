@@ -38,6 +38,7 @@ public sealed class ConsoleAccessTests(ConsoleFixture fixture)
         Assert.Contains("--manage-access", (string?)preview["verdict"]?["refusal"]);
         (await limited.ActAsync("auth-add", NewClient)).Expect(Forbidden, "--manage-access");
         (await limited.ActAsync("s3-key-create", "{'user': 'alice'}")).Expect(Forbidden, "--manage-access");
+        (await limited.ActAsync("host-add", "{'name': 'host7'}")).Expect(Forbidden, "--manage-access");
         (await limited.GetAsync("s3")).Expect(OK, "alice");
 
         await Cluster.CairnAsync("web", "allow", "client.chief", "--manage-access", Confirm);

@@ -46,7 +46,7 @@ internal static class OsdActions
         new("osd balance", "Balance", [], PlanBalanceAsync) { FixedOptions = ["--apply"] },
         new("host maintenance enter", "Start maintenance", [Host], PlanEnterMaintenanceAsync),
         new("host maintenance exit", "End maintenance", [Host], PlanExitMaintenanceAsync),
-        new("host add", "Add host", NewHost, PlanNewHostAsync),
+        new("host add", "Add host", NewHost, PlanNewHostAsync) { ManagesAccess = true },
         new("scrub", "Scrub", Scrub, PlanScrubAsync) { FixedOptions = ["--no-wait"] },
     ];
 
