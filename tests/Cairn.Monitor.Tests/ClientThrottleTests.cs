@@ -8,6 +8,29 @@ namespace Cairn.Monitor.Tests;
 public sealed class ClientThrottleTests
 {
     [Fact]
+    public async Task An_operator_cannot_send_more_than_2_MiB_in_a_request()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(1);
+        AuthAdd add = new()
+        {
+            Entity = "client.oncall",
+            Caps = new() { Mon = "profile operator" },
+        };
+        await quorum.SubmitAsync(new Command { AuthAdd = add });
+        MonitorService.MonitorServiceClient client = quorum.GetClient(quorum.Names[0], "client.oncall");
+
+        Assert.Equal(CommandStatus.Ok, (await SubmitAsync(paddingBytes: 1 << 20)).Status);
+        await Assert.ThrowsAsync<Grpc.Core.RpcException>(() => SubmitAsync(paddingBytes: 3 << 20));
+
+        Task<CommandResult> SubmitAsync(int paddingBytes)
+        {
+            Command padded = new() { ChangeFlags = new() };
+            padded.MergeFrom(ProposerTests.CreateUnknownField(paddingBytes));
+            return client.SubmitCommandAsync(TestQuorum.WithId(padded)).ResponseAsync;
+        }
+    }
+
+    [Fact]
     public async Task A_client_that_has_filled_the_log_waits_even_if_its_calls_are_forwarded()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(2);
@@ -16,7 +39,7 @@ public sealed class ClientThrottleTests
         AuthAdd add = new()
         {
             Entity = "client.greedy",
-            Caps = new() { Mon = "profile operator" },
+            Caps = new() { Mon = "allow rw" },
         };
         await quorum.SubmitAsync(new Command { AuthAdd = add });
         await quorum.WaitForMapAsync(follower, static map => map.Auth.ContainsKey("client.greedy"));

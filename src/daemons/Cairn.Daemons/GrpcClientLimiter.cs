@@ -30,6 +30,9 @@ public sealed class GrpcClientLimiter
     /// <summary>A stream keeps its request in memory for as long as it lasts.</summary>
     private const int MaxStreamRequestBytes = 4 << 10;
 
+    /// <summary>This reduces the largest request from 64 MiB to 2 MiB.</summary>
+    private const int ReducedSizeDivisor = 32;
+
     /// <summary>
     /// After an expensive call, the client's next one waits this many times as long as the call took.
     /// </summary>
@@ -75,6 +78,9 @@ public sealed class GrpcClientLimiter
     /// Whether a peer may send large requests. Checked for each call before any of the message is read.
     /// </summary>
     public Func<Credential, bool> AllowsLargeRequests { get; set; } = static _ => false;
+
+    /// <summary>Whether a peer's large requests are limited to 2 MiB. A parsed request can be many times larger.</summary>
+    public Func<Credential, bool> HasReducedRequestSize { get; set; } = static _ => false;
 
     /// <summary>Whether calls share the CPU with latency-sensitive work, such as Raft heartbeats.</summary>
     public bool IsThrottled { get; init; }
@@ -187,7 +193,13 @@ public sealed class GrpcClientLimiter
             return ServeExpensiveAsync(client, call, serve);
         }
 
-        return AllowsLargeRequests(client) ? _sizeLimiter.ServeLargeAsync(client, call, serve) : serve(call);
+        if (!AllowsLargeRequests(client))
+        {
+            return serve(call);
+        }
+
+        int divisor = HasReducedRequestSize(client) ? ReducedSizeDivisor : 1;
+        return _sizeLimiter.ServeLargeAsync(client, call, serve, divisor);
     }
 
     /// <summary>

@@ -45,9 +45,10 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
     /// A call that exceeds the limit is rejected. If it waited instead, its data would fill the connection's
     /// flow-control window, and the calls it is waiting for could not be read completely.
     /// </remarks>
-    public async Task ServeLargeAsync(Credential client, HttpContext call, RequestDelegate serve)
+    /// <param name="divisor">The factor by which the client's limits are lower than the highest ones.</param>
+    public async Task ServeLargeAsync(Credential client, HttpContext call, RequestDelegate serve, int divisor = 1)
     {
-        SetRequestSizeLimit(call, MaxLargeBytes);
+        SetRequestSizeLimit(call, MaxLargeBytes / divisor);
 
         // Small requests do not count toward the client's limit, and are never rejected.
         long announcedBytes = await PeekLengthAsync(call.Request.BodyReader);
@@ -57,14 +58,13 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
             return;
         }
 
-        int countedBytes = (int)Math.Min(announcedBytes, GrpcChannelFactory.MaxMessageBytes);
+        int countedBytes = (int)Math.Min(announcedBytes * divisor, GrpcChannelFactory.MaxMessageBytes);
         ConcurrencyLimiter limiter = _limiters.GetOrAdd(client, static _ => CreateLimiter());
         using RateLimitLease lease = limiter.AttemptAcquire(countedBytes);
         if (!lease.IsAcquired)
         {
-            rejectionLog.Record(
-                $"{client.Name} has reached the limit of {MaxBytesPerClient >> 20} MiB of gRPC requests in flight"
-            );
+            int limitMiB = (MaxBytesPerClient / divisor) >> 20;
+            rejectionLog.Record($"{client.Name} has reached the limit of {limitMiB} MiB of gRPC requests in flight");
             rejectionLog.RecordExcess(client.Name, "memory for gRPC requests");
             GrpcClientLimiter.Reject(call);
             return;

@@ -24,7 +24,7 @@ internal sealed class MonitorAttacker : IDisposable
 
     private static readonly string LongName = new('x', 230);
     private static readonly string Padding = new('x', 240 << 10);
-    private static readonly string HugePadding = new('x', 4 << 20);
+    private static readonly string HugePadding = new('x', 2000 << 10);
 
     private readonly GrpcChannel _channel;
     private readonly MonitorService.MonitorServiceClient _monitor;

@@ -71,7 +71,7 @@ public sealed class StolenKeyLoadTests
             TimeSpan.FromSeconds(double.Parse(SoakSeconds ?? "40", CultureInfo.InvariantCulture)) / phases.Length;
 
         // The first measurement only warms up the daemons.
-        await tenant.MeasureAsync(phaseTime / 4);
+        await tenant.MeasureAsync(phaseTime / 2);
         (double Io, double Commands) baseline = await tenant.MeasureAsync(phaseTime / 2);
         Console.WriteLine($"{kind.Name}: baseline: {baseline.Io:0} I/O and {baseline.Commands:0} commands per second");
 

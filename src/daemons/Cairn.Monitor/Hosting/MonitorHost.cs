@@ -104,6 +104,7 @@ internal static class MonitorHost
         app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
         clientLimiter.HasCapabilities = peer => CanReadMaps(peer, feed.State.Map);
         clientLimiter.AllowsLargeRequests = peer => CanSendLargeRequests(peer, feed.State.Map);
+        clientLimiter.HasReducedRequestSize = peer => !CanReplaceCrushMap(peer, feed.State.Map);
 
         TimeProvider time = app.Services.GetRequiredService<TimeProvider>();
         ClientThrottle throttle = new(feed, clientLimiter.HasCapabilities, clientLimiter.RejectionLog, time);
@@ -112,6 +113,13 @@ internal static class MonitorHost
         app.Use(LargeReplyLimiter.ServeAsync);
         app.MapGrpcService<MonitorRpcService>();
         app.MapGrpcService<CertificateIssuer>();
+    }
+
+    /// <summary>A CRUSH map is the only request of a client that can exceed the reduced size.</summary>
+    private static bool CanReplaceCrushMap(Credential client, OsdMap? map)
+    {
+        string caps = map is null ? "" : ClientCaps.Get(map, client.Name.ToString()).Mon;
+        return MonCaps.Parse(caps).Allows(Access.Read | Access.Write);
     }
 
     private static void AddServices(
