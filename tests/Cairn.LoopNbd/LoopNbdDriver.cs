@@ -105,11 +105,9 @@ internal sealed partial class LoopNbdDriver : INbdDriver
         }
     }
 
-    public IDisposable? OpenExclusive(int device, bool flush) => new KernelNbdDriver().OpenExclusive(device, flush);
+    public SafeFileHandle? OpenExclusive(int device, bool flush) => new KernelNbdDriver().OpenExclusive(device, flush);
 
     public void DropCache(int device) => new KernelNbdDriver().DropCache(device);
-
-    public void TriggerUevent(int device) { }
 
     private static string Run(string[] command)
     {

@@ -40,6 +40,11 @@ if (args is [WorkerCommandLine.Name, ..])
     return await WorkerProcess.RunAsync(args, OperationWorker.RunAsync);
 }
 
+if (args is [HelperCommandLine.Name, ..])
+{
+    return await RunDaemonAsync(HelperCommandLine.Build());
+}
+
 // Each daemon is a symbolic link to this executable, so the process name selects the command line.
 switch (CurrentProcess.Name)
 {

@@ -20,6 +20,8 @@ public sealed class VolumeAttacher(string? controlSocket = null)
 {
     private const string DefaultSocket = "/run/cairn/nbd/control";
     private const string Unit = "cairn-nbd.service";
+    private const string DevicePrefix = "/dev/nbd";
+    private const string LinkPrefix = "/dev/cairn/";
     private const string SharedSuffix = ":shared";
 
     /// <summary>Attaches a volume, and returns when its device exists. It starts the service if necessary.</summary>
@@ -312,8 +314,31 @@ public sealed class VolumeAttacher(string? controlSocket = null)
         return number is not null && number == FileStatus.GetBlockDevice(device);
     }
 
+    /// <summary>
+    /// The service is unprivileged, while the caller formats and mounts the device as root. A compromised service must
+    /// therefore not be able to name another disk of the host.
+    /// </summary>
+    private static void RequireVolumeDevice(AttachedVolume attached)
+    {
+        string device = attached.Device;
+        bool isNbdDevice =
+            device.StartsWith(DevicePrefix, StringComparison.Ordinal)
+            && device[DevicePrefix.Length..].All(char.IsAsciiDigit);
+        bool isVolumeLink =
+            attached.Path.StartsWith(LinkPrefix, StringComparison.Ordinal) && !attached.Path.Split('/').Contains("..");
+        if (!isNbdDevice || !isVolumeLink)
+        {
+            throw new VolumeException(
+                ErrorCode.IoError,
+                $"cairn-nbd has reported '{device}' and '{attached.Path}' for volume {attached.Volume}, which are not "
+                    + "paths of a volume; the service may be compromised"
+            );
+        }
+    }
+
     private static VolumeAttachment ToAttachment(AttachedVolume attached)
     {
+        RequireVolumeDevice(attached);
         string? problemCode = ErrorCodes.FromNumber(attached.ErrorNumber)?.GetName();
         VolumeAttachment raw = new(
             attached.Volume,

@@ -87,9 +87,13 @@ public sealed class DaemonHost : IDisposable
 
     /// <summary>Makes this process a service that runs as a client. From now on, its crashes are reported.</summary>
     /// <inheritdoc cref="DaemonOptions.LoadConfig"/>
-    public HostedService StartService(string client, params IEnumerable<KeyValuePair<string, string>> forced)
+    public HostedService StartService(string client, params IEnumerable<KeyValuePair<string, string>> forced) =>
+        StartService(LoadConfig(client, forced));
+
+    /// <summary>Makes this process a service with a configuration from <see cref="LoadConfig"/>.</summary>
+    public HostedService StartService(CairnConfig config)
     {
-        _service = new HostedService(this, LoadConfig(client, forced));
+        _service = new HostedService(this, config);
         return _service;
     }
 
@@ -172,7 +176,7 @@ public sealed class DaemonHost : IDisposable
     }
 
     /// <summary>Runs a task until the daemon stops. The process waits for it, and stops if it fails.</summary>
-    internal void RunInBackground(Func<CancellationToken, Task> run) =>
+    public void RunInBackground(Func<CancellationToken, Task> run) =>
         _backgroundTasks.Enqueue(Task.Run(() => SuperviseAsync(() => run(Stopping))));
 
     private async Task RunWithStopTimeoutAsync(Func<DaemonHost, Task> run)

@@ -103,7 +103,8 @@ public static class ServerBuilder
     /// <summary>Creates a server without default services or configuration sources.</summary>
     internal static WebApplicationBuilder CreateEmpty()
     {
-        WebApplicationOptions options = new() { ApplicationName = "cairn" };
+        // The default content root is the working directory, which a server that has changed its user may not reach.
+        WebApplicationOptions options = new() { ApplicationName = "cairn", ContentRootPath = "/" };
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(options);
         builder.Services.AddSingleton<IHostLifetime, NoopHostLifetime>();
         return builder;

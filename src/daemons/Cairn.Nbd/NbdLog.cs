@@ -45,8 +45,13 @@ internal static partial class NbdLog
     [LoggerMessage(5014, LogLevel.Warning, "error on /dev/nbd{Device} ({Volume}): {Reason}")]
     public static partial void DeviceError(this ILogger logger, int device, string volume, string reason);
 
-    [LoggerMessage(5015, LogLevel.Warning, "{Warning}")]
-    public static partial void ReclaimProtectionUnavailable(this ILogger logger, string warning);
+    [LoggerMessage(
+        5015,
+        LogLevel.Warning,
+        "cannot enable protection against memory reclaim deadlocks: {Reason}; "
+            + "attached devices may hang if this host runs low on memory"
+    )]
+    public static partial void ReclaimProtectionUnavailable(this ILogger logger, string reason);
 
     [LoggerMessage(5016, LogLevel.Warning, "waiting for the cluster: {Reason}")]
     public static partial void WaitingForCluster(this ILogger logger, string reason);
@@ -84,4 +89,24 @@ internal static partial class NbdLog
 
     [LoggerMessage(5022, LogLevel.Error, "a connection has failed because of a bug in Cairn")]
     public static partial void InvariantViolated(this ILogger logger, InvariantException bug);
+
+    [LoggerMessage(5023, LogLevel.Warning, "serving clients as root; select an unprivileged user with --user")]
+    public static partial void RunningAsRoot(this ILogger logger);
+
+    [LoggerMessage(5024, LogLevel.Warning, "{Problem}")]
+    public static partial void WaitingForHelper(this ILogger logger, string problem);
+
+    [LoggerMessage(5025, LogLevel.Warning, "a request to the device helper has failed: {Reason}")]
+    public static partial void HelperRequestFailed(this ILogger logger, string reason);
+
+    [LoggerMessage(5026, LogLevel.Warning, "cannot keep the key of {Client} up to date: {Reason}")]
+    public static partial void CannotUpdateKey(this ILogger logger, string client, string reason);
+
+    [LoggerMessage(
+        5027,
+        LogLevel.Warning,
+        "cannot distinguish local clients, because /proc hides their processes; "
+            + "add user {User} to the group in the 'gid' mount option of /proc"
+    )]
+    public static partial void ProcessesHidden(this ILogger logger, string user);
 }

@@ -1,6 +1,6 @@
 namespace Cairn.Linux;
 
-/// <summary>The name under which this process was started, and restarting it in place.</summary>
+/// <summary>The name under which this process was started, restarting it in place, and ending it with its parent.</summary>
 public static class CurrentProcess
 {
     /// <summary>
@@ -23,6 +23,24 @@ public static class CurrentProcess
         string path = isLinkToExecutable ? link.FullName : executable;
 
         _ = Libc.execv(path, [.. ReadArguments(), null]);
+    }
+
+    /// <summary>
+    /// Sends SIGTERM to this process when its standard input is closed, which the kernel also does if its parent dies.
+    /// The signal gives an orphan the same orderly stop and time limit as any other process.
+    /// </summary>
+    public static void TerminateAtEndOfInput()
+    {
+        Thread watcher = new(ReadInputAndTerminate) { IsBackground = true };
+        watcher.Start();
+    }
+
+    private static void ReadInputAndTerminate()
+    {
+        const int Terminate = 15; // SIGTERM
+        using Stream input = Console.OpenStandardInput();
+        input.CopyTo(Stream.Null);
+        _ = Libc.kill(Environment.ProcessId, Terminate);
     }
 
     private static string[] ReadArguments()

@@ -9,11 +9,15 @@ public struct FileStatus
     private const int WorkingDirectory = -100;
     private const int NoFollow = 0x100;
     private const uint WantType = 0x1;
+    private const uint WantLinks = 0x4;
     private const uint WantUser = 0x8;
     private const uint WantInode = 0x100;
     private const int TypeMask = 0xF000;
     private const int SocketType = 0xC000;
     private const int BlockDeviceType = 0x6000;
+
+    [FieldOffset(16)]
+    public uint Links;
 
     [FieldOffset(20)]
     public uint User;
@@ -51,6 +55,17 @@ public struct FileStatus
         }
 
         return (status.Mode & TypeMask) == SocketType;
+    }
+
+    /// <summary>Whether the file exists, and has no other hard link. A symbolic link is not followed.</summary>
+    public static bool HasOneName(string path)
+    {
+        if (Libc.statx(WorkingDirectory, path, NoFollow, WantLinks, out FileStatus status) != 0)
+        {
+            return false;
+        }
+
+        return status.Links == 1;
     }
 
     /// <summary>Returns the user ID of a file's owner. A symbolic link is not followed.</summary>

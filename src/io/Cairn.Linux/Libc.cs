@@ -27,6 +27,22 @@ public static unsafe partial class Libc
     [LibraryImport("libc")]
     public static partial uint geteuid();
 
+    [LibraryImport("libc", SetLastError = true)]
+    public static partial int setuid(uint user);
+
+    [LibraryImport("libc", SetLastError = true)]
+    public static partial int setgid(uint group);
+
+    [LibraryImport("libc", SetLastError = true)]
+    public static partial int setgroups(nint count, uint* groups);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int initgroups(string user, uint group);
+
+    /// <returns>A <c>struct passwd</c> that the next call overwrites, or null.</returns>
+    [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial void* getpwnam(string user);
+
     [LibraryImport("libc")]
     public static partial int close(int descriptor);
 
@@ -69,6 +85,9 @@ public static unsafe partial class Libc
     [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int chown(string path, uint user, uint group);
 
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int lchown(string path, uint user, uint group);
+
     [LibraryImport("libc", SetLastError = true)]
     public static partial int fchown(SafeHandle file, uint user, uint group);
 
@@ -84,6 +103,10 @@ public static unsafe partial class Libc
     /// <param name="limits">The soft and the hard limit.</param>
     [LibraryImport("libc")]
     public static partial int getrlimit(int resource, Span<ulong> limits);
+
+    /// <inheritdoc cref="getrlimit"/>
+    [LibraryImport("libc")]
+    public static partial int setrlimit(int resource, ReadOnlySpan<ulong> limits);
 
     [LibraryImport("libc", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int statx(int directory, string path, int flags, uint mask, out FileStatus status);
@@ -138,6 +161,9 @@ public static unsafe partial class Libc
 
     [LibraryImport("libc", SetLastError = true)]
     public static partial nint sendmsg(int socket, MessageHeader* message, int flags);
+
+    [LibraryImport("libc", SetLastError = true)]
+    public static partial nint recvmsg(int socket, MessageHeader* message, int flags);
 
     [LibraryImport("libc", SetLastError = true)]
     public static partial nint sendfile(int socket, SafeHandle file, long* offset, nint count);

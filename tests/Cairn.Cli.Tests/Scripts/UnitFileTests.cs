@@ -1,5 +1,6 @@
 using System.IO.Enumeration;
 using System.Text.RegularExpressions;
+using Cairn.Linux;
 
 namespace Cairn.Cli.Tests.Scripts;
 
@@ -33,6 +34,7 @@ public sealed class UnitFileTests
 
     [Theory]
     [InlineData("cairn-nbd")]
+    [InlineData("cairn-nbd-helper")]
     [InlineData("cairn-attach@")]
     [InlineData("cairn-attach-encrypted@")]
     [InlineData("cairn-unlock@")]
@@ -42,6 +44,51 @@ public sealed class UnitFileTests
         Assert.Contains("~@privileged", GetValues(unit, "SystemCallFilter"));
         Assert.NotEmpty(GetValues(unit, "CapabilityBoundingSet"));
         Assert.DoesNotContain("CAP_DAC_OVERRIDE", GetValues(unit, "CapabilityBoundingSet"));
+    }
+
+    public static TheoryData<string> Services =>
+        [
+            .. Directory
+                .GetFiles(Path.Combine(Repository.Root, "systemd"), "*.service")
+                .Select(static path => Path.GetFileNameWithoutExtension(path)),
+        ];
+
+    [Theory]
+    [MemberData(nameof(Services))]
+    public async Task Every_service_scores_OK_or_better(string unit)
+    {
+        // A template can be analyzed only as an instance. The threshold is the highest exposure, in tenths.
+        using TestDirectory directory = new();
+        string instance = Path.Combine(directory.Path, unit.EndsWith('@') ? $"{unit}1.service" : $"{unit}.service");
+        File.Copy(Path.Combine(Repository.Root, $"systemd/{unit}.service"), instance);
+
+        string[] command = ["systemd-analyze", "security", "--offline=true", "--threshold=49", instance];
+        string report = await Tool.RunAsync(command, TestContext.Current.CancellationToken);
+
+        Assert.Matches("Overall exposure level .* (OK|SAFE|PERFECT)", report);
+    }
+
+    /// <summary>The key belongs to root, which therefore needs no capability to read it.</summary>
+    [Theory]
+    [MemberData(nameof(Services))]
+    public void The_CA_key_is_hidden_from_every_service_that_starts_as_root(string unit)
+    {
+        bool hasOwnUser = GetValues(unit, "User").Length > 0 || GetValues(unit, "DynamicUser") is ["yes"];
+        string[] hidden = GetValues(unit, "InaccessiblePaths");
+
+        Assert.True(hasOwnUser || hidden.Contains("-/etc/cairn/tls/ca.key") || hidden.Contains("-/etc/cairn"));
+    }
+
+    [Fact]
+    public void Of_the_NBD_services_one_has_the_network_and_the_other_has_the_devices()
+    {
+        Assert.Contains(
+            "--user cairn-nbd",
+            string.Join(' ', GetValues("cairn-nbd", "ExecStart")),
+            StringComparison.Ordinal
+        );
+        Assert.DoesNotContain("CAP_SYS_ADMIN", GetValues("cairn-nbd", "CapabilityBoundingSet"));
+        Assert.Equal(["AF_UNIX", "AF_NETLINK"], GetValues("cairn-nbd-helper", "RestrictAddressFamilies"));
     }
 
     [Fact]

@@ -703,7 +703,7 @@ public sealed class DeviceManagerTests : IAsyncLifetime
         time ??= TimeProvider.System;
         cluster ??= Task.FromResult(_server.CreateDeviceVolumes());
         DeviceContext host = new(_driver, new RequestBudget(1 << 20), time, NullLogger.Instance, _server.Stopping);
-        DeviceSymlinkManager links = new(host, _directory, "/no-udev");
+        DeviceSymlinkManager links = new(_directory, "/no-udev", static _ => { }, time, NullLogger.Instance);
         DeviceManager devices = new(host, links, new DeviceMarkers(_directory), cluster);
         devices.Start();
         _started.Add(devices);

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Protocol;
+using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Nbd.Tests.Devices;
 
@@ -129,7 +130,7 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
         }
     }
 
-    public IDisposable? OpenExclusive(int device, bool flush) => IsInUse ? null : new MemoryStream();
+    public SafeFileHandle? OpenExclusive(int device, bool flush) => IsInUse ? null : File.OpenHandle("/dev/null");
 
     /// <summary>Simulates reads that fill the page cache.</summary>
     /// <returns>A task that completes when the cache has been dropped.</returns>
@@ -141,8 +142,6 @@ internal sealed partial class FakeDriver : INbdDriver, IDisposable
     }
 
     public void DropCache(int device) => _cacheDropped?.TrySetResult();
-
-    public void TriggerUevent(int device) { }
 
     public void Dispose()
     {

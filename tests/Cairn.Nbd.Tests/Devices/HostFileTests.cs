@@ -75,15 +75,7 @@ public sealed class HostFileTests : IDisposable
     [Fact]
     public async Task Without_udev_the_symlink_is_created_directly_and_replaces_a_stale_one()
     {
-        using FakeDriver driver = new();
-        DeviceContext host = new(
-            driver,
-            new RequestBudget(1),
-            TimeProvider.System,
-            NullLogger.Instance,
-            CancellationToken.None
-        );
-        DeviceSymlinkManager links = new(host, _directory, Path.Combine(_directory, "no-udev"));
+        DeviceSymlinkManager links = CreateLinks(_directory);
         Directory.CreateDirectory(Path.Combine(_directory, "vms"));
         File.CreateSymbolicLink(links.GetLinkPath(Backend), "/dev/nbd3");
 
@@ -102,17 +94,9 @@ public sealed class HostFileTests : IDisposable
     [InlineData("{0}/victim")]
     public async Task A_symlink_never_leaves_its_directory(string name)
     {
-        using FakeDriver driver = new();
-        DeviceContext host = new(
-            driver,
-            new RequestBudget(1),
-            TimeProvider.System,
-            NullLogger.Instance,
-            CancellationToken.None
-        );
         string victim = WriteFile("victim", "precious");
         string directory = Path.Combine(_directory, "cairn");
-        DeviceSymlinkManager links = new(host, directory, Path.Combine(_directory, "no-udev"));
+        DeviceSymlinkManager links = CreateLinks(directory);
         await links.AddAsync(
             5,
             Backend with
@@ -124,4 +108,7 @@ public sealed class HostFileTests : IDisposable
         Assert.Null(new FileInfo(victim).LinkTarget);
         Assert.Equal("/dev/nbd5", new FileInfo(Assert.Single(Directory.GetFileSystemEntries(directory))).LinkTarget);
     }
+
+    private static DeviceSymlinkManager CreateLinks(string directory) =>
+        new(directory, "/no-udev", static _ => { }, TimeProvider.System, NullLogger.Instance);
 }

@@ -33,7 +33,7 @@ public sealed class NbdServerTests
         await using VolumeTestContext world = new();
         await using TestServer parts = new(world);
         NbdServer server = new(parts.Exports, new RequestBudget(1), identity, default, NullLogger.Instance);
-        Task running = server.RunAsync([unix, tcp], stopping.Token);
+        Task running = server.RunAsync([new Listener(unix), new Listener(tcp)], stopping.Token);
 
         using NetworkStream local = await ConnectAsync(unix);
         using NetworkStream remote = await ConnectAsync(tcp);

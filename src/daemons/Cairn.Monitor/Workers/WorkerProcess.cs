@@ -34,8 +34,7 @@ internal static class WorkerProcess
         await RaiseOomScoreAsync(configuration.Error);
         ProcessIsolation.SetNonDumpable();
 
-        Thread watcher = new(TerminateAtEndOfInput) { IsBackground = true };
-        watcher.Start();
+        CurrentProcess.TerminateAtEndOfInput();
         return await WorkerCommandLine.Build(body).Parse(arguments).InvokeAsync(configuration);
     }
 
@@ -87,14 +86,5 @@ internal static class WorkerProcess
         {
             await error.WriteLineAsync($"cannot raise the OOM score: {e.Message}");
         }
-    }
-
-    /// <summary>The signal gives an orphan the same orderly stop and time limit as any other worker.</summary>
-    private static void TerminateAtEndOfInput()
-    {
-        const int Terminate = 15; // SIGTERM
-        using Stream input = Console.OpenStandardInput();
-        input.CopyTo(Stream.Null);
-        _ = Libc.kill(Environment.ProcessId, Terminate);
     }
 }

@@ -3,7 +3,6 @@ using System.Text.Json;
 using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Daemons;
-using Cairn.Daemons.Services;
 using Cairn.Linux;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
@@ -13,6 +12,9 @@ namespace Cairn.Nbd.Commands;
 /// <summary>The command line of <c>cairn-nbd</c>.</summary>
 internal static class NbdCommandLine
 {
+    /// <summary>The user that the package creates for the server.</summary>
+    private const string DefaultUser = "cairn-nbd";
+
     private static readonly DaemonDescription Daemon = new("cairn-nbd", "Cairn.Nbd")
     {
         IsService = true,
@@ -74,6 +76,19 @@ internal static class NbdCommandLine
             + "Requires root privileges.",
     };
 
+    private static readonly Option<string> User = new("--user")
+    {
+        Description =
+            "When started as root, switch to this user or user ID before serving clients. "
+            + $"Default: {DefaultUser}, if that user exists.",
+        HelpName = "USER",
+    };
+
+    private static readonly Option<bool> HelperService = new("--helper-service")
+    {
+        Description = "Manage block devices through the service cairn-nbd-helper, instead of a child process.",
+    };
+
     private static readonly Option<bool> Tls = new("--tls") { Description = "Require TLS for local clients as well." };
 
     private static readonly Option<bool> AllowAllLocalUsers = new("--allow-all-local-users")
@@ -100,6 +115,8 @@ internal static class NbdCommandLine
             Sockets,
             Addresses,
             Attach,
+            User,
+            HelperService,
             ReadOnly,
             Shared,
             Tls,
@@ -120,10 +137,16 @@ internal static class NbdCommandLine
     private static Task RunAsync(DaemonHost host, INbdDriver? driver)
     {
         // This comes first, because it may execute the program again, which must not look like a crash.
-        string? reclaimWarning = host.Arguments.GetValue(Attach) ? ReclaimDeadlockGuard.Enable() : null;
-        if (reclaimWarning is not null)
+        if (host.Arguments.GetValue(Attach))
         {
-            host.Logger.ReclaimProtectionUnavailable(reclaimWarning);
+            ReclaimDeadlockGuard.MarkAsIoFlusher(host.Logger);
+        }
+
+        // .NET looks for certificate stores in the home directory, and fails if it cannot read that of root.
+        SystemUser? user = SelectUser(host.Arguments);
+        if (user is not null)
+        {
+            Environment.SetEnvironmentVariable("HOME", "/nonexistent");
         }
 
         string? id = host.Arguments.GetValue(Id);
@@ -132,8 +155,22 @@ internal static class NbdCommandLine
             id = SelectHostIdentity(host.Arguments);
         }
 
-        HostedService service = host.StartService($"client.{id}", NbdOptions.ForcedOptions);
-        return ServeCommand.RunAsync(host, service, CreateOptions(host.Arguments, service.Config, driver));
+        CairnConfig config = host.LoadConfig($"client.{id}", NbdOptions.ForcedOptions);
+        NbdOptions options = CreateOptions(host.Arguments, config, driver) with { User = user };
+        return ServeCommand.RunAsync(host, options);
+    }
+
+    /// <returns>The user to which the server drops its privileges, or null if it keeps its user.</returns>
+    private static SystemUser? SelectUser(ParseResult parsed)
+    {
+        string? name = parsed.GetValue(User);
+        if (name is not null)
+        {
+            SystemUser named = HelperCommandLine.RequireUser(name);
+            return named.Id == Libc.geteuid() ? null : named;
+        }
+
+        return Environment.IsPrivilegedProcess ? SystemUser.Find(DefaultUser) : null;
     }
 
     /// <summary>Converts the parsed command line into the server's options.</summary>
@@ -151,6 +188,9 @@ internal static class NbdCommandLine
         return new NbdOptions
         {
             Config = config,
+            ConfigArguments = Daemon.Options.FormatConfigArguments(parsed),
+            HasHelperService = parsed.GetValue(HelperService),
+            StateDirectory = parsed.GetValue(Daemon.Options.StateDirectory),
             Volumes = [.. volumes.Select(ParseVolume)],
             Sockets = [.. sockets.Select(KernelPath.ResolveParents)],
             Addresses = [.. addresses.Select(HostPort.Parse)],

@@ -1,4 +1,5 @@
 using Cairn.Configuration;
+using Cairn.Linux;
 using Cairn.Nbd.Devices;
 using Cairn.Nbd.Serving;
 
@@ -19,6 +20,17 @@ internal sealed record NbdOptions
     ];
 
     public required CairnConfig Config { get; init; }
+
+    /// <summary>The arguments with which a child process finds the same configuration.</summary>
+    public required string[] ConfigArguments { get; init; }
+
+    /// <summary>The user to which the server drops its privileges, or null if it keeps its user.</summary>
+    public SystemUser? User { get; init; }
+
+    /// <summary>Whether the device helper runs as a service, so that the server does not start one.</summary>
+    public bool HasHelperService { get; init; }
+
+    public string? StateDirectory { get; init; }
 
     /// <summary>The volumes to export. If the list is empty, all are exported.</summary>
     public required IReadOnlyList<ExportName> Volumes { get; init; }

@@ -4,9 +4,10 @@ using Cairn.Client;
 using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Daemons.Services;
+using Cairn.Linux;
 using Cairn.Maps.Stats;
-using Cairn.Maps.Wire;
 using Cairn.Nbd.Devices;
+using Cairn.Nbd.Helper;
 using Cairn.Nbd.Serving;
 using Cairn.Security;
 using Microsoft.Extensions.Logging;
@@ -22,7 +23,7 @@ internal static class ServeCommand
     /// <summary>
     /// Opens the listening sockets, serves clients until the process is stopped, and removes the sockets again.
     /// </summary>
-    public static async Task RunAsync(DaemonHost host, HostedService service, NbdOptions options)
+    public static async Task RunAsync(DaemonHost host, NbdOptions options)
     {
         // Listen before contacting the cluster, so that clients can connect immediately and wait.
         (List<Socket> listening, IReadOnlyList<string> socketPaths) = await ListenAsync(options, host.Stopping);
@@ -37,7 +38,7 @@ internal static class ServeCommand
 
             // Report a missing key before anything waits for the cluster.
             CheckIdentity(options, listening, host.Logger);
-            await ConnectAndServeAsync(host, service, options, listening);
+            await DropPrivilegesAndServeAsync(host, options, listening);
         }
         finally
         {
@@ -59,17 +60,43 @@ internal static class ServeCommand
         }
     }
 
+    /// <summary>Does everything else that needs root, drops the privileges if there is a user, and serves clients.</summary>
+    private static async Task DropPrivilegesAndServeAsync(DaemonHost host, NbdOptions options, List<Socket> sockets)
+    {
+        Listener[] listening = [.. sockets.Select(static socket => new Listener(socket))];
+        using HostClaim? claim = options.AllowsAttach ? await HostClaim.AcquireAsync(host.Time, host.Stopping) : null;
+
+        CairnConfig config = options.Config;
+        HelperClient? helper = null;
+        if (options.User is not null)
+        {
+            config = await PrivilegeSeparation.DropAsync(host, options, options.User, claim);
+            helper = new(RunDirectory.HelperSocketPath, options.Driver, host.Time, host.Logger, host.Stopping);
+        }
+
+        if (claim is not null)
+        {
+            ReclaimDeadlockGuard.LockMemory(host.Logger);
+        }
+
+        await ConnectAndServeAsync(host, options with { Config = config }, listening, claim, helper);
+    }
+
     /// <summary>
     /// Connects to the cluster, and serves NBD clients until the process is stopped. If attaching is allowed, it also
     /// runs the attach server, which provides volumes as block devices of this host.
     /// </summary>
+    /// <param name="claim">The claim on this host's devices, or null if attaching is not allowed.</param>
+    /// <param name="helper">The way to the kernel's devices, or null if the server has kept its privileges.</param>
     private static async Task ConnectAndServeAsync(
         DaemonHost host,
-        HostedService service,
         NbdOptions options,
-        List<Socket> listening
+        Listener[] listening,
+        HostClaim? claim,
+        HelperClient? helper
     )
     {
+        HostedService service = host.StartService(options.Config);
         ILogger logger = host.Logger;
         CancellationToken stopping = host.Stopping;
         RequestBudget budget = new(BufferBytes);
@@ -79,9 +106,15 @@ internal static class ServeCommand
 
         // The attach server starts before the cluster is connected, so that devices can be detached while the cluster
         // is down. Their users may be waiting for that.
-        await using AttachServer? attachServer = options.AllowsAttach
-            ? await StartAttachServerAsync(host, options, volumeProvider.Task, budget)
-            : null;
+        await using AttachServer? attachServer = claim is null
+            ? null
+            : await AttachServer.StartAsync(
+                host,
+                claim,
+                GetDeviceHost(host, options, helper),
+                volumeProvider.Task,
+                budget
+            );
         if (attachServer is not null)
         {
             // The attach server is useful even without the cluster. Notifying again below is harmless.
@@ -94,9 +127,15 @@ internal static class ServeCommand
         await using CairnClient client = await ConnectAsync(cluster, retryForever, logger, stopping);
         host.NotifyReady();
 
-        string[] addresses = [.. listening.Select(static socket => $"{socket.LocalEndPoint}")];
+        string[] addresses = [.. listening.Select(static listener => $"{listener.Socket.LocalEndPoint}")];
         options.OnReady?.Invoke(addresses);
-        service.Register(new ServiceDescription(ServiceKind.Nbd) { Addresses = addresses });
+        service.Register(
+            new ServiceDescription(ServiceKind.Nbd)
+            {
+                Addresses = addresses,
+                GetProblems = () => helper?.GetProblems() ?? [],
+            }
+        );
 
         ExportResolver resolver = new(client, options.Volumes, options.IsReadOnly, options.IsShared);
         GuestTable guests = new(client, static guest => ClientProcess.IsRunning(guest.Name), stopping);
@@ -106,10 +145,14 @@ internal static class ServeCommand
         };
 
         // The devices have been waiting for volumeProvider, and can now open their volumes.
-        if (attachServer is not null)
+        if (claim is not null)
         {
-            GuestId devices = EndpointId.IdentifyDevices(AttachServer.HostIdPath);
-            volumeProvider.SetResult(new DeviceVolumeProvider(resolver, guests, devices));
+            volumeProvider.SetResult(new DeviceVolumeProvider(resolver, guests, claim.Guest));
+        }
+
+        if (Libc.geteuid() == 0)
+        {
+            logger.RunningAsRoot();
         }
 
         NbdServer server = new(exportManager, budget, client.Identity, options.Tls, logger);
@@ -121,13 +164,8 @@ internal static class ServeCommand
         }
     }
 
-    /// <param name="volumeProvider">Completes once the cluster is connected.</param>
-    private static Task<AttachServer> StartAttachServerAsync(
-        DaemonHost host,
-        NbdOptions options,
-        Task<DeviceVolumeProvider> volumeProvider,
-        RequestBudget budget
-    ) => AttachServer.StartAsync(options.Driver, volumeProvider, budget, host.Time, host.Logger, host.Stopping);
+    private static DeviceHost GetDeviceHost(DaemonHost host, NbdOptions options, HelperClient? helper) =>
+        helper?.AsHost() ?? DeviceHost.CreateLocal(options.Driver, host.Time, host.Logger);
 
     /// <summary>
     /// Loads this server's key, and warns about each TLS address that its certificate does not cover.

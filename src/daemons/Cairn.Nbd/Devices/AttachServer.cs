@@ -1,11 +1,10 @@
 using Cairn.Daemons;
-using Cairn.Messaging;
 using Cairn.Nbd.Devices.Freezing;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 
 namespace Cairn.Nbd.Devices;
 
@@ -15,26 +14,11 @@ namespace Cairn.Nbd.Devices;
 /// </summary>
 internal sealed class AttachServer : IAsyncDisposable
 {
-    /// <summary>The file that identifies this host. All its parent directories belong to root.</summary>
-    public const string HostIdPath = "/var/lib/cairn-nbd/host-id";
-
-    /// <summary>The file that lists the frozen file systems, in case this process is killed.</summary>
-    public const string FrozenPath = RunDirectory + "/frozen";
-
-    private const string RunDirectory = "/run/cairn/nbd";
-    private const string UdevControlPath = "/run/udev/control";
-    private const string LinkDirectory = "/dev/cairn";
-
-    private static readonly TimeSpan LockTimeout = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
-
-    private readonly FileStream _lock;
     private readonly WebApplication _control;
     private readonly DeviceManager _devices;
 
-    private AttachServer(FileStream processLock, WebApplication control, DeviceManager devices)
+    private AttachServer(WebApplication control, DeviceManager devices)
     {
-        _lock = processLock;
         _control = control;
         _devices = devices;
     }
@@ -43,35 +27,22 @@ internal sealed class AttachServer : IAsyncDisposable
     /// Takes over this host's devices from the previous process, and starts accepting requests to attach and detach
     /// volumes.
     /// </summary>
-    /// <exception cref="IOException">
-    /// Another process is already attaching volumes, or a directory is not writable.
-    /// </exception>
+    /// <param name="cluster">Completes once the cluster is connected.</param>
     public static async Task<AttachServer> StartAsync(
-        INbdDriver driver,
+        DaemonHost daemon,
+        HostClaim claim,
+        DeviceHost host,
         Task<DeviceVolumeProvider> cluster,
-        RequestBudget budget,
-        TimeProvider time,
-        ILogger logger,
-        CancellationToken stopping
+        RequestBudget budget
     )
     {
-        Directory.CreateDirectory(
-            RunDirectory,
-            UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
-        );
-        FileStream processLock = await AcquireHostLockAsync(Path.Combine(RunDirectory, "lock"), time, stopping)
-            .ConfigureAwait(false);
-        FreezeSession.ThawAfterCrash(FrozenPath);
-
-        DeviceContext deviceContext = new(driver, budget, time, logger, stopping);
-        DeviceSymlinkManager links = new(deviceContext, LinkDirectory, UdevControlPath);
-        DeviceMarkers markers = new(RunDirectory);
-        DeviceManager devices = new(deviceContext, links, markers, cluster);
+        DeviceContext deviceContext = new(host.Driver, budget, daemon.Time, daemon.Logger, daemon.Stopping);
+        DeviceManager devices = new(deviceContext, host.Links, claim.Markers, cluster);
         devices.Start();
 
-        WebApplication control = BuildControlServer(devices, time);
-        await control.StartAsync(stopping).ConfigureAwait(false);
-        return new AttachServer(processLock, control, devices);
+        WebApplication control = BuildControlServer(claim, devices, host.Freezer, daemon.Time);
+        await control.StartAsync(daemon.Stopping).ConfigureAwait(false);
+        return new AttachServer(control, devices);
     }
 
     /// <inheritdoc cref="DeviceManager.WhenStoppedAsync"/>
@@ -80,57 +51,24 @@ internal sealed class AttachServer : IAsyncDisposable
     /// <inheritdoc cref="DeviceManager.WhenResumedAsync"/>
     public Task WhenResumedAsync(VolumeInfo volume) => _devices.WhenResumedAsync(volume);
 
-    public async ValueTask DisposeAsync()
-    {
-        await _control.DisposeAsync().ConfigureAwait(false);
-        await _lock.DisposeAsync().ConfigureAwait(false);
-    }
+    public ValueTask DisposeAsync() => _control.DisposeAsync();
 
-    /// <summary>
-    /// Builds the server for <see cref="HostVolumesService"/>, in place of the previous process's socket.
-    /// </summary>
-    private static WebApplication BuildControlServer(DeviceManager devices, TimeProvider time)
+    /// <summary>Builds the server for <see cref="HostVolumesService"/>, on the socket of the claim.</summary>
+    private static WebApplication BuildControlServer(
+        HostClaim claim,
+        DeviceManager devices,
+        IFreezer freezer,
+        TimeProvider time
+    )
     {
-        string socketPath = Path.Combine(RunDirectory, "control");
-        File.Delete(socketPath);
-
-        WebApplicationBuilder builder = ServerBuilder.CreateLocalGrpc(socketPath, time);
+        WebApplicationBuilder builder = ServerBuilder.CreateLocalGrpc(RunDirectory.ControlSocketPath, time);
+        builder.Services.Configure<SocketTransportOptions>(transport =>
+            transport.CreateBoundListenSocket = _ => claim.ControlSocket
+        );
         builder.Services.AddSingleton(devices);
-        builder.Services.AddSingleton(time);
+        builder.Services.AddSingleton(freezer);
         WebApplication control = builder.Build();
         control.MapGrpcService<HostVolumesService>();
         return control;
-    }
-
-    /// <summary>
-    /// Acquires the host-wide lock, because two processes would take over each other's volumes. It waits for a while,
-    /// since a process that was just killed may not have exited yet.
-    /// </summary>
-    private static async Task<FileStream> AcquireHostLockAsync(
-        string path,
-        TimeProvider time,
-        CancellationToken cancellationToken
-    )
-    {
-        using TimeoutSource timeout = new(LockTimeout, time, cancellationToken);
-        while (true)
-        {
-            try
-            {
-                return new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
-            }
-            catch (IOException e) when (timeout.IsCancellationRequested)
-            {
-                throw new IOException(
-                    $"another cairn-nbd process is already managing attached volumes on this host: {e.Message}",
-                    e
-                );
-            }
-            catch (IOException)
-            {
-                await Task.Delay(PollInterval, time, timeout.Token)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-        }
     }
 }

@@ -20,7 +20,7 @@ namespace Cairn.Nbd.Devices;
 /// </param>
 internal sealed class DeviceManager(
     DeviceContext context,
-    DeviceSymlinkManager links,
+    IDeviceLinks links,
     DeviceMarkers markers,
     Task<DeviceVolumeProvider> cluster
 )
@@ -380,8 +380,7 @@ internal sealed class DeviceManager(
             device.Stop();
         }
 
-        await AttachedDevice.RunBlockingAsync(() => context.Driver.Disconnect(number)).ConfigureAwait(false);
-        links.Remove(number, backend);
+        await RemoveFromKernelAsync(number, backend).ConfigureAwait(false);
         context.Logger.DeviceDetached(number, backend.Volume);
 
         // WhenAny never fails, so the caller sees neither a timeout nor an error of the close.
@@ -580,7 +579,8 @@ internal sealed class DeviceManager(
 
             if (markers.Detached.Contains(number))
             {
-                await CompleteDetachAsync(number, backend).ConfigureAwait(false);
+                // The previous process may have died before it disconnected the device.
+                await RemoveFromKernelAsync(number, backend).ConfigureAwait(false);
                 return ResumeOutcome.Removed;
             }
 
@@ -606,11 +606,10 @@ internal sealed class DeviceManager(
         context.Driver.ListDevices().GetValueOrDefault(number) == backend.ToString();
 
     /// <summary>Removes a device that is marked as detached from the kernel, and deletes its symlink.</summary>
-    private async Task CompleteDetachAsync(int number, DeviceBackendId backend)
+    private async Task RemoveFromKernelAsync(int number, DeviceBackendId backend)
     {
-        // The previous process may have died before it disconnected the device.
         await AttachedDevice.RunBlockingAsync(() => context.Driver.Disconnect(number)).ConfigureAwait(false);
-        links.Remove(number, backend);
+        await AttachedDevice.RunBlockingAsync(() => links.Remove(number, backend)).ConfigureAwait(false);
     }
 
     /// <summary>Resumes serving a kernel device that was attached before this daemon restarted.</summary>

@@ -1,16 +1,28 @@
+using Cairn.Linux;
+
 namespace Cairn.Nbd.Devices;
 
 /// <summary>What the kernel does not track about devices, recorded for the next process.</summary>
 /// <param name="directory">The directory for the markers.</param>
 internal sealed class DeviceMarkers(string directory)
 {
+    private const string DetachedName = "ended";
+    private const string GuestsName = "guests";
+
     /// <summary>
     /// Detached while still in use. The kernel keeps such a device until it is released, and accepts sockets for it.
     /// </summary>
-    public DeviceMarkerSet Detached { get; } = new(Path.Combine(directory, "ended"));
+    public DeviceMarkerSet Detached { get; } = new(Path.Combine(directory, DetachedName));
 
     /// <summary>The names of the virtual machines that use the device.</summary>
-    public DeviceMarkerSet Guests { get; } = new(Path.Combine(directory, "guests"));
+    public DeviceMarkerSet Guests { get; } = new(Path.Combine(directory, GuestsName));
+
+    /// <summary>Lets a user keep the markers, including those that a server which ran as root has written.</summary>
+    public void GiveTo(SystemUser user)
+    {
+        user.OwnDirectoryAndFiles(Path.Combine(directory, DetachedName));
+        user.OwnDirectoryAndFiles(Path.Combine(directory, GuestsName));
+    }
 
     /// <summary>Removes the markers of an earlier device with the same number.</summary>
     public void Reset(int device)

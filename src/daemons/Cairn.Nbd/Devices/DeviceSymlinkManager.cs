@@ -1,3 +1,5 @@
+using Microsoft.Extensions.Logging;
+
 namespace Cairn.Nbd.Devices;
 
 /// <summary>
@@ -6,18 +8,29 @@ namespace Cairn.Nbd.Devices;
 /// </summary>
 /// <param name="directory">The directory of the symlinks, normally /dev/cairn.</param>
 /// <param name="udev">A path that exists while udev is running.</param>
-internal sealed class DeviceSymlinkManager(DeviceContext context, string directory, string udev)
+/// <param name="triggerUevent">Makes udev reprocess a device.</param>
+internal sealed class DeviceSymlinkManager(
+    string directory,
+    string udev,
+    Action<int> triggerUevent,
+    TimeProvider time,
+    ILogger logger
+) : IDeviceLinks
 {
+    public const string HostDirectory = "/dev/cairn";
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan UdevTimeout = TimeSpan.FromSeconds(5);
+
+    public string GetLinkPath(DeviceBackendId backend) => GetLinkPath(directory, backend);
 
     /// <summary>
     /// Returns the symlink's path. A device whose backend attribute has an unsafe name is linked by its IDs.
     /// </summary>
-    public string GetLinkPath(DeviceBackendId backend)
+    public static string GetLinkPath(string linkDirectory, DeviceBackendId backend)
     {
         string name = backend.HasSafeName ? backend.Volume : $"@{backend.Pool}-{Uri.EscapeDataString(backend.Id)}";
-        return Path.Combine(directory, name);
+        return Path.Combine(linkDirectory, name);
     }
 
     public static string GetDevicePath(int device) => $"/dev/nbd{device}";
@@ -28,15 +41,14 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
     /// </summary>
     public async Task AddAsync(int device, DeviceBackendId backend)
     {
-        context.Driver.TriggerUevent(device);
+        triggerUevent(device);
 
         // If udev is not running, there is nothing to wait for.
         bool isUdevRunning = File.Exists(udev);
-        using CancellationTokenSource timeout = new(isUdevRunning ? UdevTimeout : TimeSpan.Zero, context.Time);
+        using CancellationTokenSource timeout = new(isUdevRunning ? UdevTimeout : TimeSpan.Zero, time);
         while (!LinkPointsToDevice(device, backend) && !timeout.IsCancellationRequested)
         {
-            await Task.Delay(PollInterval, context.Time, timeout.Token)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(PollInterval, time, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         if (!LinkPointsToDevice(device, backend))
@@ -56,13 +68,13 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            context.Logger.DeviceError(device, backend.Volume, e.Message);
+            logger.DeviceError(device, backend.Volume, e.Message);
         }
     }
 
     public void Remove(int device, DeviceBackendId backend)
     {
-        context.Driver.TriggerUevent(device);
+        triggerUevent(device);
         try
         {
             if (LinkPointsToDevice(device, backend))
@@ -72,7 +84,7 @@ internal sealed class DeviceSymlinkManager(DeviceContext context, string directo
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            context.Logger.DeviceError(device, backend.Volume, e.Message);
+            logger.DeviceError(device, backend.Volume, e.Message);
         }
     }
 

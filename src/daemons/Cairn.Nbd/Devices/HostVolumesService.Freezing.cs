@@ -48,45 +48,23 @@ internal sealed partial class HostVolumesService
         CancellationToken cancellationToken
     )
     {
-        List<string> mountPoints = await TranslateErrorsAsync(() => Task.FromResult(FindMounts(volumes)));
-        using FreezeSession frozen = await TranslateErrorsAsync(() => FreezeAsync(mountPoints));
-        await responseStream.WriteAsync(new FreezeReply { MountPoints = { mountPoints } });
+        using IFrozenFileSystems frozen = await TranslateErrorsAsync(() => FreezeAsync(volumes));
+        await responseStream.WriteAsync(new FreezeReply { MountPoints = { frozen.MountPoints } });
 
         // The file systems stay frozen until the caller is done or has disconnected.
         await requestStream.MoveNext(cancellationToken);
-        bool stayedFrozen = frozen.Thaw();
+        bool stayedFrozen = await AttachedDevice.RunBlockingAsync(frozen.Thaw);
         await responseStream.WriteAsync(new FreezeReply { StayedFrozen = stayedFrozen });
     }
 
-    private Task<FreezeSession> FreezeAsync(List<string> mountPoints) =>
-        AttachedDevice.RunBlockingAsync(() => FreezeSession.Freeze(mountPoints, AttachServer.FrozenPath, time));
-
-    /// <summary>Returns the mount points of the file systems on these attached volumes.</summary>
-    /// <exception cref="AttachException">A volume is not attached, or has no mounted file system.</exception>
-    private List<string> FindMounts(IEnumerable<string> volumes)
+    private Task<IFrozenFileSystems> FreezeAsync(IReadOnlyList<string> volumes)
     {
-        MountTable table = MountTable.Read();
-        List<string> mountPoints = [];
-        foreach (string volume in volumes)
-        {
-            string disk = GetAttachedDiskName(volume);
-            IReadOnlyList<string> mounts = table.FindMounts(disk);
-            if (mounts.Count == 0)
-            {
-                throw new AttachException(
-                    ErrorCode.VolumeNotMounted,
-                    $"cannot freeze {volume}: it has no mounted file system on this host"
-                );
-            }
-
-            mountPoints.AddRange(mounts);
-        }
-
-        return mountPoints;
+        int[] numbers = [.. volumes.Select(GetDeviceNumber)];
+        return AttachedDevice.RunBlockingAsync(() => freezer.Freeze(numbers));
     }
 
-    /// <summary>Returns the name of the device, such as "nbd0", of a volume that is to be frozen.</summary>
-    private string GetAttachedDiskName(string volume)
+    /// <summary>Returns the device of a volume that is to be frozen.</summary>
+    private int GetDeviceNumber(string volume)
     {
         DeviceStatus? device = devices.List().FirstOrDefault(d => d.Backend.Volume == volume);
         if (device is null)
@@ -98,6 +76,6 @@ internal sealed partial class HostVolumesService
             );
         }
 
-        return Path.GetFileName(DeviceSymlinkManager.GetDevicePath(device.Number));
+        return device.Number;
     }
 }

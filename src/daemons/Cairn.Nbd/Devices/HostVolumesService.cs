@@ -1,6 +1,7 @@
 using Cairn.Client;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
+using Cairn.Nbd.Devices.Freezing;
 using Cairn.Nbd.Serving;
 using Cairn.Volumes;
 using Grpc.Core;
@@ -8,7 +9,7 @@ using Grpc.Core;
 namespace Cairn.Nbd.Devices;
 
 /// <summary>Serves <c>cairn volume attach</c> and related commands.</summary>
-internal sealed partial class HostVolumesService(DeviceManager devices, TimeProvider time) : HostVolumes.HostVolumesBase
+internal sealed partial class HostVolumesService(DeviceManager devices, IFreezer freezer) : HostVolumes.HostVolumesBase
 {
     public override Task<AttachedVolume> Attach(AttachRequest request, ServerCallContext context) =>
         TranslateErrorsAsync(() => AttachAsync(request, context.CancellationToken));

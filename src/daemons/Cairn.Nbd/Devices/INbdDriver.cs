@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Microsoft.Win32.SafeHandles;
 
 namespace Cairn.Nbd.Devices;
 
@@ -35,12 +36,9 @@ internal interface INbdDriver
     /// <summary>Opens a device exclusively, so that it cannot be mounted.</summary>
     /// <param name="flush">Whether to flush the kernel's dirty data first.</param>
     /// <returns>The claim, which the caller disposes, or null if the device is in use.</returns>
-    IDisposable? OpenExclusive(int device, bool flush);
+    SafeFileHandle? OpenExclusive(int device, bool flush);
 
     /// <summary>Drops the clean pages that the kernel has cached for a device. It does not wait for any I/O.</summary>
     /// <inheritdoc cref="Connect" path="/exception"/>
     void DropCache(int device);
-
-    /// <summary>Makes udev reprocess a device.</summary>
-    void TriggerUevent(int device);
 }

@@ -93,7 +93,7 @@ internal sealed class KernelNbdDriver : INbdDriver
 
     /// <summary>Opens a device exclusively, so that it cannot be mounted, and optionally flushes it.</summary>
     /// <returns>The open handle, or null if the device is in use.</returns>
-    public IDisposable? OpenExclusive(int device, bool flush)
+    public SafeFileHandle? OpenExclusive(int device, bool flush)
     {
         int descriptor = Libc.open($"/dev/{Name}{device}", ReadExclusively, mode: 0);
         if (descriptor < 0)
@@ -142,7 +142,8 @@ internal sealed class KernelNbdDriver : INbdDriver
         }
     }
 
-    public void TriggerUevent(int device)
+    /// <summary>Makes udev reprocess a device.</summary>
+    public static void TriggerUevent(int device)
     {
         try
         {

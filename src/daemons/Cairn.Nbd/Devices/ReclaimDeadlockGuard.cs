@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Cairn.Linux;
+using Microsoft.Extensions.Logging;
 
 namespace Cairn.Nbd.Devices;
 
@@ -13,16 +14,17 @@ internal static class ReclaimDeadlockGuard
     private const int SetIoFlusher = 57; // PR_SET_IO_FLUSHER
     private const int GetIoFlusher = 58; // PR_GET_IO_FLUSHER
     private const int LockAllOnFault = 1 | 2 | 4; // MCL_CURRENT, MCL_FUTURE and MCL_ONFAULT.
+    private const int LockedMemoryLimit = 8; // RLIMIT_MEMLOCK
+    private const ulong Unlimited = ulong.MaxValue;
     private const int FlagClear = 0;
     private const int FlagSet = 1;
 
     /// <summary>
     /// Marks this process as an I/O flusher, whose memory allocations Linux does not make wait for disk writes that the
-    /// process itself may have to serve, and locks its memory. Call this at startup, because it re-executes the
-    /// process.
+    /// process itself may have to serve. Call this at startup, because it re-executes the process. The mark needs
+    /// CAP_SYS_RESOURCE, and stays when the process drops its privileges.
     /// </summary>
-    /// <returns>A warning if the protection could not be enabled, and otherwise null.</returns>
-    public static string? Enable()
+    public static void MarkAsIoFlusher(ILogger logger)
     {
         if (GetIoFlusherFlag() == FlagClear)
         {
@@ -37,24 +39,31 @@ internal static class ReclaimDeadlockGuard
 
         if (GetIoFlusherFlag() != FlagSet)
         {
-            return DescribeLastError();
+            LogLastError(logger);
         }
 
+        // Without privileges, a process can lock only as much memory as this limit allows. LockMemory reports a failure.
+        _ = Libc.setrlimit(LockedMemoryLimit, [Unlimited, Unlimited]);
+    }
+
+    /// <summary>
+    /// Keeps this process from being paged out. Call this after dropping privileges, because allocations would start to
+    /// fail if the process then exceeded its limit.
+    /// </summary>
+    public static void LockMemory(ILogger logger)
+    {
         if (Libc.mlockall(LockAllOnFault) != 0)
         {
-            return DescribeLastError();
+            LogLastError(logger);
         }
-
-        return null;
     }
 
     /// <returns><see cref="FlagSet"/>, <see cref="FlagClear"/>, or -1 on an error.</returns>
     private static int GetIoFlusherFlag() => Libc.prctl(GetIoFlusher, 0, 0, 0, 0);
 
-    private static string DescribeLastError()
+    private static void LogLastError(ILogger logger)
     {
         string reason = Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError());
-        return $"cannot enable protection against memory reclaim deadlocks: {reason}; "
-            + "attached devices may hang if this host runs low on memory";
+        logger.ReclaimProtectionUnavailable(reason);
     }
 }

@@ -9,6 +9,10 @@ namespace Cairn.Nbd.Serving;
 /// <summary>Provides the listening sockets, either inherited from systemd or created from the command line.</summary>
 internal static class ListenerSocketFactory
 {
+    /// <summary>Only the owner and the group may connect, subject to the directory's permissions.</summary>
+    public const UnixFileMode OwnerAndGroup =
+        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite;
+
     private const int FirstDescriptor = 3;
     private const int Backlog = 1024;
 
@@ -35,7 +39,10 @@ internal static class ListenerSocketFactory
     /// <summary>Listens on a Unix socket. A stale socket left by a dead process is replaced.</summary>
     /// <exception cref="IOException">The socket cannot be created or is in use.</exception>
     /// <exception cref="ConfigException">The path is another kind of file.</exception>
-    public static Socket ListenUnix(string path)
+    public static Socket ListenUnix(string path) => ListenUnix(path, SocketType.Stream, OwnerAndGroup);
+
+    /// <inheritdoc cref="ListenUnix(string)"/>
+    public static Socket ListenUnix(string path, SocketType type, UnixFileMode mode)
     {
         if (File.Exists(path) && !FileStatus.IsSocket(path))
         {
@@ -53,8 +60,8 @@ internal static class ListenerSocketFactory
             );
         }
 
-        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        return BindAndListen(socket, new PersistentUnixEndPoint(path));
+        Socket socket = new(AddressFamily.Unix, type, ProtocolType.Unspecified);
+        return BindAndListen(socket, new PersistentUnixEndPoint(path, mode));
     }
 
     /// <summary>Deletes the path only if it is a socket on which no process listens.</summary>
@@ -124,14 +131,10 @@ internal static class ListenerSocketFactory
         try
         {
             socket.Bind(address);
-            if (address is PersistentUnixEndPoint)
+            if (address is PersistentUnixEndPoint file)
             {
-                // Only the owner and the group may use the volumes, subject to the directory's permissions. Nobody can
-                // connect yet.
-                File.SetUnixFileMode(
-                    path: $"{address}",
-                    UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite
-                );
+                // Nobody can connect yet.
+                File.SetUnixFileMode(path: $"{address}", file.Mode);
             }
 
             socket.Listen(Backlog);
@@ -148,9 +151,11 @@ internal static class ListenerSocketFactory
     /// A socket that is bound to a <see cref="UnixDomainSocketEndPoint"/> deletes the path when it is disposed,
     /// whatever is there by then. One that is bound to this wrapper does not.
     /// </summary>
-    private sealed class PersistentUnixEndPoint(string path) : EndPoint
+    private sealed class PersistentUnixEndPoint(string path, UnixFileMode mode) : EndPoint
     {
         private readonly UnixDomainSocketEndPoint _address = new(path);
+
+        public UnixFileMode Mode => mode;
 
         public override AddressFamily AddressFamily => AddressFamily.Unix;
 

@@ -48,10 +48,13 @@ internal sealed class NbdServer(
     /// Accepts clients until the server is stopped, and then waits a limited time for their connections to end.
     /// </summary>
     /// <param name="listening">The listening sockets, which this method closes.</param>
-    public async Task RunAsync(IReadOnlyList<Socket> listening, CancellationToken stopping)
+    public async Task RunAsync(IReadOnlyList<Listener> listening, CancellationToken stopping)
     {
         Task loggingBlockedVolumes = LogBlockedVolumesAsync(stopping);
-        Task[] accepting = [.. listening.Select(socket => AcceptLoopAsync(socket, stopping))];
+        Task[] accepting =
+        [
+            .. listening.Select(listener => AcceptLoopAsync(listener.Socket, listener.Endpoint, stopping)),
+        ];
         await Task.WhenAll(accepting).ConfigureAwait(false);
 
         // There may be no listening sockets at all, so wait for the stop explicitly.
@@ -72,12 +75,11 @@ internal sealed class NbdServer(
     }
 
     /// <summary>Accepts connections on one socket until the server is stopped, and then closes the socket.</summary>
-    private async Task AcceptLoopAsync(Socket listening, CancellationToken stopping)
+    private async Task AcceptLoopAsync(Socket listening, string endpoint, CancellationToken stopping)
     {
         string address = $"{listening.LocalEndPoint}";
         logger.Listening(address);
 
-        string endpoint = EndpointId.OfListener(listening.LocalEndPoint!);
         if (listening.AddressFamily == AddressFamily.Unix)
         {
             Track(InheritGuestsAsync(endpoint, stopping));
