@@ -345,7 +345,8 @@ groups:
       - alert: CairnPersistentWarning
         expr: >-
           (ceph_health_detail{name=~"DAEMON_METRICS_UNAVAILABLE|DAEMON_OLD_VERSION|MON_NOT_JOINED|OSDMAP_FLAGS|OSD_NEVER_STARTED"} == 1
-          or ceph_health_detail{name=~"POOL_NEAR_MAP_LIMIT|POOL_NO_REDUNDANCY|TOO_MANY_SNAPSHOTS|TOO_FEW_OSDS|OSD_NOT_IN_CRUSH_MAP"} == 1)
+          or ceph_health_detail{name=~"POOL_NEAR_MAP_LIMIT|POOL_NO_REDUNDANCY|TOO_MANY_SNAPSHOTS|TOO_FEW_OSDS|OSD_NOT_IN_CRUSH_MAP"} == 1
+          or ceph_health_detail{name=~"OSD_HOST_MISMATCH"} == 1)
           unless on (cluster, name) cairn_health_muted
         for: 1d
         labels: { severity: warning }

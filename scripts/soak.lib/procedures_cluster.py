@@ -61,7 +61,9 @@ class Cluster:
         output = self.admin.run("cairn-bootstrap --new --block /dev/sdb --peers host2,host3 --pool vms")
         for host, token in zip(self.monitor_hosts[1:], find_tokens(output)):
             host.run(f"cairn-bootstrap --join --block /dev/sdb <<<{token}")
-        self.random.choice(self.osd_hosts).run("cairn-bootstrap-osd --block /dev/sdc")
+        larger_host = self.random.choice(self.osd_hosts)
+        self.admin.run(f"cairn host allow-disks {larger_host.name} 1")
+        larger_host.run("cairn-bootstrap-osd --block /dev/sdc")
         self.osd_count = 4
         self.back_up_ca_key()
 

@@ -56,6 +56,7 @@ public sealed class KeyTests
         await cluster.DevAsync("kill", "osd.0", "osd.1");
         await cluster.CairnAsync("osd", "down", "0", "1", "--force");
         string added = await cluster.CairnAsync("host", "add", "other", "--osd", "0", "--osd", "1");
+        Assert.Matches(@"other .* 64 disk\(s\) within 24h +- +0,1", await cluster.CairnAsync("host", "ls"));
         await cluster.DevAsync("start", "osd.1");
         await cluster.CairnAsync("wait", "osd", "1", "up");
 
@@ -195,6 +196,7 @@ public sealed class KeyTests
 
         // An OSD host can obtain certificates for the OSDs that it creates, and no others.
         await cluster.CairnAsync("auth", "add", "client.host", "mon", "profile osd-host");
+        await cluster.CairnAsync("host", "allow-disks", "host", "1");
         await cluster.CairnAsync(
             "auth",
             "issue",

@@ -49,9 +49,9 @@ public sealed class CrushCommandTests
         ];
         Assert.Equal([isValid, isValid, true, isValid], commands.Select(c => Run(c).Status == CommandStatus.Ok));
 
-        _world.MarkDown(1);
-        _world.Apply(new Change { OsdBooted = World.CreateBoot(1, incarnation: 2, host: GetName('h')) });
-        Assert.True(_world.Map.IsUp(new OsdId(1)));
+        AssertOk(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(4)) } });
+        _world.Apply(new Change { OsdBooted = World.CreateBoot(4, host: GetName('h')) });
+        Assert.True(_world.Map.IsUp(new OsdId(4)));
         Assert.Equal(isValid, _world.Map.Crush.Tree.FindItem(GetName('h')) is not null);
     }
 
@@ -246,7 +246,7 @@ public sealed class CrushCommandTests
     }
 
     [Fact]
-    public void An_OSD_that_moves_back_to_its_configured_location_logs_an_event()
+    public void An_OSD_stays_where_an_administrator_has_moved_it()
     {
         AssertOk(
             new Command
@@ -267,15 +267,10 @@ public sealed class CrushCommandTests
         );
         _world.MarkDown(2);
         _world.Reboot(2);
-        Assert.Single(_world.Events, static e =>
-            e.Message == "osd.2 moved from host=new to host=host2 to match its crush_location"
-        );
+        Assert.Equal("new", _world.Map.Crush.Tree.GetLocation(2)[0].Name);
         Assert.Single(_world.State.Log.GetRecords(), static r =>
-            r.Osd is { Osd: 2, Change: Maps.Records.OsdChange.Moved }
+            r.Osd is { Osd: 2, Change: Maps.Records.OsdChange.Restricted }
         );
-        _world.MarkDown(2);
-        _world.Reboot(2, incarnation: 3);
-        Assert.Single(_world.Events, static e => e.Message.StartsWith("osd.2 moved", StringComparison.Ordinal));
     }
 
     [Fact]

@@ -39,6 +39,7 @@ internal static class RemedyExamples
         Command stop = new() { OsdDown = new() };
         Command destroy = new() { OsdDestroy = new() };
         Command create = new() { PoolCreate = new() { Name = "vms" } };
+        Command addDisk = new() { OsdCreate = new() { CreatedBy = "client.host1" } };
         Command replace = new()
         {
             OperationStart = new() { Kind = OperationKind.Replace, Osds = { 1 } },
@@ -50,6 +51,7 @@ internal static class RemedyExamples
             Refusal(ErrorCode.UnsafeToDestroy, destroy, Down(Degraded)),
             Refusal(ErrorCode.InsufficientCapacity, replace, Running()),
             Refusal(ErrorCode.PlacementImpossible, create, WithOneLargeHost()),
+            Refusal(ErrorCode.DiskNotAllowed, addDisk, WithHostKey()),
             (ErrorCode.MonitorUnreachable.GetName(), QuorumRemedies.For(["host1"], ["host2", "host3"])),
             (ErrorCode.MonitorUnreachable.GetName(), QuorumRemedies.For([], [])),
         ];
@@ -78,6 +80,22 @@ internal static class RemedyExamples
         };
         PgView view = new(pg, stat, pgState, PgStateNames.Parse(pgState), mapping);
         return new HealthInput(world.State, world.Map, [view], new ClusterStats(), ["a"], ["a"], 3, 60_000);
+    }
+
+    private static HealthInput WithHostKey()
+    {
+        World world = CreateWorld();
+        HostGrant grant = new() { Hosts = { "host1" }, Add = true };
+        world.Command(new Command { HostGrant = grant });
+        return CreateInput(world, "active+clean");
+    }
+
+    private static HealthInput WithMovedDisk()
+    {
+        World world = CreateWorld();
+        world.MarkDown(1);
+        world.Apply(new Wire.Change { OsdBooted = World.CreateBoot(1, incarnation: 2, host: "host4") });
+        return CreateInput(world, "active+clean");
     }
 
     private static HealthInput WithOneLargeHost()
@@ -188,6 +206,7 @@ internal static class RemedyExamples
                 WithTwoCopiesOnOneHost(static pool => pool with { Type = PoolType.Erasure, DataShards = 2 }),
             ],
             "LOW_RECOVERY_SPACE" or "OSD_FULL" or "PG_RECOVERY_FULL" => [WithOverloadedOsd()],
+            "OSD_HOST_MISMATCH" => [WithMovedDisk()],
             "PG_ORPHANED" => [WithOrphanedPgs()],
             "TOO_FEW_OSDS" => [WithDataOnOutOsd()],
             "MON_NOT_JOINED" => [Running(), WithMovingMonitor()],

@@ -66,9 +66,9 @@ public sealed class StateLimitTests
         CrushAddBucket add = new() { Name = "rack1", Type = "rack" };
         ResultAssert.Is(ErrorCode.CrushMapTooComplex, old.Command(new Command { CrushAddBucket = add }), "KiB");
 
-        old.MarkDown(0);
-        old.Apply(new Change { OsdBooted = World.CreateBoot(0, host: "elsewhere", incarnation: 2) });
-        Assert.True(old.Osd(0).Up);
+        old.Command(new Command { OsdCreate = new OsdCreate { Uuid = WireGuid.Write(World.GetUuid(3)) } });
+        old.Apply(new Change { OsdBooted = World.CreateBoot(3, host: "elsewhere") });
+        Assert.True(old.Osd(3).Up);
         Assert.Null(old.Map.Crush.Tree.FindBucket("elsewhere"));
 
         CrushRemove remove = new() { Item = GetBucketName(0) };

@@ -43,7 +43,8 @@ internal sealed class ClusterSteps(Func<CairnAdmin> connect, Action<string> repo
     public Task ApplyAsync(Step step, CancellationToken cancellationToken) =>
         step switch
         {
-            Step.RegisterOsd osd => Admin.Osds.CreateAsync(osd.Uuid, osd.Id, cancellationToken),
+            Step.RegisterOsd osd => Admin.Osds.CreateOnHostAsync(osd.Uuid, osd.Id, osd.Host, cancellationToken),
+            Step.MoveOsd osd => MoveAsync(osd, cancellationToken),
             Step.WithdrawOsd osd => WithdrawAsync(osd, cancellationToken),
             Step.DrainAndDestroyOsd osd => DrainAndDestroyAsync(osd.Id, cancellationToken),
             Step.RegisterMonitor monitor => RegisterAsync(monitor, cancellationToken),
@@ -88,6 +89,23 @@ internal sealed class ClusterSteps(Func<CairnAdmin> connect, Action<string> repo
     }
 
     private SelectedOsds Select(int id) => new(_map!, [id], [$"osd.{id}"]);
+
+    /// <summary>The OSD starts even if it cannot be moved, because PGs may need its data.</summary>
+    private async Task MoveAsync(Step.MoveOsd osd, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await Admin.Hosts.MoveOsdAsync(osd.Id, osd.Host, cancellationToken);
+            report($"moved osd.{osd.Id} to {osd.Host} in the CRUSH map");
+        }
+        catch (AdminException e) when (e.Reason == ErrorCode.PermissionDenied)
+        {
+            report(
+                $"osd.{osd.Id} is under another host in the CRUSH map; to move it, run "
+                    + $"'cairn osd crush move osd.{osd.Id} host={osd.Host} root=default' as an administrator"
+            );
+        }
+    }
 
     private Task<CommandOutcome> WithdrawAsync(Step.WithdrawOsd osd, CancellationToken cancellationToken)
     {

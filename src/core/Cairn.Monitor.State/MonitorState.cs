@@ -49,6 +49,8 @@ public sealed record MonitorState
 
     public Keys.CertificateRegistry Certificates { get; init; } = Keys.CertificateRegistry.Empty;
 
+    public Hosts.DiskAllowanceTable DiskAllowances { get; init; } = Hosts.DiskAllowanceTable.Empty;
+
     public Secrets.SecretStore Secrets { get; init; } = State.Secrets.SecretStore.Empty;
 
     /// <summary>The cluster log: who ran which command, and when the health changed.</summary>

@@ -35,6 +35,7 @@ public static class MonitorStateCodec
         WriteLegacyResults(state, snapshot);
         WriteConfig(state, snapshot);
         WriteMutes(state, snapshot);
+        snapshot.DiskAllowances.AddRange(state.DiskAllowances.ToWire());
         snapshot.Log.AddRange(state.Log.GetRecords());
         snapshot.Certificates.AddRange(state.Certificates.All);
         snapshot.Secrets.AddRange(state.Secrets.All);
@@ -121,6 +122,7 @@ public static class MonitorStateCodec
             LegacyResults = DecodeLegacyResults(snapshot.Commands),
             Config = state.Config.SetItems(options),
             Mutes = state.Mutes.SetItems(mutes),
+            DiskAllowances = Hosts.DiskAllowanceTable.FromWire(snapshot.DiskAllowances),
             Certificates = Keys.CertificateRegistry.Restore(snapshot.Certificates),
             Secrets = Secrets.SecretStore.Create(snapshot.Secrets),
             Log = ClusterLog.Restore(snapshot.Log, snapshot.LogNewest),
@@ -208,6 +210,8 @@ public static class MonitorStateCodec
             InMaintenance = record.InMaintenance,
             Disk = record.Disk,
             CreatedBy = record.CreatedBy,
+            Host = record.Host,
+            ClaimedHost = record.ClaimedHost,
         };
 
     private static State.OsdRecord DecodeOsdRecord(Wire.OsdRecord record) =>
@@ -225,5 +229,7 @@ public static class MonitorStateCodec
             InMaintenance = record.InMaintenance,
             Disk = record.Disk,
             CreatedBy = record.CreatedBy,
+            Host = record.Host,
+            ClaimedHost = record.ClaimedHost,
         };
 }

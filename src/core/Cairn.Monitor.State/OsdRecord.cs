@@ -57,6 +57,17 @@ public sealed record OsdRecord
     /// <summary>The client that created the OSD, or an empty string if it is unknown.</summary>
     public string CreatedBy { get; init; } = "";
 
+    /// <summary>
+    /// The host whose key created the OSD, or an empty string if another kind of key did. The OSD can enter the CRUSH
+    /// map only under that host.
+    /// </summary>
+    public string Host { get; init; } = "";
+
+    /// <summary>
+    /// The host that the OSD named at its last boot, if the CRUSH map had it elsewhere. Otherwise an empty string.
+    /// </summary>
+    public string ClaimedHost { get; init; } = "";
+
     public bool Equals(OsdRecord? other) =>
         other is not null
         && DownSinceUnixMs == other.DownSinceUnixMs
@@ -69,6 +80,8 @@ public sealed record OsdRecord
         && InMaintenance == other.InMaintenance
         && Equals(Disk, other.Disk)
         && CreatedBy == other.CreatedBy
+        && Host == other.Host
+        && ClaimedHost == other.ClaimedHost
         && DownByCommand == other.DownByCommand
         && FlapDownsUnixMs.AsSpan().SequenceEqual(other.FlapDownsUnixMs.AsSpan());
 

@@ -40,7 +40,12 @@ public abstract record Step
     public sealed record DeleteIntent(Guid Uuid) : Step;
 
     /// <summary>Creates an OSD in the map, with the lowest free ID unless one is given.</summary>
-    public sealed record RegisterOsd(Guid Uuid, int? Id) : Step;
+    public sealed record RegisterOsd(Guid Uuid, int? Id, string Host) : Step;
+
+    /// <summary>
+    /// Moves an OSD to another host in the CRUSH map. If this host's key cannot do that, the step only reports it.
+    /// </summary>
+    public sealed record MoveOsd(int Id, string Host) : Step;
 
     /// <summary>Removes an OSD that has never been up from the map, or destroys it if its ID is to be kept.</summary>
     public sealed record WithdrawOsd(int Id, bool KeepsId) : Step;

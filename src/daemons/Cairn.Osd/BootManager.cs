@@ -188,6 +188,11 @@ internal sealed class BootManager(
             _bootEpoch = new Epoch(reply.Epoch);
             IsUp = true;
             logger.Booted(_bootEpoch);
+            if (reply.PlacementWarning.Length > 0)
+            {
+                logger.NotPlacedAsRequested(reply.PlacementWarning);
+            }
+
             return true;
         }
         catch (MonitorException e)

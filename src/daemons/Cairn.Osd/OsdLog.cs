@@ -23,6 +23,9 @@ internal static partial class OsdLog
     [LoggerMessage(3004, LogLevel.Warning, "boot request failed: {Reason}")]
     public static partial void BootFailed(this ILogger logger, string reason);
 
+    [LoggerMessage(3019, LogLevel.Warning, "this OSD was not placed in the CRUSH map as requested: {Reason}")]
+    public static partial void NotPlacedAsRequested(this ILogger logger, string reason);
+
     [LoggerMessage(
         3015,
         LogLevel.Warning,

@@ -379,11 +379,13 @@ public sealed class DiskPlanningTests
 
         await _host.RunAsync(new ActivateAllDisks(Osd));
         Assert.Equal(lines.Order(), _host.Config.Text.Split('\n').Order());
+        Assert.Equal("shelf", _host.Map.Crush.Tree.GetLocation(0)[0].Name);
 
         _host.Stop(0);
         await _host.RunAsync(new ActivateDisk(OnSdc with { Address = "10.0.2.5", IsHostSpecified = true }));
         Assert.Equal("10.0.2.5:6800", _host.Config.GetOption("osd.0", "osd_addr"));
         Assert.Equal(SimulatedHost.Name, _host.Config.GetCrushHost(0));
+        Assert.Equal(SimulatedHost.Name, _host.Map.Crush.Tree.GetLocation(0)[0].Name);
         Assert.Equal("8GiB", _host.Config.GetOption("osd.0", "osd_memory_target"));
     }
 

@@ -227,9 +227,12 @@ internal sealed class SimulatedHost : IProvisionedHost
         Assert.False(osd.Destroyed);
         Assert.False(Disk(path).IsUnusedCopy, $"osd.{id} was started on the wrong copy, {path}");
 
-        CrushEditor editor = new(Map.Crush);
-        editor.CreateOrMoveDevice(id, 0x10000, [new("root", "default"), new("host", Name)]);
-        Map = Map with { Crush = editor.ToMap() };
+        // An OSD chooses its location only at its first boot.
+        if (Map.Crush.Tree.GetLocation(id).IsEmpty)
+        {
+            Place(id, Config?.GetCrushHost(id) ?? Name);
+        }
+
         SetOsd(id, osd with { Up = true, New = false, UpFrom = new Epoch(Map.Epoch.Value + 1), DataAddress = address });
         RunningOsds.Add(id);
     }
@@ -398,6 +401,9 @@ internal sealed class SimulatedHost : IProvisionedHost
             case Step.RegisterOsd register:
                 Register(register);
                 break;
+            case Step.MoveOsd move:
+                Place(move.Id, move.Host);
+                break;
             case Step.WithdrawOsd withdraw:
                 Assert.False(HasBeenUp(withdraw.Id), $"osd.{withdraw.Id} was withdrawn although it has been up");
                 SetOsd(withdraw.Id, withdraw.KeepsId ? Map.Osds[withdraw.Id]! with { Destroyed = true } : null);
@@ -477,6 +483,13 @@ internal sealed class SimulatedHost : IProvisionedHost
                 Join = join.Record;
                 break;
         }
+    }
+
+    private void Place(int id, string host)
+    {
+        CrushEditor editor = new(Map.Crush);
+        editor.CreateOrMoveDevice(id, 0x10000, [new("root", "default"), new("host", host)]);
+        Map = Map with { Crush = editor.ToMap() };
     }
 
     private void Register(Step.RegisterOsd register)

@@ -44,7 +44,7 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
         var line = new CommandLine(command);
         switch (command.Name)
         {
-            case "pg query" or "loss ls" or "pool ls":
+            case "pg query" or "loss ls" or "pool ls" or "osd ok-to-stop":
                 return true; // They only show information.
             case "pg list-inconsistent":
                 ListInconsistent(line.GetPg(0));
@@ -53,6 +53,8 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
                 return true; // The administrator waits after every remedy.
             case "host add":
                 return true; // It issues a token, which simulated hosts do not need.
+            case "host allow-disks":
+                return true; // Simulated hosts create their OSDs with the administrator's key, which needs no allowance.
             case "scrub":
                 return Scrub(line);
             case "pg mark-unfound-lost":
@@ -105,6 +107,10 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
             {
                 CrushReweight = new() { Item = line[0], Weight = double.Parse(line[1], CultureInfo.InvariantCulture) },
             },
+            "osd crush move" => new()
+            {
+                CrushMove = new() { Item = line[0], Location = { line.Values.Skip(1).Select(ParseLocation) } },
+            },
             "osd set-ratios" => new() { SetFullRatios = new() { Full = line.GetNumber("--full") } },
             "loss accept" => new()
             {
@@ -126,6 +132,12 @@ internal sealed class CommandInterpreter(SimCluster simCluster, Action<Func<bool
             },
             _ => throw new NotSupportedException($"the simulator cannot run 'cairn {name}'"),
         };
+
+    private static CrushLocation ParseLocation(string pair)
+    {
+        string[] parts = pair.Split('=');
+        return new CrushLocation { Type = parts[0], Name = parts[1] };
+    }
 
     /// <summary>Submits a command, and waits for its result and for the operation that it starts, if any.</summary>
     private bool Submit(string name, Command command)

@@ -183,13 +183,14 @@ internal sealed class SimAdministrator(
         return first is not null && (first.Task is null || CanPerform(first.Task));
     }
 
-    /// <summary>Whether a command needs a value that only a person can choose. Any name will do for a new host.</summary>
+    /// <summary>Whether a command needs a value that only a person can choose. Any host will do for a new disk.</summary>
     private static bool NeedsKnowledge(RemedyStep step) =>
-        step.Command is { Name: not "host add" } && step.Command.Arguments.Any(static a => a.IsPlaceholder);
+        step.Command is { Name: not ("host add" or "host allow-disks") }
+        && step.Command.Arguments.Any(static a => a.IsPlaceholder);
 
     private static bool OnlyPrepares(RemedyStep step) =>
         step.Task?.Action == HostAction.Inspect
-        || step.Command?.Name is "pg query" or "loss ls" or "pool ls" or "host add";
+        || step.Command?.Name is "pg query" or "loss ls" or "pool ls" or "host add" or "host allow-disks";
 
     private bool CanPerform(HostTask task) => task.Action == HostAction.RestoreData || hardware.CanPerform(task);
 

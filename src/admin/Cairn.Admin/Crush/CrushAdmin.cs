@@ -27,7 +27,7 @@ public sealed class CrushAdmin
     )
     {
         CrushSetMap change = new() { Text = CrushText.Write(map), Force = force };
-        return ApplyAndCheckLocationsAsync(new() { CrushSetMap = change }, cancellationToken);
+        return _monitors.ApplyAsync(new() { CrushSetMap = change }, cancellationToken);
     }
 
     /// <summary>
@@ -51,7 +51,7 @@ public sealed class CrushAdmin
             DeviceClass = deviceClass,
             Force = force,
         };
-        return ApplyAndCheckLocationsAsync(new() { CrushAdd = change }, cancellationToken);
+        return _monitors.ApplyAsync(new() { CrushAdd = change }, cancellationToken);
     }
 
     /// <summary>Adds an OSD to the hierarchy, or moves it without changing its weight.</summary>
@@ -70,7 +70,7 @@ public sealed class CrushAdmin
             Location = { ToWire(location) },
             Force = force,
         };
-        return ApplyAndCheckLocationsAsync(new() { CrushCreateOrMove = change }, cancellationToken);
+        return _monitors.ApplyAsync(new() { CrushCreateOrMove = change }, cancellationToken);
     }
 
     /// <summary>Moves an item, with everything below it.</summary>
@@ -87,7 +87,7 @@ public sealed class CrushAdmin
             Location = { ToWire(location) },
             Force = force,
         };
-        return ApplyAndCheckLocationsAsync(new() { CrushMove = change }, cancellationToken);
+        return _monitors.ApplyAsync(new() { CrushMove = change }, cancellationToken);
     }
 
     /// <summary>Links a bucket under an additional parent.</summary>
@@ -150,7 +150,7 @@ public sealed class CrushAdmin
     )
     {
         CrushRenameBucket change = new() { Bucket = bucket, NewName = newName };
-        return ApplyAndCheckLocationsAsync(new() { CrushRenameBucket = change }, cancellationToken);
+        return _monitors.ApplyAsync(new() { CrushRenameBucket = change }, cancellationToken);
     }
 
     /// <summary>Swaps the contents and names of two buckets.</summary>
@@ -167,7 +167,7 @@ public sealed class CrushAdmin
             Target = target,
             Force = force,
         };
-        return ApplyAndCheckLocationsAsync(new() { CrushSwapBuckets = change }, cancellationToken);
+        return _monitors.ApplyAsync(new() { CrushSwapBuckets = change }, cancellationToken);
     }
 
     /// <summary>Sets the weight of an item, and updates its ancestors.</summary>
@@ -363,8 +363,4 @@ public sealed class CrushAdmin
 
     private static IEnumerable<Maps.Commands.CrushLocation> ToWire(IEnumerable<CrushLocation> location) =>
         location.Select(static l => new Maps.Commands.CrushLocation { Type = l.Type, Name = l.Name });
-
-    /// <summary>Applies an edit that can move OSDs, and warns if they would move back when they restart.</summary>
-    private Task<CommandOutcome> ApplyAndCheckLocationsAsync(Command command, CancellationToken cancellationToken) =>
-        CrushLocationChecker.ApplyAsync(_monitors, command, cancellationToken);
 }

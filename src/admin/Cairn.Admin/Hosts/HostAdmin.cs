@@ -24,8 +24,8 @@ public sealed class HostAdmin
     /// Prepares new or reinstalled hosts, and returns a single-use token for `cairn-bootstrap --join` on each.
     /// </summary>
     /// <remarks>
-    /// A host gets the client "client.HOST", which can create OSDs. It is therefore trusted with all data. If any host
-    /// is refused, none is added.
+    /// A host gets the client "client.HOST", which can create OSDs on that host. It is therefore trusted with all
+    /// data. If any host is refused, none is added.
     /// </remarks>
     /// <param name="hosts">The short host names.</param>
     public Task<IReadOnlyList<HostToken>> AddAsync(
@@ -40,6 +40,29 @@ public sealed class HostAdmin
         HostGrant change = new() { Hosts = { HostEnrollment.GetClient(host).Id }, Pools = { pool } };
         return _monitors.ApplyAsync(new() { HostGrant = change }, cancellationToken);
     }
+
+    /// <summary>Sets the number of new OSDs that a host's own key may create, in place of any earlier allowance.</summary>
+    /// <param name="disks">At most 1,000. With 0, the host can only replace its destroyed OSDs.</param>
+    /// <param name="lifetime">Positive, and at most 30 days.</param>
+    /// <exception cref="AdminException">The host has not been added, or an argument is out of range.</exception>
+    public Task<CommandOutcome> AllowDisksAsync(
+        string host,
+        uint disks,
+        TimeSpan lifetime,
+        CancellationToken cancellationToken = default
+    )
+    {
+        DiskGrant grant = new() { Count = disks, DurationMs = (ulong)lifetime.TotalMilliseconds };
+        HostGrant change = new() { Hosts = { host }, Disks = grant };
+        return _monitors.ApplyAsync(new() { HostGrant = change }, cancellationToken);
+    }
+
+    /// <summary>
+    /// Records in the CRUSH map that the disk of an OSD has been moved to a host. A new host is added to the default
+    /// root. There is no safety check, because the map has to follow the disk.
+    /// </summary>
+    public Task<CommandOutcome> MoveOsdAsync(int osd, string host, CancellationToken cancellationToken = default) =>
+        _monitors.ApplyAsync(HostEnrollment.CreateMoveCommand(osd, host), cancellationToken);
 
     /// <summary>
     /// Locks out a stolen host by revoking the certificates of its OSDs, its client and its monitor, even if they are
@@ -66,12 +89,21 @@ public sealed class HostAdmin
         return _monitors.ApplyAsync(new() { HostRevoke = change }, cancellationToken);
     }
 
-    /// <summary>Lists the hosts by name.</summary>
+    /// <summary>Lists the hosts that have OSDs or may add disks, by name.</summary>
     public async Task<IReadOnlyList<HostInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
         OsdMap map = await _monitors.GetMapAsync(cancellationToken);
         DfReply usage = await _monitors.GetDfAsync(cancellationToken);
-        return [.. GroupByHost(map, usage).Select(ToHostInfo)];
+        List<Host> hosts = GroupByHost(map, usage);
+        string[] withoutOsds =
+        [
+            .. usage.DiskAllowances.Select(static a => a.Host).Except(hosts.Select(static h => h.Name)),
+        ];
+        hosts.AddRange(withoutOsds.Select(static name => new Host(name, Osds: [])));
+
+        var allowances = usage.DiskAllowances.ToDictionary(static allowance => allowance.Host);
+        IEnumerable<Host> sorted = hosts.OrderBy(static host => host.Name, StringComparer.Ordinal);
+        return [.. sorted.Select(host => ToHostInfo(host, allowances.GetValueOrDefault(host.Name)))];
     }
 
     /// <summary>
@@ -176,7 +208,7 @@ public sealed class HostAdmin
         return [.. hosts.OrderBy(static host => host.Name, StringComparer.Ordinal)];
     }
 
-    private static HostInfo ToHostInfo(Host host)
+    private static HostInfo ToHostInfo(Host host, DfReply.Types.DiskAllowance? allowance)
     {
         long capacityBytes = host.Osds.Sum(static o => (long)(o.Stat?.CapacityBytes ?? 0));
         long usedBytes = host.Osds.Sum(static o => (long)(o.Stat?.UsedBytes ?? 0));
@@ -188,7 +220,9 @@ public sealed class HostAdmin
             CapacityBytes: (ulong)capacityBytes,
             UsedBytes: (ulong)usedBytes,
             Maintenance: host.Osds.Any(static o => o.InMaintenance),
-            NoOut: [.. host.Osds.Where(static o => o.NoOut).Select(static o => o.Osd_)]
+            NoOut: [.. host.Osds.Where(static o => o.NoOut).Select(static o => o.Osd_)],
+            AllowedDisks: allowance?.Disks ?? 0,
+            AllowanceRemainingMs: allowance?.RemainingMs ?? 0
         );
     }
 
@@ -306,6 +340,15 @@ public sealed class HostAdmin
 /// <summary>What a host runs and uses after it has joined.</summary>
 public sealed record HostJoinOptions
 {
+    /// <summary>The default of <see cref="Disks"/>.</summary>
+    public const uint DefaultDisks = 64;
+
+    /// <summary>
+    /// The number of new OSDs that the host's own key may create, at most 1,000. The allowance lasts for 24 hours, or
+    /// for the lifetime of the token if that is longer.
+    /// </summary>
+    public uint Disks { get; init; } = DefaultDisks;
+
     /// <summary>
     /// Whether the host runs a monitor, which is named after it. A monitor's key grants full access to the cluster.
     /// </summary>
@@ -315,7 +358,8 @@ public sealed record HostJoinOptions
     public IReadOnlyList<string> Pools { get; init; } = [];
 
     /// <summary>
-    /// OSDs whose disks have been moved to the host. The host's own OSDs that are down are always included.
+    /// OSDs whose disks have been moved to the host. They are moved there in the CRUSH map, and get new keys, as do the
+    /// host's own OSDs that are down.
     /// </summary>
     public IReadOnlyList<int> MovedOsds { get; init; } = [];
 
@@ -347,6 +391,8 @@ public sealed record HostToken(string Host, string Token, IReadOnlyList<string> 
 
 /// <summary>A host and the totals of its OSDs.</summary>
 /// <param name="NoOut">The host's OSDs that have the per-OSD noout flag.</param>
+/// <param name="AllowedDisks">The number of new OSDs that the host's own key may still create.</param>
+/// <param name="AllowanceRemainingMs">The time until that allowance expires, or 0 if there is none.</param>
 public sealed record HostInfo(
     string Host,
     IReadOnlyList<int> Osds,
@@ -355,7 +401,9 @@ public sealed record HostInfo(
     ulong CapacityBytes,
     ulong UsedBytes,
     bool Maintenance,
-    IReadOnlyList<int> NoOut
+    IReadOnlyList<int> NoOut,
+    uint AllowedDisks,
+    ulong AllowanceRemainingMs
 );
 
 /// <summary>The disks of several hosts.</summary>

@@ -18,6 +18,8 @@ internal static class HostEnrollment
 {
     private const int MaxNameLength = 63;
 
+    private static readonly TimeSpan MinDiskAllowanceLifetime = TimeSpan.FromHours(24);
+
     /// <summary>
     /// Creates for each host a join token, with which the host later obtains its certificates, and then grants all the
     /// hosts access with one command. If anything is refused, the tokens that have been created are withdrawn.
@@ -59,7 +61,8 @@ internal static class HostEnrollment
                 await AddDaemonClaimsAsync(monitors, enrollment, options.Lifetime, cancellationToken);
             }
 
-            changes = await GrantAccessAsync(monitors, hosts, options.Pools, enrollments, cancellationToken);
+            changes = await GrantAccessAsync(monitors, hosts, options, enrollments, cancellationToken);
+            await MoveOsdsAsync(monitors, map, hosts, options.MovedOsds, cancellationToken);
         }
         catch (AdminException e) when (IsDefiniteFailure(e))
         {
@@ -69,6 +72,36 @@ internal static class HostEnrollment
         }
 
         return [.. enrollments.Select(enrollment => ToHostToken(enrollment, changes))];
+    }
+
+    /// <summary>Creates the command that puts an OSD under a host in the CRUSH map.</summary>
+    public static Command CreateMoveCommand(int osd, string host)
+    {
+        CrushMove move = new() { Item = $"osd.{osd}", Force = true };
+        move.Location.Add(new CrushLocation { Type = "host", Name = host });
+        move.Location.Add(new CrushLocation { Type = "root", Name = "default" });
+        return new Command { CrushMove = move };
+    }
+
+    /// <summary>Moves OSDs to the only host, because an OSD cannot move itself when it starts there.</summary>
+    private static async Task MoveOsdsAsync(
+        MonitorConnection monitors,
+        OsdMap map,
+        string[] hosts,
+        IReadOnlyList<int> movedOsds,
+        CancellationToken cancellationToken
+    )
+    {
+        foreach (int osd in movedOsds)
+        {
+            // An OSD that has never started is not in the CRUSH map yet.
+            string? previousHost = map.GetHostName(osd);
+            if (previousHost is not null && previousHost != hosts[0])
+            {
+                await monitors.ApplyAsync(CreateMoveCommand(osd, hosts[0]), cancellationToken);
+                monitors.Notify($"moved osd.{osd} from {previousHost} to {hosts[0]} in the CRUSH map");
+            }
+        }
     }
 
     private static async Task WithdrawTokensAsync(
@@ -179,21 +212,23 @@ internal static class HostEnrollment
     }
 
     /// <summary>
-    /// Creates the hosts' clients with access to the pools, and records the epoch of that in each token.
+    /// Creates the hosts' clients with access to the pools and a disk allowance, and records that epoch in each token.
     /// </summary>
     private static async Task<IReadOnlyList<CapabilityChange>> GrantAccessAsync(
         MonitorConnection monitors,
         string[] hosts,
-        IReadOnlyList<string> pools,
+        HostJoinOptions options,
         List<Enrollment> enrollments,
         CancellationToken cancellationToken
     )
     {
+        TimeSpan lifetime = options.Lifetime > MinDiskAllowanceLifetime ? options.Lifetime : MinDiskAllowanceLifetime;
         HostGrant grant = new()
         {
             Hosts = { hosts },
-            Pools = { pools },
+            Pools = { options.Pools },
             Add = true,
+            Disks = new DiskGrant { Count = options.Disks, DurationMs = (ulong)lifetime.TotalMilliseconds },
         };
         CommandResult result = await monitors.ExecuteCommandAsync(new() { HostGrant = grant }, cancellationToken);
         foreach (Enrollment enrollment in enrollments)
@@ -201,6 +236,10 @@ internal static class HostEnrollment
             enrollment.Token.Epoch = result.Epoch;
         }
 
+        string period = UnitFormatter.FormatDuration(lifetime);
+        monitors.Notify(
+            $"each host may add {options.Disks} disk(s) within {period}; see 'cairn host allow-disks --help'"
+        );
         return CapabilityChange.From(result);
     }
 

@@ -220,9 +220,22 @@ public sealed class OsdManager
 
     /// <summary>Allocates an OSD ID. Repeating the call with the same UUID returns the same ID.</summary>
     /// <param name="id">The ID to use, or null for the lowest free one.</param>
-    public async Task<NewOsd> CreateAsync(Guid uuid, int? id = null, CancellationToken cancellationToken = default)
+    public Task<NewOsd> CreateAsync(Guid uuid, int? id = null, CancellationToken cancellationToken = default) =>
+        CreateOnHostAsync(uuid, id, host: "", cancellationToken);
+
+    /// <summary>Allocates an OSD ID like <see cref="CreateAsync"/>, but refuses the key of another host.</summary>
+    /// <param name="host">The CRUSH host on which the OSD will run, or an empty string if it is not known.</param>
+    /// <exception cref="AdminException">
+    /// The client has a host key, and that is for another host, or the host has no disk allowance left.
+    /// </exception>
+    public async Task<NewOsd> CreateOnHostAsync(
+        Guid uuid,
+        int? id,
+        string host,
+        CancellationToken cancellationToken = default
+    )
     {
-        OsdCreate create = new() { Uuid = ByteString.CopyFrom(uuid.ToByteArray(bigEndian: true)) };
+        OsdCreate create = new() { Uuid = ByteString.CopyFrom(uuid.ToByteArray(bigEndian: true)), Host = host };
         if (id is not null)
         {
             create.Id = id.Value;

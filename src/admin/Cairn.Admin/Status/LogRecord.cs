@@ -69,13 +69,17 @@ public enum OsdChangeKind
     [JsonStringEnumMemberName("out")]
     Out,
 
-    /// <summary>It started, and was moved to its <c>crush_location</c>.</summary>
+    /// <summary>It started, and was moved to its <c>crush_location</c>. Only release 0.1 did that.</summary>
     [JsonStringEnumMemberName("moved")]
     Moved,
 
     /// <summary>It started with a <c>crush_location</c> that cannot be applied.</summary>
     [JsonStringEnumMemberName("unplaced")]
     Unplaced,
+
+    /// <summary>It started with a location, weight or device class that only an administrator can give it.</summary>
+    [JsonStringEnumMemberName("restricted")]
+    Restricted,
 }
 
 /// <summary>A command that succeeded, and who sent it.</summary>

@@ -22,16 +22,21 @@ internal static class HostCommands
                 "An OSD whose disk has been moved to the host. Can be repeated.",
                 static texts => Array.ConvertAll(texts, ParseOsdNumber)
             );
+            var disks = Value<uint?>(
+                "--disks",
+                "Number of new OSDs that each host may create within a day. Default: 64."
+            );
             var ttl = Duration("--ttl", "Lifetime of the tokens. Default: 1h.", "1h");
             var confirm = Confirm(
                 "Proceed even if a host has volumes open. Joining revokes the key with which they were opened."
             );
 
-            return Combine([monitor, pools, movedOsds, ttl, confirm], cli => new HostJoinOptions
+            return Combine([monitor, pools, movedOsds, disks, ttl, confirm], cli => new HostJoinOptions
             {
                 Monitor = monitor.Get(cli),
                 Pools = pools.Get(cli),
                 MovedOsds = movedOsds.Get(cli),
+                Disks = disks.Get(cli) ?? HostJoinOptions.DefaultDisks,
                 Lifetime = ttl.Get(cli),
                 Confirm = confirm.Get(cli),
             });
@@ -45,6 +50,7 @@ internal static class HostCommands
             ProvisioningCommands.DefineHostInit(),
             DefineAdd(),
             ProvisioningCommands.DefineHostJoin(),
+            DefineAllowDisks(),
             DefineGrant(),
             DefineRevoke(),
             DefineList(),
@@ -81,6 +87,16 @@ internal static class HostCommands
         return id;
     }
 
+    private static Command DefineAllowDisks() =>
+        Define(
+            "allow-disks",
+            "Allow a host to create new OSDs with its own key. This replaces its previous allowance.",
+            Host,
+            Value<uint>("count", "Number of new OSDs. Use 0 to withdraw the allowance."),
+            Duration("--ttl", "Lifetime of the allowance. Default: 24h.", "24h"),
+            (cli, host, count, ttl) => cli.ShowAsync(cli.Admin.Hosts.AllowDisksAsync(host, count, ttl, cli.Token))
+        );
+
     private static Command DefineGrant() =>
         Define(
             "grant",
@@ -105,17 +121,29 @@ internal static class HostCommands
         Define("ls", "List hosts.", cli => cli.ShowAsync(cli.Admin.Hosts.ListAsync(cli.Token), FormatHosts));
 
     private static IEnumerable<string> FormatHosts(IReadOnlyList<HostInfo> hosts) =>
-        TextTable.Format("HOST|>UP|>IN|>SIZE|>USED|STATE|OSDS", hosts, static host =>
+        TextTable.Format("HOST|>UP|>IN|>SIZE|>USED|ALLOWED|STATE|OSDS", hosts, static host =>
             [
                 host.Host,
                 host.Up,
                 host.In,
                 FormatBytes(host.CapacityBytes),
                 FormatBytes(host.UsedBytes),
+                FormatAllowance(host),
                 FormatState(host),
                 string.Join(',', host.Osds),
             ]
         );
+
+    private static string FormatAllowance(HostInfo host)
+    {
+        if (host.AllowedDisks == 0)
+        {
+            return "";
+        }
+
+        double hours = Math.Ceiling(TimeSpan.FromMilliseconds(host.AllowanceRemainingMs).TotalHours);
+        return $"{host.AllowedDisks} disk(s) within {hours}h";
+    }
 
     private static string FormatState(HostInfo host)
     {

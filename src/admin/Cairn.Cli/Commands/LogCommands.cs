@@ -202,7 +202,8 @@ internal static class LogCommands
 
     private static string FormatOsdChange(LoggedOsdChange osd)
     {
-        bool isWarning = osd.Change is OsdChangeKind.Down or OsdChangeKind.Out or OsdChangeKind.Unplaced;
+        bool isWarning =
+            osd.Change is OsdChangeKind.Down or OsdChangeKind.Out or OsdChangeKind.Unplaced or OsdChangeKind.Restricted;
         string severity = FormatSeverity(isWarning ? HealthStatus.Warning : HealthStatus.Ok);
         string host = osd.Host.Length > 0 ? $" on {osd.Host}" : "";
         return $"{severity} osd.{osd.Id} {Invocation.GetName(osd.Change)}{host}: {osd.Reason}";

@@ -199,6 +199,9 @@ public enum ErrorCode
     /// <summary>The remaining OSDs do not have enough free space for the data.</summary>
     InsufficientCapacity = 507,
 
+    /// <summary>An administrator has not allowed the host to add another disk.</summary>
+    DiskNotAllowed = 508,
+
     /// <summary>The pool does not exist.</summary>
     PoolNotFound = 600,
 

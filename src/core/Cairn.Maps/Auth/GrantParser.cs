@@ -18,7 +18,7 @@ internal static class GrantParser
     private const string ProfileSyntax =
         "'profile volumes pool=NAME [volume=NAME]' "
         + "(or volumes-read-only, volumes-backup or volumes-admin) "
-        + "or one of the profiles viewer, operator, pool-owner, osd-host, gateway, gateway-admin, "
+        + "or one of the profiles viewer, operator, pool-owner, osd-host, osd-provisioner, gateway, gateway-admin, "
         + "volume-host and volume-host-issuer";
 
     /// <summary>
@@ -74,7 +74,8 @@ internal static class GrantParser
     }
 
     private static bool IsRoleProfile(string profile) =>
-        profile is "osd-host" or "viewer" or "operator" or "pool-owner" or "volume-host" || TakesUserArgument(profile);
+        profile is "osd-host" or "osd-provisioner" or "viewer" or "operator" or "pool-owner" or "volume-host"
+        || TakesUserArgument(profile);
 
     private static bool TakesUserArgument(string profile) => GetUserRole(profile) != Role.None;
 
@@ -196,6 +197,7 @@ internal static class GrantParser
         return profile switch
         {
             "osd-host" => new Grant(Access.Read) { Role = Role.OsdHost },
+            "osd-provisioner" => new Grant(Access.Read) { Role = Role.OsdHost | Role.OsdProvisioner },
             "viewer" => new Grant(Access.Read) { Role = Role.Viewer },
             "operator" => new Grant(Access.Read) { Role = Role.Viewer | Role.Operator },
             "volume-host" => CreateVolumeHostGrant(isMonitor),

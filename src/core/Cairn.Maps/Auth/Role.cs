@@ -20,10 +20,15 @@ public enum Role
     PoolOwner = 4,
 
     /// <summary>
-    /// Creates OSDs, gets their certificates or releases them until they first boot, and adds its own monitor
-    /// (<c>profile osd-host</c>).
+    /// Creates OSDs on the host that it is named after, within that host's disk allowance. Gets their certificates or
+    /// releases them until they first boot, and adds its own monitor (<c>profile osd-host</c>).
     /// </summary>
     OsdHost = 8,
+
+    /// <summary>
+    /// Creates any number of OSDs, on any host (<c>profile osd-provisioner</c>). Includes OsdHost.
+    /// </summary>
+    OsdProvisioner = 4096,
 
     /// <summary>Acts for other clients (<c>profile gateway user=NAME</c>).</summary>
     Gateway = 16,

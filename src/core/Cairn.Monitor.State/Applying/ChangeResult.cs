@@ -50,6 +50,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
 
     public long RetryAfterMs { get; init; }
 
+    /// <summary>Why a booting OSD has not got the place in the CRUSH map that it requested; otherwise empty.</summary>
+    public string PlacementWarning { get; init; } = "";
+
     public static ChangeResult Ok(string message = "") => new(CommandStatus.Ok, message);
 
     public static ChangeResult Invalid(string message) => Invalid(ErrorCode.InvalidArgument, message);

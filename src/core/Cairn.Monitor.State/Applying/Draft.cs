@@ -32,6 +32,7 @@ internal sealed class Draft
         Osds = previousState.Osds;
         Config = previousState.Config;
         Mutes = previousState.Mutes;
+        DiskAllowances = previousState.DiskAllowances;
         Certificates = previousState.Certificates;
         Secrets = previousState.Secrets;
         Log = previousState.Log;
@@ -99,6 +100,8 @@ internal sealed class Draft
     public ImmutableSortedDictionary<string, HealthMute> Mutes { get; set; }
 
     public Keys.CertificateRegistry Certificates { get; set; }
+
+    public Hosts.DiskAllowanceTable DiskAllowances { get; set; }
 
     public Secrets.SecretStore Secrets { get; set; }
 

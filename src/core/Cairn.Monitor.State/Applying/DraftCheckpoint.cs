@@ -33,6 +33,7 @@ internal sealed class DraftCheckpoint(Draft draft)
             draft.Osds,
             draft.Config,
             draft.Mutes,
+            draft.DiskAllowances,
             draft.Certificates,
             draft.Secrets,
             draft.Log,

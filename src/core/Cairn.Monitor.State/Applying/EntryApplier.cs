@@ -224,6 +224,7 @@ internal sealed class EntryApplier
             LegacyResults = BuildLegacyResults(),
             Config = _draft.Config,
             Mutes = _draft.Mutes,
+            DiskAllowances = _draft.DiskAllowances,
             Certificates = _draft.Certificates,
             Secrets = _draft.Secrets,
             Log = TrimLog(_draft),

@@ -200,6 +200,7 @@ internal static partial class AuthHandler
         }
 
         draft.Map = draft.Map with { Auth = draft.Map.Auth.Remove(entity) };
+        draft.DiskAllowances = draft.DiskAllowances.Without(entity["client.".Length..]);
 
         // Certificates and tokens can exist without capabilities, and would get those of a later client with this name.
         KeyRevocationHandler.RevokeOnRemoval(draft, entity);

@@ -30,7 +30,7 @@ internal static class CommandDispatcher
 
             Command.ActionOneofCase.OsdCreate => OsdLifecycleHandler.Create(draft, command.OsdCreate),
             Command.ActionOneofCase.OsdDestroy => OsdLifecycleHandler.Destroy(draft, command.OsdDestroy),
-            Command.ActionOneofCase.OsdRemove => OsdLifecycleHandler.Remove(draft, command.OsdRemove),
+            Command.ActionOneofCase.OsdRemove => OsdLifecycleHandler.Remove(draft, command.OsdRemove, entity),
             Command.ActionOneofCase.OsdLost => OsdLifecycleHandler.MarkLost(draft, command.OsdLost),
             Command.ActionOneofCase.OsdIn => OsdStateHandler.MarkIn(draft, command.OsdIn),
             Command.ActionOneofCase.OsdOut => OsdStateHandler.MarkOut(draft, command.OsdOut),
@@ -82,7 +82,7 @@ internal static class CommandDispatcher
             Command.ActionOneofCase.ConfigRemove => ConfigHandler.Remove(draft, command.ConfigRemove),
             Command.ActionOneofCase.AuthAdd => AuthHandler.Add(draft, command.AuthAdd),
             Command.ActionOneofCase.AuthCaps => AuthHandler.SetCaps(draft, command.AuthCaps),
-            Command.ActionOneofCase.HostGrant => AuthHandler.GrantHosts(draft, command.HostGrant),
+            Command.ActionOneofCase.HostGrant => Hosts.DiskGrantHandler.GrantHosts(draft, command.HostGrant),
             Command.ActionOneofCase.HostRevoke => KeyRevocationHandler.RevokeHost(draft, command.HostRevoke),
             Command.ActionOneofCase.AuthRemove => AuthHandler.Remove(draft, command.AuthRemove),
             Command.ActionOneofCase.AuthRevoke => KeyRevocationHandler.Revoke(draft, command.AuthRevoke),

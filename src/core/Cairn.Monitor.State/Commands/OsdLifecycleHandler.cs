@@ -3,6 +3,7 @@ using Cairn.Crush.Editing;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Hosts;
 using Cairn.Monitor.State.Keys;
 
 namespace Cairn.Monitor.State.Commands;
@@ -46,8 +47,31 @@ internal static class OsdLifecycleHandler
             return ChangeResult.Exists($"osd.{id} already exists with UUID {existing.Uuid}");
         }
 
-        draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { CreatedBy = command.CreatedBy });
-        return StoreNewOsd(draft, osd, uuid, destroyed: existing);
+        ChangeResult? refusal = RecordCreator(draft, osd, command);
+        return refusal ?? StoreNewOsd(draft, osd, uuid, destroyed: existing);
+    }
+
+    /// <summary>Records who creates an OSD. If that is a host key, a new ID is charged to the host's allowance.</summary>
+    /// <returns>The refusal if a host key may not create the OSD, in which case nothing has changed, or null.</returns>
+    private static ChangeResult? RecordCreator(Draft draft, OsdId osd, OsdCreate command)
+    {
+        string? host = draft.IsFromRelease01 ? null : HostKeyPolicy.FindHost(draft.Map, command.CreatedBy);
+        if (host is not null)
+        {
+            ChangeResult? refusal = HostKeyPolicy.CheckCreation(draft, host, command);
+            if (refusal is not null)
+            {
+                return refusal;
+            }
+
+            if (!command.HasId)
+            {
+                draft.DiskAllowances = draft.DiskAllowances.Charge(host);
+            }
+        }
+
+        draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { CreatedBy = command.CreatedBy, Host = host ?? "" });
+        return null;
     }
 
     /// <summary>Returns the ID that a UUID already has, unless the command asks for a different one.</summary>
@@ -99,7 +123,8 @@ internal static class OsdLifecycleHandler
     /// <summary>
     /// Removes an OSD that is down from the map and from CRUSH, drops its configuration, and revokes its keys.
     /// </summary>
-    public static ChangeResult Remove(Draft draft, OsdRemove command)
+    /// <param name="sender">The client that has sent the command, or an empty string for the monitors.</param>
+    public static ChangeResult Remove(Draft draft, OsdRemove command, string sender = "")
     {
         OsdId osd = new(command.Osd);
         OsdState? state = draft.Map.GetOsd(osd);
@@ -122,8 +147,23 @@ internal static class OsdLifecycleHandler
             );
         }
 
+        RefundIfWithdrawn(draft, osd, sender);
         RemoveFromCluster(draft, osd);
         return ChangeResult.Ok($"removed {osd}");
+    }
+
+    /// <summary>
+    /// Returns a disk to the allowance of a host that undoes an interrupted creation. The next OSD gets the same ID
+    /// again, so a host that repeats this adds nothing to the map or to the revocation list.
+    /// </summary>
+    private static void RefundIfWithdrawn(Draft draft, OsdId osd, string sender)
+    {
+        OsdRecord record = draft.GetOsdRecord(osd);
+        bool isRemovedByOwnHost = record.Host.Length > 0 && record.CreatedBy == sender;
+        if (isRemovedByOwnHost && KeyRevocationHandler.HasNeverBeenUp(draft.Map, osd))
+        {
+            draft.DiskAllowances = draft.DiskAllowances.Refund(record.Host);
+        }
     }
 
     /// <summary>Removes an OSD's CRUSH item, state, record and configuration, and revokes its keys.</summary>

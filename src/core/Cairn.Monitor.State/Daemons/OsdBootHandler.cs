@@ -1,14 +1,8 @@
 using System.Collections.Immutable;
-using Cairn.Crush;
-using Cairn.Crush.Editing;
 using Cairn.Maps;
-using Cairn.Maps.Records;
-using Cairn.Maps.Stats;
 using Cairn.Monitor.State.Applying;
-using Cairn.Monitor.State.Commands;
 using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Namespaces;
-using Cairn.Monitor.State.Records;
 using Cairn.Monitor.State.Wire;
 
 namespace Cairn.Monitor.State.Daemons;
@@ -76,8 +70,12 @@ internal static class OsdBootHandler
         }
 
         MarkUp(draft, osd, state, record, boot);
-        UpdateLocation(draft, osd, boot);
-        return ChangeResult.Ok($"{osd} is up") with { Epoch = draft.NextEpoch.Value };
+        string placementWarning = OsdPlacementHandler.Apply(draft, osd, boot);
+        return ChangeResult.Ok($"{osd} is up") with
+        {
+            Epoch = draft.NextEpoch.Value,
+            PlacementWarning = placementWarning,
+        };
     }
 
     /// <summary>Marks the previous process of a restarted OSD down, and asks the new one to retry its boot.</summary>
@@ -229,7 +227,7 @@ internal static class OsdBootHandler
         {
             OsdId osd = new(ally.Osd);
             MarkUp(draft, osd, draft.Map.GetOsd(osd)!, draft.GetOsdRecord(osd), ally);
-            UpdateLocation(draft, osd, ally);
+            OsdPlacementHandler.Apply(draft, osd, ally);
         }
     }
 
@@ -361,78 +359,4 @@ internal static class OsdBootHandler
 
         return record.Incarnation == boot.Incarnation ? "the daemon is still running" : "the daemon started";
     }
-
-    /// <summary>
-    /// Places the OSD at the CRUSH location that it requested. An invalid location must not make data unavailable, so
-    /// the OSD then comes up at its current location, and the log reports the problem.
-    /// </summary>
-    private static void UpdateLocation(Draft draft, OsdId osd, OsdBooted boot)
-    {
-        if (boot.Location.Count == 0)
-        {
-            return;
-        }
-
-        try
-        {
-            ImmutableArray<CrushLocation> oldLocation = draft.Map.Crush.Tree.GetLocation(osd.Value);
-            PlaceInCrushMap(draft, osd, boot);
-            bool wasInCrushMap = oldLocation.Length > 0;
-            if (wasInCrushMap)
-            {
-                ReportIfMoved(draft, osd, oldParent: oldLocation[0]);
-            }
-        }
-        catch (CrushException exception)
-        {
-            string problem = exception.Message;
-            AddEvent(draft, osd, HealthSeverity.HealthWarn, $"cannot place {osd} at its crush_location: {problem}");
-            ClusterLogRecorder.RecordOsdChange(draft, osd, OsdChange.NotPlaced, $"invalid crush_location: {problem}");
-        }
-    }
-
-    /// <summary>Adds or moves the OSD in the CRUSH map, and sets its device class if it has none yet.</summary>
-    private static void PlaceInCrushMap(Draft draft, OsdId osd, OsdBooted boot)
-    {
-        CrushEditor editor = new(draft.Map.Crush);
-        uint crushWeight = FixedPoint.From(boot.CrushWeight);
-        CrushLocation[] location = [.. boot.Location.Select(level => new CrushLocation(level.Type, level.Name))];
-        bool isChanged = editor.CreateOrMoveDevice(osd.Value, crushWeight, location);
-
-        string? currentClass = draft.Map.Crush.Devices.GetValueOrDefault(osd.Value)?.Class;
-        if (currentClass is null && boot.DeviceClass.Length > 0)
-        {
-            editor.Classes.Set(osd.Value, boot.DeviceClass);
-            isChanged = true;
-        }
-
-        if (isChanged)
-        {
-            CrushMap crush = editor.ToMap();
-            CrushEditApplier.ValidateLimits(draft, crush);
-            draft.Map = draft.Map with { Crush = crush };
-        }
-    }
-
-    /// <summary>
-    /// Reports that the OSD has a new parent bucket. An administrator may have moved the OSD manually, and without this
-    /// report, its data would move back with no explanation.
-    /// </summary>
-    private static void ReportIfMoved(Draft draft, OsdId osd, CrushLocation oldParent)
-    {
-        CrushLocation newParent = draft.Map.Crush.Tree.GetLocation(osd.Value)[0];
-        if (newParent == oldParent)
-        {
-            return;
-        }
-
-        string move = $"from {oldParent} to {newParent} to match its crush_location";
-        AddEvent(draft, osd, HealthSeverity.HealthOk, $"{osd} moved {move}");
-        ClusterLogRecorder.RecordOsdChange(draft, osd, OsdChange.Moved, move);
-    }
-
-    private static void AddEvent(Draft draft, OsdId osd, HealthSeverity severity, string message) =>
-        draft.Events.Add(
-            new StateEvent(StateEventKind.Crush, severity, message, draft.NextEpoch, osd) { UnixMs = draft.StampUnixMs }
-        );
 }

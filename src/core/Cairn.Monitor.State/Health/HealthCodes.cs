@@ -50,6 +50,7 @@ public static class HealthCodes
         "OSD_DOWN",
         "OSD_FLAGS",
         "OSD_HOST_DOWN",
+        "OSD_HOST_MISMATCH",
         "OSD_NEARFULL",
         "OSD_NEVER_STARTED",
         "OSD_NOT_IN_CRUSH_MAP",

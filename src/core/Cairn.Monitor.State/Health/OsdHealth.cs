@@ -39,6 +39,7 @@ internal static class OsdHealth
         CheckNeverStarted(input.Map, checks);
         CheckSilence(input, checks);
         CheckPlacement(input.Map, checks);
+        CheckClaimedHosts(input, checks);
         CheckFullOsds(input, checks);
         CheckSlowOps(input, checks);
         CheckRepairs(input, checks);
@@ -191,6 +192,27 @@ internal static class OsdHealth
 
         checks.AddIfAny("OSD_NOT_IN_CRUSH_MAP", HealthSeverity.HealthWarn, findings, count =>
             $"{count} osd(s) not in the CRUSH map"
+        );
+    }
+
+    /// <summary>If such an OSD is right about its host, one host may have several replicas of a PG.</summary>
+    private static void CheckClaimedHosts(HealthInput input, HealthCheckCollector checks)
+    {
+        OsdMap map = input.Map;
+        List<Finding> findings = [];
+        foreach ((OsdId osd, OsdRecord record) in input.State.Osds)
+        {
+            bool hasClaim = record.ClaimedHost.Length > 0 && map.IsUp(osd);
+            if (hasClaim && Daemons.OsdPlacementHandler.IsOutside(map.Crush.Tree, osd, record.ClaimedHost))
+            {
+                string parent = map.Crush.Tree.GetLocation(osd.Value)[0].Name;
+                string detail = $"{osd} is under {parent} in the CRUSH map, but claims to be on {record.ClaimedHost}";
+                findings.Add(Finding.ForOsd(osd.Value, detail));
+            }
+        }
+
+        checks.AddIfAny("OSD_HOST_MISMATCH", HealthSeverity.HealthWarn, findings, count =>
+            $"{count} osd(s) claim another host than the CRUSH map has"
         );
     }
 

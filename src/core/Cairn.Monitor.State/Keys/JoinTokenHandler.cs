@@ -254,7 +254,7 @@ internal static class JoinTokenHandler
             return true;
         }
 
-        return IsGatewayAuthorized(draft, token) && CanCreatorIssueIdentity(draft.Map, token);
+        return IsGatewayAuthorized(draft, token) && CanCreatorIssueIdentity(draft, token);
     }
 
     /// <summary>Whether the gateway through which a token was created, if any, could still create it.</summary>
@@ -278,21 +278,28 @@ internal static class JoinTokenHandler
     /// Whether the creator's capabilities cover the identity that the token grants. An administrator can issue any
     /// identity, an issuer of volume hosts those that its role names, and an OSD host that of an OSD that was never up.
     /// </summary>
-    private static bool CanCreatorIssueIdentity(OsdMap map, JoinTokenEntry token)
+    private static bool CanCreatorIssueIdentity(Draft draft, JoinTokenEntry token)
     {
+        OsdMap map = draft.Map;
         MonCaps creator = MonCaps.Parse(ClientCaps.Get(map, token.CreatedBy).Mon);
         if (creator.Allows(Access.All) || creator.CanIssueVolumeHost(token.Entity, ClientCaps.Get(map, token.Entity)))
         {
             return true;
         }
 
-        return creator.Has(Role.OsdHost) && IsForNewOsd(map, token);
+        return creator.Has(Role.OsdHost) && IsForOwnNewOsd(draft, token);
     }
 
-    private static bool IsForNewOsd(OsdMap map, JoinTokenEntry token)
+    private static bool IsForOwnNewOsd(Draft draft, JoinTokenEntry token)
     {
         OsdId? osd = KeyRevocationHandler.ParseOsdEntity(token.Entity);
-        return osd is not null && KeyRevocationHandler.HasNeverBeenUp(map, osd.Value);
+        if (osd is null || !KeyRevocationHandler.HasNeverBeenUp(draft.Map, osd.Value))
+        {
+            return false;
+        }
+
+        // The token may have been committed just after its OSD was removed, and the ID may since belong to another host.
+        return draft.IsFromRelease01 || draft.GetOsdRecord(osd.Value).CreatedBy == token.CreatedBy;
     }
 
     private static ChangeResult? CheckRoom(Draft draft, string creator)

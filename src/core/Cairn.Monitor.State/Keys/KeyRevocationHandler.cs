@@ -111,6 +111,7 @@ internal static partial class KeyRevocationHandler
             );
         }
 
+        draft.DiskAllowances = draft.DiskAllowances.Without(command.Host);
         foreach (string entity in entities)
         {
             RevokeCertificates(draft, entity);

@@ -338,6 +338,11 @@ internal static class OsdOperationHandler
             End(draft, replaced, OperationPhase.Canceled, $"replaced by operation {operation.Id}");
         }
 
+        if (start.Kind == OperationKind.RemoveHost)
+        {
+            draft.DiskAllowances = draft.DiskAllowances.Without(start.Host);
+        }
+
         draft.Operations = draft.Operations.With(operation);
         return operation.Id;
     }

@@ -48,6 +48,11 @@ internal static class AuthCommandFormatter
 
     private static string FormatHostGrant(HostGrant grant)
     {
+        if (!grant.Add && grant.Disks is not null && grant.Pools.Count == 0)
+        {
+            return $"host allow-disks {string.Join(' ', grant.Hosts)} {grant.Disks.Count}";
+        }
+
         if (!grant.Add)
         {
             return $"host grant {string.Join(' ', grant.Hosts.Concat(grant.Pools))}";
@@ -55,7 +60,8 @@ internal static class AuthCommandFormatter
 
         // The pools come first, because a long list of hosts is truncated.
         string pools = string.Concat(grant.Pools.Select(static pool => $"--pool {pool} "));
-        return $"host add {pools}{string.Join(' ', grant.Hosts)}";
+        string disks = grant.Disks is null ? "" : $"--disks {grant.Disks.Count} ";
+        return $"host add {pools}{disks}{string.Join(' ', grant.Hosts)}";
     }
 
     private static string FormatRemove(AuthRemove remove)

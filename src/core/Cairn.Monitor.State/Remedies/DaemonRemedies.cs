@@ -37,6 +37,21 @@ internal sealed class DaemonRemedies(HealthInput input, OsdRemedies osds)
         return [Safe($"Correct the location of {osd}", Run("log", osd), correct, daemon.Restart())];
     }
 
+    /// <summary>Only a person knows in which host the disk is.</summary>
+    public IEnumerable<Remedy> ForHostMismatch(string osd)
+    {
+        DaemonSteps daemon = GetOsd(osd);
+        string claimedHost = input.State.GetOsdRecord(OsdRemedies.Parse(osd)).ClaimedHost;
+        RemedyStep move = Run("osd crush move", osd, $"host={claimedHost}", "root=default");
+        RemedyStep correct = daemon.Create(HostAction.Manual, "correct crush_location in cairn.conf");
+        return
+        [
+            Safe($"Move {osd} to {claimedHost}", move).If($"you have moved its disk to {claimedHost}"),
+            Safe($"Correct the crush_location of {osd}", correct, Run("osd ok-to-stop", osd), daemon.Restart())
+                .If("the CRUSH map is right"),
+        ];
+    }
+
     public static IEnumerable<Remedy> ForSilentOsds() =>
         [
             Safe(

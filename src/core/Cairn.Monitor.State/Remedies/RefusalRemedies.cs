@@ -23,7 +23,8 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, SpaceRe
                 or ErrorCode.OsdDown
                 or ErrorCode.QuorumAtRisk
                 or ErrorCode.PlacementImpossible
-                or ErrorCode.InsufficientCapacity;
+                or ErrorCode.InsufficientCapacity
+                or ErrorCode.DiskNotAllowed;
 
     public IEnumerable<Remedy> For(Command command, ErrorCode code) =>
         ListCandidates(command, code).Where(remedy => !RepeatsMarkOut(remedy, command));
@@ -60,8 +61,21 @@ internal sealed class RefusalRemedies(HealthInput input, PgRemedies pgs, SpaceRe
                 .. AddSpace(),
                 .. ReplaceWithoutDrain(command),
             ],
+            ErrorCode.DiskNotAllowed => AllowDisk(command),
             _ => [],
         };
+
+    private IEnumerable<Remedy> AllowDisk(Command command)
+    {
+        string? host = Hosts.HostKeyPolicy.FindHost(input.Map, command.OsdCreate?.CreatedBy ?? "");
+        if (host is null)
+        {
+            return [];
+        }
+
+        RemedyStep allow = SpaceRemedies.AllowDisk(host).Noting("As an administrator, with the number of new disks");
+        return [Safe($"Allow {host} to add a disk", allow)];
+    }
 
     private PgView[] FindPgs(LossAccept command)
     {

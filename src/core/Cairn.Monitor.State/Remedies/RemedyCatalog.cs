@@ -89,6 +89,7 @@ public sealed class RemedyCatalog
             "OSD_DISK_FAILING" or "FAILED_DAEMON" or "MON_DOWN" => ForEach(names, _daemons.ForFailed),
             "OSD_NEVER_STARTED" => ForEach(names, _daemons.ForNeverStarted),
             "OSD_NOT_IN_CRUSH_MAP" => ForEach(names, _daemons.ForUnplaced),
+            "OSD_HOST_MISMATCH" => ForEach(names, _daemons.ForHostMismatch),
             "OSD_NOT_REPORTING" => DaemonRemedies.ForSilentOsds(),
             "OSD_HOST_DOWN" => [.. ForEach(names, DaemonRemedies.ForDownHost), .. _osds.ForDownOsds()],
             "OSD_SLOW_PING_TIME_FRONT" or "OSD_SLOW_PING_TIME_BACK" => DaemonRemedies.ForSlowNetwork(),

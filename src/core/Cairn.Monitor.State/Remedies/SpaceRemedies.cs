@@ -32,6 +32,7 @@ internal sealed class SpaceRemedies(HealthInput input)
     public static Remedy AddDisk() =>
         Safe(
             "Add a disk",
+            AllowDisk(Placeholder("HOST")).Noting("If the host has only its own key"),
             Perform(
                 HostAction.AddDisk,
                 "On a host with an empty disk, create an OSD",
@@ -61,7 +62,7 @@ internal sealed class SpaceRemedies(HealthInput input)
     public IEnumerable<Remedy> AddRoomFor(OsdId[] overfull) =>
         [
             .. ForEach(FindUnusedOsds(), static osd => [OsdRemedies.MarkIn(osd)]),
-            .. ForEach(OsdHostResolver.GetCrushHosts(input.Map, overfull), static host => [AddDiskTo(host)]),
+            .. ForEach(OsdHostResolver.GetCrushHosts(input.Map, overfull), host => [AddDiskTo(host)]),
             AddHost(),
             DeleteData(),
         ];
@@ -89,7 +90,7 @@ internal sealed class SpaceRemedies(HealthInput input)
         IEnumerable<OsdId> osds = Enumerable.Range(0, map.Osds.Length).Select(static id => new OsdId(id));
         IEnumerable<string> hosts = OsdHostResolver.GetCrushHosts(map, osds.Where(osd => map.GetOsd(osd) is not null));
         IEnumerable<string> inService = OsdHostResolver.GetCrushHosts(map, osds.Where(o => map.GetOsd(o)?.In == true));
-        return [AddHost(), .. ForEach(hosts.Except(inService), static host => [AddDiskTo(host)])];
+        return [AddHost(), .. ForEach(hosts.Except(inService), host => [AddDiskTo(host)])];
     }
 
     public IEnumerable<Remedy> ForFullOsds()
@@ -165,11 +166,18 @@ internal sealed class SpaceRemedies(HealthInput input)
             ),
         ];
 
-    private static Remedy AddDiskTo(string host)
+    /// <summary>Returns the step without which the key of a host cannot create another OSD.</summary>
+    public static RemedyStep AllowDisk(RemedyArgument host) => Run("host allow-disks", host, "1");
+
+    private Remedy AddDiskTo(string host)
     {
         string instruction = $"On {host}, create an OSD on an empty disk";
         RemedyStep create = Perform(HostAction.AddDisk, instruction, "cairn-bootstrap-osd --block DISK", host: host);
-        return Safe($"Add a disk to {host}", create);
+        bool needsAllowance =
+            Hosts.HostKeyPolicy.HasHostKey(input.Map, host)
+            && !input.State.DiskAllowances.AllowsDisk(host, input.State.ClockMs);
+        RemedyStep[] steps = needsAllowance ? [AllowDisk(host), create] : [create];
+        return Safe($"Add a disk to {host}", steps);
     }
 
     /// <summary>Returns the OSDs that are running but out, and that neither a PG nor an operation is using.</summary>

@@ -106,6 +106,7 @@ internal static class ActivationPlanner
         List<Step> steps =
         [
             CreationPlanner.IssueCertificate(osd, keepsOld: true),
+            .. CreationPlanner.PlanMove(osd, host),
             new Step.DisableOsd(osd.Id),
             new Step.WriteConfig(osd.UpdateIn(host.Config!)),
             new Step.StartOsd(osd),

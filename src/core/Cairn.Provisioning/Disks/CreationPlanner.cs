@@ -61,7 +61,7 @@ internal static class CreationPlanner
     public static ProvisioningPlan Begin(OsdRequest osd, HostState host, bool runsAsService)
     {
         OsdIntent intent = new(host.NewUuid, [.. osd.Paths], IdWasRequested: osd.Id is not null);
-        ProvisioningPlan plan = Do(new Step.SaveIntent(intent), new Step.RegisterOsd(intent.Uuid, osd.Id));
+        ProvisioningPlan plan = Do(new Step.SaveIntent(intent), new Step.RegisterOsd(intent.Uuid, osd.Id, osd.Host));
         return plan.Then(new FormatDisk(osd, intent.Uuid, runsAsService)) with
         {
             Cleanup = new UndoCreation(intent.Disks),
@@ -87,6 +87,8 @@ internal static class CreationPlanner
         List<Step> steps = [IssueCertificate(osd, keepsOld: false)];
         if (goal.RunsAsService)
         {
+            steps.AddRange(PlanMove(osd, host));
+
             // An earlier OSD with the same ID may have left its unit and its links on this host.
             steps.Add(new Step.DisableOsd(id));
             steps.Add(new Step.DeleteOsdLinks(id));
@@ -117,6 +119,18 @@ internal static class CreationPlanner
         }
 
         return host.Map is null ? NeedsMap : Do(PlanUndo(goal.Disks, host, host.Map));
+    }
+
+    /// <summary>
+    /// Returns the step that moves an OSD in the CRUSH map if it is new to this host, because it cannot move itself.
+    /// An OSD that keeps its configured host stays wherever an administrator has put it.
+    /// </summary>
+    public static Step[] PlanMove(OsdSetup osd, HostState host)
+    {
+        string target = osd.Request.Host;
+        bool isNewToHost = host.Config!.GetCrushHost(osd.Id) != target;
+        bool isElsewhere = !host.Map!.Crush.Tree.GetLocation(osd.Id).IsEmpty && !host.Map.IsOnHost(osd.Id, target);
+        return isNewToHost && isElsewhere ? [new Step.MoveOsd(osd.Id, target)] : [];
     }
 
     public static Step IssueCertificate(OsdSetup osd, bool keepsOld) =>

@@ -346,7 +346,7 @@ internal sealed class LeaderTaskRunner(
         return expiries.Count > 0 && nowMs - state.ClockMs >= ClockUpdateIntervalMs;
     }
 
-    /// <summary>Returns the times at which blocklist entries, mutes, and items in the trash expire.</summary>
+    /// <summary>Returns the times at which blocklist entries, mutes, disk allowances and items in the trash expire.</summary>
     private static List<long> GetPendingExpiries(MonitorState state, OsdMap map)
     {
         List<long> expiries = [.. map.Blocklist.Values];
@@ -368,6 +368,7 @@ internal sealed class LeaderTaskRunner(
 
         // A mute without an end time does not expire.
         expiries.AddRange(state.Mutes.Values.Select(static mute => mute.UntilUnixMs).Where(static until => until > 0));
+        expiries.AddRange(state.DiskAllowances.ListUsable(state.ClockMs).Select(static allowance => allowance.UntilMs));
 
         // A removed namespace waits for its purge time, unless its deletion has already begun.
         foreach (NamespaceState namespaceState in map.Namespaces.Values)

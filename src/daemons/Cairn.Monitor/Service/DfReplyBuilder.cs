@@ -34,6 +34,17 @@ internal static class DfReplyBuilder
         return reply;
     }
 
+    /// <summary>Lists the hosts that may still add disks.</summary>
+    public static IEnumerable<DfReply.Types.DiskAllowance> ListDiskAllowances(MonitorState state) =>
+        state
+            .DiskAllowances.ListUsable(state.ClockMs)
+            .Select(allowance => new DfReply.Types.DiskAllowance
+            {
+                Host = allowance.Host,
+                Disks = allowance.Disks,
+                RemainingMs = (ulong)(allowance.UntilMs - state.ClockMs),
+            });
+
     /// <summary>Returns the number of acting sets that each OSD belongs to, indexed by OSD ID.</summary>
     private static uint[] CountPgsPerOsd(OsdMap map, IReadOnlyList<PgView> pgs)
     {

@@ -136,6 +136,7 @@ internal sealed class StatusRpcHandler(
             osd.Disk = record.Disk;
         }
 
+        reply.DiskAllowances.AddRange(DfReplyBuilder.ListDiskAllowances(state));
         return reply;
     }
 

@@ -91,8 +91,8 @@ public static partial class KnownOptions
                 "crush_location",
                 OptionKind.Location,
                 "root=default host=$host",
-                "CRUSH location of the OSD, as TYPE=NAME pairs. The location is applied each time the OSD starts. "
-                    + "If empty, the OSD's location in the CRUSH map is left unchanged."
+                "CRUSH location of the OSD, as TYPE=NAME pairs. It is applied only if the OSD is not in the CRUSH map yet. "
+                    + "An OSD that a host's own key has created is always placed under that host."
             ),
             new(
                 "osd_heartbeat_interval",
