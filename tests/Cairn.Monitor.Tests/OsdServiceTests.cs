@@ -84,6 +84,24 @@ public sealed class OsdServiceTests
     }
 
     [Fact]
+    public async Task Oversized_requests_of_an_OSD_are_refused()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(1);
+        uint upFrom = await quorum.BootOsdAsync(0);
+        MonitorService.MonitorServiceClient osd = quorum.GetClient("a", "osd.0");
+        OsdBootRequest boot = quorum.CreateBootRequest(0, 2);
+        boot.DeviceClass = new string('x', 1 << 20);
+        OsdPgTempRequest pgTemp = new() { Osd = 0, UpFrom = upFrom };
+        pgTemp.Entries.AddRange(Enumerable.Repeat(new OsdPgTempRequest.Types.Entry(), 20_000));
+
+        RpcException pgTempError = await Assert.ThrowsAsync<RpcException>(async () => await osd.OsdPgTempAsync(pgTemp));
+        RpcException bootError = await Assert.ThrowsAsync<RpcException>(async () => await osd.OsdBootAsync(boot));
+
+        Assert.Equal(StatusCode.InvalidArgument, pgTempError.StatusCode);
+        Assert.Equal(StatusCode.InvalidArgument, bootError.StatusCode);
+    }
+
+    [Fact]
     public async Task A_new_leader_requests_all_statistics_and_every_monitor_shows_them_in_status()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(3);

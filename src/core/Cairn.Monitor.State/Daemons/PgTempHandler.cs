@@ -65,10 +65,34 @@ internal static class PgTempHandler
             return;
         }
 
+        if (!draft.IsFromRelease01 && !IsWellFormed(pool, acting))
+        {
+            return;
+        }
+
         if (!HasSamePgTemp(map, pg, acting))
         {
             draft.Map = map with { PgTemp = map.PgTemp.SetItem(pg, acting) };
         }
+    }
+
+    /// <summary>
+    /// Whether an acting set has the form on which other OSDs rely. In a replicated pool, an OSD that is listed twice
+    /// would count as two replicas. An erasure-coded pool has one position for each shard, and an OSD may fill several.
+    /// </summary>
+    private static bool IsWellFormed(Pool pool, ImmutableArray<OsdId> acting)
+    {
+        if (acting.Any(static member => member.Value < 0))
+        {
+            return false;
+        }
+
+        if (pool.Type == PoolType.Erasure)
+        {
+            return acting.Length == pool.Size;
+        }
+
+        return acting.Distinct().Count() == acting.Length;
     }
 
     /// <summary>

@@ -29,6 +29,12 @@ public sealed class HistoryLossDetector
     /// <summary>The other OSDs that have reported, with the time of their latest report.</summary>
     private readonly SortedDictionary<OsdId, Report> _consistent = [];
 
+    /// <summary>
+    /// When each OSD first reported an unknown map. This outlives the report, because an OSD that withdrew and repeated
+    /// its claim could otherwise restart <see cref="ConfirmationTimeoutMs"/> and block all changes forever.
+    /// </summary>
+    private readonly Dictionary<OsdId, long> _firstDivergenceMs = [];
+
     /// <summary>Whether the OSD has reported its newest map.</summary>
     public bool HasReportFrom(OsdId osd) => _divergent.ContainsKey(osd) || _consistent.ContainsKey(osd);
 
@@ -94,8 +100,8 @@ public sealed class HistoryLossDetector
     {
         if (IsUnknownMap(state, newest))
         {
-            long sinceMs = _divergent.TryGetValue(osd, out Report earlier) ? earlier.SinceMs : nowMs;
-            _divergent[osd] = new Report(newest, sinceMs);
+            _firstDivergenceMs.TryAdd(osd, nowMs);
+            _divergent[osd] = new Report(newest, _firstDivergenceMs[osd]);
             _consistent.Remove(osd);
         }
         else
@@ -136,6 +142,7 @@ public sealed class HistoryLossDetector
         foreach (OsdId osd in destroyed)
         {
             _divergent.Remove(osd);
+            _firstDivergenceMs.Remove(osd);
         }
     }
 

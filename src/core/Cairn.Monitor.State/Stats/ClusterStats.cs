@@ -102,7 +102,7 @@ public sealed class ClusterStats
 
     /// <summary>
     /// Records an OSD's report about itself and the PGs whose primary it is. A report from an earlier incarnation of
-    /// the OSD is dropped.
+    /// the OSD is dropped. So is one that is too large, and numbers that are out of range are changed in place.
     /// </summary>
     public void Record(
         OsdMap map,
@@ -117,20 +117,27 @@ public sealed class ClusterStats
 
         // UpFrom is the epoch (version) of the map in which the OSD was marked up, so it grows with each restart.
         bool isFromEarlierIncarnation = state is not null && state.UpFrom.Value > osd.UpFrom;
-        if (state is null || isFromEarlierIncarnation)
+        if (state is null || isFromEarlierIncarnation || ReportLimits.IsTooLarge(osd))
         {
             return;
         }
 
-        _osds[id] = new CachedReport(osd, nowMs, load ?? []);
+        if (load is null || !ReportLimits.IsPlausible(load))
+        {
+            load = [];
+        }
+
+        ReportLimits.Clamp(osd);
+        _osds[id] = new CachedReport(osd, nowMs, load);
 
         ClusterMapping? clusterMapping = RefreshCachedMapping(map);
         foreach (PgStat pg in pgStats)
         {
             bool claimsToBePrimary = pg.ActingPrimary == osd.Osd;
             bool isFromKnownEpoch = pg.ReportedEpoch <= map.Epoch.Value;
-            if (claimsToBePrimary && isFromKnownEpoch)
+            if (claimsToBePrimary && isFromKnownEpoch && !ReportLimits.IsTooLarge(pg))
             {
+                ReportLimits.Clamp(pg);
                 RecordPg(map, clusterMapping, pg, nowMs);
             }
         }

@@ -33,6 +33,16 @@ internal sealed class OsdRpcHandler(
     private const int MaxDiskBytes = 512;
     private const int MaxQuotedAddressLength = 64;
 
+    /// <summary>The longest DNS name, and a port.</summary>
+    private const int MaxAddressLength = 260;
+
+    private const int MaxBootBytes = 16 << 10;
+
+    /// <summary>An OSD's other requests list its peers or the PGs that it leads, and it has far fewer of either.</summary>
+    private const int MaxListedItems = 10_000;
+
+    private const int MaxListBytes = 512 << 10;
+
     private readonly OsdExitVerifier _exitVerifier = new(leaderState, leaderTasks.Wake, time);
 
     /// <summary>Marks an OSD up, and returns the epoch in which that happened.</summary>
@@ -48,6 +58,7 @@ internal sealed class OsdRpcHandler(
         RequireValidAddress(request.HeartbeatAddress);
         RequireValidAddress(request.AdminAddress);
         OsdBooted boot = CreateBootChange(request, credential);
+        RequireAtMost(MaxBootBytes, boot.CalculateSize(), "bytes");
 
         // The OSD's map reveals whether the monitors have lost history. If the request has only its epoch, the digest
         // is 0, which means unknown.
@@ -71,7 +82,7 @@ internal sealed class OsdRpcHandler(
             ChangeResult result = await proposer.ProposeAsync(new Change { OsdBooted = boot }, cancellationToken);
             if (result.Status == CommandStatus.Ok)
             {
-                return new OsdBootReply { Epoch = result.Epoch };
+                return new OsdBootReply { Epoch = result.Epoch, PlacementWarning = result.PlacementWarning };
             }
 
             // The leader retries only if the boot has to wait for the next epoch. The OSD handles longer delays.
@@ -86,12 +97,22 @@ internal sealed class OsdRpcHandler(
     /// <summary>An OSD's addresses are distributed with every map and are printed, so they must be valid.</summary>
     private static void RequireValidAddress(string address)
     {
-        if (!HostPort.TryParse(address, out _))
+        if (address.Length > MaxAddressLength || !HostPort.TryParse(address, out _))
         {
             string printable = PrintableText.Truncate(address, MaxQuotedAddressLength);
             throw new RpcException(
                 new Status(StatusCode.InvalidArgument, $"invalid address '{printable}': expected HOST:PORT")
             );
+        }
+    }
+
+    /// <summary>Bounds what an OSD can add to the Raft log or to the leader's memory with one request.</summary>
+    private static void RequireAtMost(int limit, int actual, string unit)
+    {
+        if (actual > limit)
+        {
+            string message = $"the request has {actual} {unit}, but at most {limit} are allowed";
+            throw new RpcException(new Status(StatusCode.InvalidArgument, message));
         }
     }
 
@@ -144,6 +165,7 @@ internal sealed class OsdRpcHandler(
     public Task<OsdFailureReply> HandleFailureAsync(OsdFailureRequest request, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
+        RequireAtMost(MaxListedItems, request.Failures.Count, "failure reports");
         OsdMap map = RequireLeaderReady();
         foreach (OsdFailureRequest.Types.Failure failure in request.Failures)
         {
@@ -154,7 +176,7 @@ internal sealed class OsdRpcHandler(
                 new Epoch(failure.UpFrom),
                 ConvertFailureKind(failure.Kind),
                 (long)failure.FailedForMs,
-                failure.Network
+                failure.Network is "public" or "cluster" ? failure.Network : ""
             );
             leaderState.AddFailureReport(map, report);
             if (report.Kind == State.Liveness.FailureKind.ConnectionRefused)
@@ -206,6 +228,8 @@ internal sealed class OsdRpcHandler(
 
     public async Task<EpochReply> HandlePgTempAsync(OsdPgTempRequest request, CancellationToken cancellationToken)
     {
+        RequireAtMost(MaxListedItems, request.Entries.Count, "PGs");
+        RequireAtMost(MaxListBytes, request.CalculateSize(), "bytes");
         PgTempRequest pgTemp = new() { Osd = request.Osd, UpFrom = request.UpFrom };
         foreach (OsdPgTempRequest.Types.Entry requested in request.Entries)
         {
