@@ -9,6 +9,9 @@ namespace Cairn.Configuration;
 /// </summary>
 public readonly record struct HostPort(string Host, int Port)
 {
+    /// <summary>A host name has at most 255 characters, which a colon and a port follow.</summary>
+    private const int MaxLength = 255 + 6;
+
     /// <exception cref="FormatException">The text is not of the form HOST:PORT.</exception>
     public static HostPort Parse(string text)
     {
@@ -26,7 +29,7 @@ public readonly record struct HostPort(string Host, int Port)
     public static bool TryParse(string? text, out HostPort address)
     {
         address = default;
-        if (text is null)
+        if (text is null || text.Length > MaxLength || text.Any(char.IsControl))
         {
             return false;
         }
@@ -48,7 +51,7 @@ public readonly record struct HostPort(string Host, int Port)
             return false; // Without brackets, the end of an IPv6 address could be mistaken for the port.
         }
 
-        if (Uri.CheckHostName(host) == UriHostNameType.Unknown)
+        if (!IsValidHost(host))
         {
             return false;
         }
@@ -97,4 +100,16 @@ public readonly record struct HostPort(string Host, int Port)
         Host.Contains(':', StringComparison.Ordinal)
             ? $"[{Host}]:{Port}"
             : string.Create(CultureInfo.InvariantCulture, $"{Host}:{Port}");
+
+    private static bool IsValidHost(string host)
+    {
+        UriHostNameType type = Uri.CheckHostName(host);
+        if (type != UriHostNameType.IPv6)
+        {
+            return type != UriHostNameType.Unknown;
+        }
+
+        // The runtime accepts any text as the zone after '%'. Addresses are written to logs and configuration files.
+        return host.All(static c => char.IsAsciiLetterOrDigit(c) || c is ':' or '.' or '%' or '-' or '_');
+    }
 }
