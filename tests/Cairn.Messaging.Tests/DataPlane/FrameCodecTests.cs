@@ -267,6 +267,18 @@ public class FrameCodecTests
         Assert.Throws<FrameFormatException>(() => FrameDecoder.Decode(header, new byte[11]));
     }
 
+    /// <summary>The encoding omits a hash of 0. With another hash, the listing would skip objects.</summary>
+    [Fact]
+    public void The_cursor_before_the_first_hash_round_trips()
+    {
+        ObjectId cursor = ObjectId.CreateCursorBefore(pool: 3, hash: 0);
+        OsdOp op = new(new RequestId(5, 12), new PgId(3, 0), null, new Epoch(77), [new ListObjectsOp(cursor, 1, null)]);
+
+        OsdOp decoded = Assert.IsType<OsdOpFrame>(RoundTrip(new OsdOpFrame(op))).Op;
+
+        Assert.Equal(0u, Assert.IsType<ListObjectsOp>(decoded.Steps[0]).After!.Hash);
+    }
+
     [Fact]
     public void Keys_without_values_are_rejected()
     {

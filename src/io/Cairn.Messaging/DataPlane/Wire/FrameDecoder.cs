@@ -79,7 +79,14 @@ internal static class FrameDecoder
             throw new FrameFormatException($"malformed frame header: {e.Message}", e);
         }
 
-        if (message.MessageCase == FrameHeader.MessageOneofCase.None)
+        // The first field selects the decoder, but the generated parser keeps the last. That could be a request.
+        bool isHandshake =
+            message.MessageCase
+            is FrameHeader.MessageOneofCase.Hello
+                or FrameHeader.MessageOneofCase.HelloReply
+                or FrameHeader.MessageOneofCase.AuthProof
+                or FrameHeader.MessageOneofCase.Refused;
+        if (!isHandshake)
         {
             throw new FrameFormatException("unknown message type");
         }

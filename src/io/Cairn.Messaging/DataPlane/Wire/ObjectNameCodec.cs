@@ -66,8 +66,8 @@ internal static class ObjectNameCodec
             }
         }
 
-        // A hash without a name is a listing cursor: the position before all objects with that hash.
-        if (name.Length == 0 && hash != 0)
+        // An ID without a name is a listing cursor: the position before all objects with its hash, which may be 0.
+        if (name.Length == 0)
         {
             return ObjectId.CreateCursorBefore(pool, hash);
         }
