@@ -8,6 +8,26 @@ namespace Cairn.Monitor.State.Tests.Operations;
 /// <summary>Compares previews with what the commands then do.</summary>
 public sealed class PreviewTests
 {
+    [Fact]
+    public void A_preview_reports_an_edit_that_the_CRUSH_map_does_not_allow()
+    {
+        OperationWorld cluster = new(osds: 3);
+        Command command = new()
+        {
+            PoolCreate = new PoolCreate
+            {
+                Name = "new",
+                Size = 3,
+                PgNum = 8,
+                FailureDomain = "shelf",
+            },
+        };
+
+        CommandPreview preview = CommandPreviewer.Preview(cluster.World.State, command, cluster.Observe());
+
+        Assert.Equal(cluster.Submit(command)[0].Message, preview.Refusal);
+    }
+
     [Theory]
     [InlineData(3, OperationKind.Drain, false)]
     [InlineData(3, OperationKind.Replace, false)]

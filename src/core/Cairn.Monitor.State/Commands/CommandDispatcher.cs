@@ -1,3 +1,4 @@
+using Cairn.Crush;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Crashes;
@@ -16,6 +17,22 @@ namespace Cairn.Monitor.State.Commands;
 /// <summary>Dispatches each command to its handler.</summary>
 internal static class CommandDispatcher
 {
+    /// <summary>
+    /// Applies a command to a draft that is only examined. As in a log entry, an edit that the CRUSH map does not allow
+    /// is a refusal.
+    /// </summary>
+    public static ChangeResult ApplyAsTrial(Draft draft, Command command)
+    {
+        try
+        {
+            return Apply(draft, command, entity: "");
+        }
+        catch (CrushException refused)
+        {
+            return ChangeResult.Refused(refused.Code, refused.Message);
+        }
+    }
+
     /// <param name="sender">The sender's certificates, or null if the command is only previewed.</param>
     public static ChangeResult Apply(Draft draft, Command command, string entity, Sender? sender = null) =>
         command.ActionCase switch

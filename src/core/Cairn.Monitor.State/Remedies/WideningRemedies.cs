@@ -138,7 +138,7 @@ internal sealed class WideningRemedies(HealthInput input, SpaceRemedies space, R
             foreach ((OsdId osd, double weight) in weights)
             {
                 CrushReweight reweight = new() { Item = $"{osd}", Weight = weight };
-                CommandDispatcher.Apply(draft, new Command { CrushReweight = reweight }, entity: "");
+                CommandDispatcher.ApplyAsTrial(draft, new Command { CrushReweight = reweight });
             }
         }
     }

@@ -48,7 +48,7 @@ public static class CommandPreviewer
         }
 
         Draft draft = new(state, before, new Limits(), state.ActiveFeatureLevel);
-        ChangeResult result = CommandDispatcher.Apply(draft, copy, entity: "");
+        ChangeResult result = CommandDispatcher.ApplyAsTrial(draft, copy);
         if (result.Status != CommandStatus.Ok)
         {
             return new CommandPreview(result.Message, before) { Code = result.Code };

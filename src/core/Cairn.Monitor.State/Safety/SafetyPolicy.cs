@@ -1,4 +1,3 @@
-using Cairn.Crush;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
@@ -229,15 +228,8 @@ public static class SafetyPolicy
     internal static Draft? TryApply(MonitorState state, Command command)
     {
         Draft draft = new(state, state.Map!, new Limits(), state.ActiveFeatureLevel);
-        try
-        {
-            ChangeResult result = CommandDispatcher.Apply(draft, command, entity: "");
-            return result.Status == CommandStatus.Ok ? draft : null;
-        }
-        catch (CrushException)
-        {
-            return null;
-        }
+        ChangeResult result = CommandDispatcher.ApplyAsTrial(draft, command);
+        return result.Status == CommandStatus.Ok ? draft : null;
     }
 
     /// <summary>
