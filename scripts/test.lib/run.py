@@ -33,6 +33,7 @@ PURE_TESTS = [
     "Cairn.Architecture.Tests",
     "Cairn.Crush.Tests",
     "Cairn.Erasure.Tests",
+    "Cairn.Fuzz.Tests",
     "Cairn.Maps.Tests",
     "Cairn.Metrics.Tests",
     "Cairn.Monitor.State.Tests",

@@ -112,7 +112,7 @@ public sealed partial class VocabularyTests
         && !file.Contains("/Golden/v", StringComparison.Ordinal)
         && Path.GetFileName(file)
             is not ($"{nameof(VocabularyTests)}.cs" or "packages.lock.json" or "Cluster.sln" or ".git")
-        && Path.GetExtension(file) is not (".gz" or ".zip" or ".bin" or ".png" or ".pyc");
+        && Path.GetExtension(file) is not (".gz" or ".zip" or ".bin" or ".png" or ".pyc" or ".corpus");
 
     [GeneratedRegex("(?<=[a-z0-9])(?=[A-Z])|_")]
     private static partial Regex WordBoundary();

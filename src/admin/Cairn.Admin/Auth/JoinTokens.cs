@@ -267,7 +267,7 @@ internal static class JoinTokens
     /// <summary>
     /// Decodes the text that <see cref="Format"/> writes. Every kind of damage is reported as the same usage error.
     /// </summary>
-    private static Token ParseToken(string text)
+    public static Token ParseToken(string text)
     {
         try
         {

@@ -1,56 +1,101 @@
-using System.Text;
+using System.IO.Compression;
+using Cairn.Crush;
 using Cairn.Crush.Binary;
 using Cairn.Crush.Editing;
 using Cairn.Crush.Text;
+using Cairn.Fuzz.Inputs;
 using Cairn.Maps.Codecs;
 using Google.Protobuf;
 
-namespace Cairn.Crush.Fuzz;
+namespace Cairn.Fuzz.Targets;
 
 /// <summary>
-/// Checks that any input is either rejected with a message, or is a map that can be written, read back, mapped and
-/// edited.
+/// CRUSH maps in their three formats. A map that is accepted can be written, read back, mapped and edited.
 /// </summary>
-public static class MapPropertyChecker
+internal sealed class CrushTarget : FuzzTarget
 {
     private const int NumRep = 3;
     private const int Inputs = 4;
     private const int RulesMax = 4;
-    private const long AllocatedMax = 256 << 20;
+    private const int MaxQuickCount = 100;
 
     /// <summary>The reweight of an OSD that is fully in, in 16.16 fixed point.</summary>
     private const uint FullWeight = 0x10000;
 
-    /// <returns>Whether the input was accepted as a map.</returns>
-    /// <exception cref="FuzzFailureException">A property was violated.</exception>
-    public static bool Run(MapFormat form, byte[] bytes)
-    {
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        CrushMap? map = Read(form, bytes);
-        if (map is not null)
-        {
-            Exercise(form, map);
-        }
+    /// <summary>Small maps of the golden data, which together use every part of the formats.</summary>
+    private static readonly string[] SeedMaps =
+    [
+        "auto-ids",
+        "bucket-list-3",
+        "bucket-straw-3",
+        "bucket-tree-3",
+        "bucket-uniform-3",
+        "choose-args-idsonly",
+        "classes-three-roots",
+        "fuzz-003",
+        "fuzz-006",
+        "fuzz-010",
+        "quirks",
+        "tiny",
+    ];
 
-        long allocated = GC.GetAllocatedBytesForCurrentThread() - before;
-        Require(allocated <= AllocatedMax, $"{bytes.Length} bytes of input allocated {allocated >> 20} MiB");
-        return map is not null;
+    private enum MapFormat
+    {
+        Text,
+        Compiled,
+        Wire,
     }
 
-    private static CrushMap? Read(MapFormat form, byte[] bytes)
+    public override string Name => "crush";
+
+    public override string[] KeywordNamespaces => ["Cairn.Crush.Text"];
+
+    /// <summary>Tables are indexed by the IDs of devices and buckets, and the checks build several maps.</summary>
+    protected override long MaxAllocatedBytes => 256 << 20;
+
+    public override IEnumerable<byte[]> CreateSeeds()
+    {
+        using ZipArchive vectors = new(typeof(CrushTarget).Assembly.GetManifestResourceStream("crush-vectors.zip")!);
+        foreach (string name in SeedMaps)
+        {
+            using StreamReader reader = new(vectors.GetEntry($"maps/{name}.crush")!.Open());
+            string text = reader.ReadToEnd();
+            CrushMap map = CrushText.Read(text);
+            Maps.Wire.CrushMap wire = Maps.Wire.CrushMap.Parser.ParseFrom(CrushCodec.Encode(map));
+
+            yield return new InputWriter().AddChoice(MapFormat.Text).AddText(text).ToArray();
+            yield return new InputWriter().AddChoice(MapFormat.Compiled).AddRest(CrushBinary.Write(map)).ToArray();
+            yield return new InputWriter().AddChoice(MapFormat.Wire).AddMessage(wire).ToArray();
+        }
+    }
+
+    protected override bool Parse(InputReader input)
+    {
+        MapFormat form = input.ReadChoice<MapFormat>();
+        CrushMap? map = Read(form, input);
+        if (map is null)
+        {
+            return false;
+        }
+
+        Exercise(form, map);
+        return true;
+    }
+
+    private static CrushMap? Read(MapFormat form, InputReader input)
     {
         try
         {
             switch (form)
             {
                 case MapFormat.Text:
-                    CrushMap map = CrushText.Read(Encoding.UTF8.GetString(bytes));
+                    CrushMap map = CrushText.Read(input.ReadText());
                     map.Validate();
                     return map;
                 case MapFormat.Compiled:
-                    return CrushBinary.Read(bytes);
+                    return CrushBinary.Read(input.ReadRest());
                 default:
-                    return CrushCodec.Decode(ByteString.CopyFrom(bytes));
+                    return CrushCodec.Decode(input.ReadMessage<Maps.Wire.CrushMap>().ToByteString());
             }
         }
         catch (Exception refusal) when (refusal is CrushTextException or CrushException or MapFormatException)
@@ -73,12 +118,23 @@ public static class MapPropertyChecker
             "the map does not round-trip through the wire format"
         );
         CheckBinaryRoundTrip(form, map);
-        foreach (CrushRule rule in map.Rules.Values.Take(RulesMax))
+        foreach (CrushRule rule in map.Rules.Values.Where(rule => IsQuick(map.Tunables, rule)).Take(RulesMax))
         {
             CheckMappings(map, rule.Id);
         }
 
         CheckEdits(map);
+    }
+
+    /// <summary>
+    /// A rule with huge counts runs until the mapper's work limit, which is slow enough to take most of the fuzzer's
+    /// time. The monitors refuse such rules.
+    /// </summary>
+    private static bool IsQuick(CrushTunables tunables, CrushRule rule)
+    {
+        IEnumerable<int> counts = rule.Steps.Where(static step => step.Op != CrushOp.Take).Select(static step => step.Arg1);
+        int[] tries = [tunables.ChooseTotalTries, tunables.ChooseLocalTries, tunables.ChooseLocalFallbackTries];
+        return counts.Concat(tries).All(static count => count is >= -MaxQuickCount and <= MaxQuickCount);
     }
 
     // If a text omits type 0, it is "osd", as in Ceph, even if another type has that name. The written map is then
@@ -166,14 +222,6 @@ public static class MapPropertyChecker
         catch (CrushException refusal)
         {
             Require(refusal.Message.Length > 0, "the error has no message");
-        }
-    }
-
-    private static void Require(bool condition, string problem)
-    {
-        if (!condition)
-        {
-            throw new FuzzFailureException(problem);
         }
     }
 }
