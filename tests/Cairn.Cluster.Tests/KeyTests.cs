@@ -1,4 +1,6 @@
+using System.Buffers.Text;
 using System.Globalization;
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Admin;
 using Cairn.Admin.Auth;
@@ -36,6 +38,20 @@ public sealed class KeyTests
         await cluster.CairnAsync("auth", "add", "client.second", "mon", "allow *");
         await AuthAdmin.JoinAsync(await cluster.CairnAsync("auth", "token", "client.first"), thiefConf);
         string token = await cluster.CairnAsync("auth", "token", "client.second", "--id", "first", "--conf", thiefConf);
+
+        // The thief cannot register the key of another as its own.
+        Token parsed = Token.Parser.ParseFrom(Base64Url.DecodeFromChars(token.Trim().AsSpan("cairn1.".Length)));
+        using ECDsa otherKey = ClusterCa.GenerateKey();
+        MonitorException unproven = await Assert.ThrowsAsync<MonitorException>(() =>
+            CertificateClient.RedeemForVolumeHostAsync(
+                parsed,
+                new PublicKey(otherKey),
+                TimeProvider.System,
+                CancellationToken.None
+            )
+        );
+        ErrorAssert.Mentions(unproven.Message, "not signed");
+
         await AuthAdmin.JoinAsync(token, thiefConf);
         Assert.Contains("obtained through client.first", await cluster.CairnAsync("auth", "get", "client.second"));
 

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
@@ -121,6 +122,86 @@ public sealed class LineageTests
 
         Assert.Null(Revoke("client.alice").Code);
         AssertRevoked(beyondLimit);
+    }
+
+    [Fact]
+    public void Only_the_CA_key_registers_a_certificate_without_a_token()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        CertificateRecord ofOther = new() { Entity = Admin, KeyId = _admin.KeyId };
+        Command claim = new()
+        {
+            AuthIssue = new() { Certificate = ofOther, KeepExisting = true },
+        };
+
+        ResultAssert.Is(ErrorCode.Refused, Send(new Sender { Certificate = alice }, claim), "CA key");
+    }
+
+    [Fact]
+    public void A_record_without_a_key_ID_does_not_lock_out_the_CA_key()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        JoinTokenEntry token = CreateToken(alice, Admin);
+        AuthRedeemToken redeem = new()
+        {
+            TokenHash = token.TokenHash,
+            Entity = Admin,
+            Certificate = new(),
+        };
+        Assert.Null(_world.Command(new Command { AuthRedeemToken = redeem }).Code);
+
+        Assert.Null(Revoke("client.alice").Code);
+
+        AssertValid(CaKey);
+    }
+
+    [Fact]
+    public void A_full_list_of_revoked_keys_does_not_widen_a_lockout()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        SenderCertificate ofThief = Obtain(alice, Admin);
+        RevocationList revocations = _world.Map.Revocations;
+        IEnumerable<(string, ulong)> filler = Enumerable.Range(1, 10_000).Select(static id => ("client.x", (ulong)id));
+        revocations = revocations with { Keys = revocations.Keys.Union(filler) };
+        _world.State = _world.State with { Map = _world.Map with { Revocations = revocations } };
+
+        Assert.Null(Revoke("client.alice").Code);
+
+        AssertRevoked(ofThief);
+        AssertValid(_admin);
+    }
+
+    [Fact]
+    public void Only_an_administrator_reports_a_theft_with_a_token()
+    {
+        AddClient("client.host9", "profile osd-host");
+        SenderCertificate host = Obtain(_admin, "client.host9");
+        Command command = CreateTokenCommand("osd.7", keepsExisting: false);
+        command.AuthCreateToken.Token.StolenSinceUnixMs = 0;
+
+        ResultAssert.Is(ErrorCode.PermissionDenied, Send(new Sender { Certificate = host }, command));
+    }
+
+    [Fact]
+    public void Retiring_a_key_that_has_obtained_its_successor_needs_a_time()
+    {
+        SenderCertificate successor = Obtain(_admin, Admin);
+        AuthRevokeOne revoke = new()
+        {
+            Entity = Admin,
+            KeyId = _admin.KeyId,
+            Confirm = true,
+        };
+        ResultAssert.Is(
+            ErrorCode.ConfirmationRequired,
+            _world.Command(new Command { AuthRevokeOne = revoke }),
+            "--since"
+        );
+
+        revoke.StolenSinceUnixMs = Tick();
+        Assert.Null(_world.Command(new Command { AuthRevokeOne = revoke }).Code);
+        AssertRevoked(_admin);
+        AssertValid(successor);
     }
 
     [Fact]

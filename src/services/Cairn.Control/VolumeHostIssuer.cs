@@ -52,7 +52,7 @@ public sealed class VolumeHostIssuer
         try
         {
             // When the token is redeemed, the monitors sign the key and revoke the earlier certificates.
-            (X509Certificate2 certificate, TrustedCas trusted) = await CertificateClient.RedeemJoinTokenAsync(
+            (X509Certificate2 certificate, TrustedCas trusted) = await CertificateClient.RedeemForVolumeHostAsync(
                 token,
                 key,
                 _monitors.Time,

@@ -132,7 +132,9 @@ internal sealed class CrushTarget : FuzzTarget
     /// </summary>
     private static bool IsQuick(CrushTunables tunables, CrushRule rule)
     {
-        IEnumerable<int> counts = rule.Steps.Where(static step => step.Op != CrushOp.Take).Select(static step => step.Arg1);
+        IEnumerable<int> counts = rule
+            .Steps.Where(static step => step.Op != CrushOp.Take)
+            .Select(static step => step.Arg1);
         int[] tries = [tunables.ChooseTotalTries, tunables.ChooseLocalTries, tunables.ChooseLocalFallbackTries];
         return counts.Concat(tries).All(static count => count is >= -MaxQuickCount and <= MaxQuickCount);
     }

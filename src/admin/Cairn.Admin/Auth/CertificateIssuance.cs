@@ -116,8 +116,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             return CreateResult(outputDirectory, revokedPrevious: false);
         }
 
-        PublicKey publicKey = new(key);
-        await RevokePreviousAsync(outputDirectory, key, () => RedeemAsync(revokingToken, publicKey, cancellationToken));
+        await RevokePreviousAsync(outputDirectory, key, () => RedeemAsync(revokingToken, key, cancellationToken));
         return CreateResult(outputDirectory, revokedPrevious: true);
     }
 
@@ -131,7 +130,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
     {
         (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
             token,
-            new PublicKey(key),
+            key,
             monitors.Time,
             cancellationToken
         );
@@ -142,7 +141,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         }
     }
 
-    private async Task<X509Certificate2> RedeemAsync(Token token, PublicKey key, CancellationToken cancellationToken)
+    private async Task<X509Certificate2> RedeemAsync(Token token, ECDsa key, CancellationToken cancellationToken)
     {
         (X509Certificate2 certificate, _) = await CertificateClient.RedeemJoinTokenAsync(
             token,

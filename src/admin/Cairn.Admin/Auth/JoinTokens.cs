@@ -235,7 +235,7 @@ internal static class JoinTokens
 
         (X509Certificate2 certificate, TrustedCas trustedCas) = await CertificateClient.RedeemJoinTokenAsync(
             new Token(token) { Claim = claim },
-            new PublicKey(key),
+            key,
             time,
             cancellationToken
         );

@@ -68,7 +68,7 @@ public sealed record RevocationList
     /// <param name="keyId">The ID of the certificate's key, or 0 if it is unknown.</param>
     public bool IsRevoked(string entity, uint generation, ulong keyId = 0)
     {
-        if (Keys.Contains((entity, keyId)))
+        if (keyId != 0 && Keys.Contains((entity, keyId)))
         {
             return true;
         }

@@ -28,6 +28,9 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
     /// <summary>The entity whose join token was redeemed; otherwise empty.</summary>
     public string RedeemedEntity { get; init; } = "";
 
+    /// <summary>The ID of the key for which a join token was redeemed, or 0.</summary>
+    public ulong RedeemedKeyId { get; init; }
+
     /// <summary>The ID of the operation that was started, or 0.</summary>
     public ulong Operation { get; init; }
 
@@ -93,6 +96,7 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
             Operation = Operation,
             Generation = Generation,
             RedeemedEntity = RedeemedEntity,
+            RedeemedKeyId = RedeemedKeyId,
             ErrorNumber = (uint)(Code ?? 0),
             Volume = Volume,
             OperationReply = OperationReply,
@@ -124,6 +128,7 @@ public sealed record ChangeResult(CommandStatus Status, string Message)
             Operation = result.Operation,
             Generation = result.Generation,
             RedeemedEntity = result.RedeemedEntity,
+            RedeemedKeyId = result.RedeemedKeyId,
             Code = ErrorCodes.FromNumber(result.ErrorNumber),
         };
 }

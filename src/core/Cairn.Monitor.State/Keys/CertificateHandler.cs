@@ -12,6 +12,9 @@ namespace Cairn.Monitor.State.Keys;
 /// <summary>Records the certificates that are issued, and revokes single certificates and join tokens.</summary>
 internal static class CertificateHandler
 {
+    /// <summary>The number of individually revoked certificates is limited because every full map lists them.</summary>
+    private const int MaxRevokedKeys = 10_000;
+
     /// <summary>Records a certificate that the sender signs with the CA key.</summary>
     public static ChangeResult Issue(Draft draft, AuthIssue command, Sender? sender)
     {
@@ -20,6 +23,7 @@ internal static class CertificateHandler
         bool leadsToRevocation = !command.KeepExisting || command.PreparesRevocation;
 
         ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity);
+        refusal ??= CheckHasCaKey(sender);
         refusal ??= Lineage.CheckSender(draft, sender);
         refusal ??= CheckRoom(draft, entity, keepsExisting: !leadsToRevocation);
         if (leadsToRevocation)
@@ -37,6 +41,23 @@ internal static class CertificateHandler
         uint generation = Register(draft, entity, command.KeepExisting, command.Certificate, lineage);
         string alsoRevoked = derived.Revoke();
         return ChangeResult.Ok($"issued a certificate for {entity}{alsoRevoked}") with { Generation = generation };
+    }
+
+    /// <summary>
+    /// Refuses a sender without the CA key. It could sign nothing, but could register the keys of others as its own.
+    /// </summary>
+    private static ChangeResult? CheckHasCaKey(Sender? sender)
+    {
+        // Only the CA key signs a certificate without a key ID. Release 0.1 did not record the certificate.
+        if (sender?.Certificate is null || sender.Certificate.KeyId == 0)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(
+            ErrorCode.Refused,
+            "only a host that has the CA key can register a certificate; use a join token instead"
+        );
     }
 
     /// <summary>Checks that a new certificate can revoke the other certificates of its entity.</summary>
@@ -118,10 +139,19 @@ internal static class CertificateHandler
         CertificateRecord? newest = records.LastOrDefault(record =>
             !CertificateRegistry.IsRevoked(record, revocations)
         );
-        if (newest is not null)
+        if (newest is null)
         {
-            KeyRevocationHandler.RevokeKey(draft, newest);
+            return;
         }
+
+        // The sender has confirmed that all of the entity's certificates are about to be revoked.
+        if (revocations.Keys.Count >= MaxRevokedKeys)
+        {
+            KeyRevocationHandler.RevokeCertificates(draft, entity);
+            return;
+        }
+
+        KeyRevocationHandler.RevokeKey(draft, newest);
     }
 
     /// <summary>
@@ -295,14 +325,14 @@ internal static class CertificateHandler
     /// <summary>Returns the refusal if another certificate cannot be revoked individually, or null.</summary>
     private static ChangeResult? CheckRevokedKeyLimit(RevocationList revocations)
     {
-        if (revocations.Keys.Count < KeyRevocationHandler.MaxRevokedKeys)
+        if (revocations.Keys.Count < MaxRevokedKeys)
         {
             return null;
         }
 
         return ChangeResult.Refused(
             ErrorCode.LimitExceeded,
-            $"the limit of {KeyRevocationHandler.MaxRevokedKeys} individually revoked certificates has been reached; "
+            $"the limit of {MaxRevokedKeys} individually revoked certificates has been reached; "
                 + "revoking all certificates of an entity frees its entries"
         );
     }

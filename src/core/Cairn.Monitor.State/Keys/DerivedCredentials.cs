@@ -56,13 +56,15 @@ internal sealed class DerivedCredentials
         return derived;
     }
 
-    /// <summary>Removes the OSDs that are up from this set, and returns them.</summary>
-    public string[] ExcludeRunningOsds()
+    /// <summary>
+    /// Reduces this set to the OSDs that are under no CRUSH bucket, and so store nothing. Returns the other entities.
+    /// </summary>
+    public string[] RestrictToOsdsWithoutLocation()
     {
-        string[] running = [.. Entities.Where(entity => FindRunningOsd(entity) is not null)];
-        _certificates.RemoveAll(certificate => running.Contains(certificate.Entity));
-        _untracedOsds.RemoveAll(running.Contains);
-        return running;
+        string[] others = [.. Entities.Where(entity => !IsOsdWithoutLocation(entity))];
+        _certificates.RemoveAll(certificate => others.Contains(certificate.Entity));
+        _untracedOsds.RemoveAll(others.Contains);
+        return others;
     }
 
     /// <summary>Checks that the sender knows what will be revoked, and that the monitors keep their quorum.</summary>
@@ -77,12 +79,14 @@ internal sealed class DerivedCredentials
             return otherRefusal;
         }
 
-        if (stolen.SinceUnixMs is null && AffectsMoreThanOneHost())
+        // A key that has obtained its own successor is usually being retired, and that successor is still needed.
+        bool hasSuccessor = Entities.Contains(stolen.Entity);
+        if (stolen.SinceUnixMs is null && (hasSuccessor || EndangersCluster()))
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"{stolen.Entity} has obtained the keys of {FormatEntities()}, and revoking those would stop the "
-                    + "cluster's daemons; pass --since TIME to revoke only what it has obtained since the theft, "
+                $"{stolen.Entity} has obtained the keys of {FormatEntities()}, and those may well be in use; "
+                    + "pass --since TIME to revoke only what it has obtained since the theft, "
                     + "or --since now if it has not been stolen"
             );
         }
@@ -96,7 +100,7 @@ internal sealed class DerivedCredentials
         string advice = otherRefusal?.Message ?? "pass --yes-i-really-mean-it to confirm";
         return ChangeResult.Refused(
             ErrorCode.ConfirmationRequired,
-            $"this would also revoke the keys that {stolen.Entity} has obtained for {FormatEntities()}; {advice}"
+            $"this would also revoke the keys that {stolen.Entity} may have obtained for {FormatEntities()}; {advice}"
         );
     }
 
@@ -152,7 +156,10 @@ internal sealed class DerivedCredentials
         foreach (CertificateRecord certificate in _draft.Certificates.All)
         {
             bool isStolen = stolen.Any(keys => keys.Includes(certificate));
-            if (!isStolen && IsValid(certificate) && IsDerived(certificate.Lineage, stolen))
+
+            // No certificate that can be revoked has the ID 0. It stands for those with which the CA key connects.
+            bool canBeRevoked = certificate.KeyId != 0 && IsValid(certificate);
+            if (!isStolen && canBeRevoked && IsDerived(certificate.Lineage, stolen))
             {
                 _certificates.Add(certificate);
             }
@@ -220,8 +227,8 @@ internal sealed class DerivedCredentials
         return _certificates.Any(certificate => certificate.Entity == monitor && certificate.KeyId == currentKeyId);
     }
 
-    /// <summary>Whether this set has a monitor, or running OSDs of several hosts. A cluster survives less.</summary>
-    private bool AffectsMoreThanOneHost()
+    /// <summary>Whether this set has the key of a monitor, or those of running OSDs on more than one host.</summary>
+    private bool EndangersCluster()
     {
         HashSet<string?> hosts = [];
         foreach (string entity in Entities)
@@ -239,6 +246,12 @@ internal sealed class DerivedCredentials
         }
 
         return hosts.Count > 1;
+    }
+
+    private bool IsOsdWithoutLocation(string entity)
+    {
+        OsdId? osd = KeyRevocationHandler.ParseOsdEntity(entity);
+        return osd is not null && KeyRevocationHandler.FindParent(_draft.Map, osd.Value) is null;
     }
 
     private OsdId? FindRunningOsd(string entity)

@@ -64,6 +64,12 @@ internal static class JoinTokenHandler
     /// <summary>Returns the refusal from the first check that a requested token fails, or null.</summary>
     private static ChangeResult? CheckCanCreate(Draft draft, AuthCreateToken command, JoinTokenEntry requested)
     {
+        bool reportsTheft = requested.HasStolenSinceUnixMs && !draft.IsFromRelease01;
+        if (reportsTheft && IsUnprivilegedClient(draft.Map, requested.CreatedBy))
+        {
+            return ChangeResult.Refused(ErrorCode.PermissionDenied, "--since requires the mon capability 'allow *'");
+        }
+
         ChangeResult? refusal = ValidateLifetimeAndHosts(command.DurationMs, requested);
         refusal ??= KeyRevocationHandler.ValidateEntityName(requested.Entity);
         if (!requested.KeepExisting)
@@ -131,10 +137,12 @@ internal static class JoinTokenHandler
             lineage
         );
         string alsoRevoked = derived.Revoke();
+        ulong keyId = command.Certificate?.KeyId ?? 0;
         return ChangeResult.Ok($"redeemed the join token for {token.Entity}{alsoRevoked}") with
         {
             Generation = generation,
             RedeemedEntity = token.Entity,
+            RedeemedKeyId = draft.IsFromRelease01 ? 0 : keyId,
         };
     }
 

@@ -27,9 +27,6 @@ internal static partial class KeyRevocationHandler
     /// </summary>
     private const int MaxEntities = 30_000;
 
-    /// <summary>The number of individually revoked certificates is limited because every full map lists them.</summary>
-    public const int MaxRevokedKeys = 10_000;
-
     public static ChangeResult Revoke(Draft draft, AuthRevoke command)
     {
         ChangeResult? refusal = ValidateEntityName(command.Entity);
@@ -176,14 +173,14 @@ internal static partial class KeyRevocationHandler
             draft,
             new StolenKeys(client, KeyId: null, SinceUnixMs: null)
         );
-        string[] running = derived.ExcludeRunningOsds();
+        string[] kept = derived.RestrictToOsdsWithoutLocation();
 
         RevokeCertificates(draft, client);
         string message = $"revoked {client}{derived.Revoke()}";
-        if (running.Length > 0)
+        if (kept.Length > 0)
         {
             message +=
-                $"; {string.Join(", ", running)} got their keys from it, but run under other hosts; "
+                $"; {string.Join(", ", kept)} got their keys from it, but are in use elsewhere; "
                 + $"to revoke them too, run 'cairn host revoke {host}'";
         }
 
@@ -191,20 +188,14 @@ internal static partial class KeyRevocationHandler
     }
 
     /// <summary>
-    /// Revokes one listed certificate, or all certificates of its entity if the map has no room for another key. If it
-    /// is an OSD's, that is marked down, and boots again if it runs with another key.
+    /// Revokes one listed certificate. If it is an OSD's, that is marked down, and boots again if it runs with another
+    /// key. This may exceed the limit on such certificates, because a lockout must not fail.
     /// </summary>
     public static void RevokeKey(Draft draft, CertificateRecord certificate)
     {
         RevocationList revocations = draft.Map.Revocations;
         if (CertificateRegistry.IsRevoked(certificate, revocations))
         {
-            return;
-        }
-
-        if (revocations.Keys.Count >= MaxRevokedKeys)
-        {
-            RevokeCertificates(draft, certificate.Entity);
             return;
         }
 

@@ -45,7 +45,7 @@ internal static class Lineage
         {
             return ChangeResult.Refused(
                 ErrorCode.LimitExceeded,
-                $"the key of {sender.Entity} was obtained through more than {MaxLength} other clients, "
+                $"the key of {sender.Entity} was obtained through more than {MaxLength} other entities, "
                     + "and cannot obtain further keys; run the command on a host that has the CA key"
             );
         }

@@ -5,6 +5,7 @@ using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Hosting.Certificates;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
 using Cairn.Messaging.ControlPlane;
@@ -123,18 +124,21 @@ internal sealed class CertificateIssuer(
             CertificateRecord record = Describe(ca, trustedCas, keyOnlyHolder, context);
             CommandResult result = await RedeemTokenAsync(request, claim, record, context.CancellationToken);
 
-            Credential holder = RequireRedeemed(result, claim);
+            Credential holder = RequireRedeemed(result, claim, record.KeyId);
             X509Certificate2 certificate = ca.Sign(holder, key, claim.Hosts, time);
             return CreateReply(certificate, trustedCas);
         }
     }
 
     /// <summary>Requires that the claim's token was redeemed, and returns the holder of the new certificate.</summary>
-    private static Credential RequireRedeemed(CommandResult result, Claim claim)
+    private static Credential RequireRedeemed(CommandResult result, Claim claim, ulong keyId)
     {
         // Only the result of redeeming a token names an entity.
         bool isRedeemed = result.Status == CommandStatus.Ok && result.RedeemedEntity == claim.Entity;
-        if (!isRedeemed || !EntityName.TryParse(claim.Entity, out EntityName name))
+
+        // The thief of a monitor's key could have redeemed the token for another key, which would leave this one unlisted.
+        bool isListed = result.RedeemedKeyId == keyId;
+        if (!isRedeemed || !isListed || !EntityName.TryParse(claim.Entity, out EntityName name))
         {
             throw CreateTokenRefusal(result);
         }
@@ -305,6 +309,7 @@ internal sealed class CertificateIssuer(
             // The token is checked before the command is submitted, because unauthenticated peers must not be able to
             // fill the log.
             RequireTokenInMap(state.Map!, tokenHash, claim);
+            RequirePossessionOfKey(state.Map!, request, claim);
 
             Command command = CreateRedeemCommand(commandId, tokenHash, claim, certificate);
             return await SubmitAsync(command, settings.ClientTimeout, cancellationToken);
@@ -337,6 +342,29 @@ internal sealed class CertificateIssuer(
             Certificate = certificate,
         };
         return new Command { Id = commandId, AuthRedeemToken = redeem };
+    }
+
+    /// <summary>
+    /// Requires that the caller has the private key. Otherwise a thief could register the keys of the daemons as its
+    /// own, and have them revoked in its lockout.
+    /// </summary>
+    private static void RequirePossessionOfKey(OsdMap map, RedeemRequest request, Claim claim)
+    {
+        // The issuer of a volume host gets only the public key from that host.
+        if (ClientCaps.Get(map, claim.Entity) == ClientCaps.VolumeHost)
+        {
+            return;
+        }
+
+        using ECDsa key = ECDsa.Create();
+        key.ImportSubjectPublicKeyInfo(request.PublicKey.Span, out _);
+        if (!key.VerifyData(request.Claim.Span, request.Signature.Span, HashAlgorithmName.SHA256))
+        {
+            throw CreateDeniedException(
+                ErrorCode.TokenInvalid,
+                "the request is not signed with the new key; redeem the token with the 'cairn' of this release"
+            );
+        }
     }
 
     /// <summary>Requires that the map lists an unused token for the claimed entity and hosts.</summary>

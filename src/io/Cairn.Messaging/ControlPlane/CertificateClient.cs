@@ -56,7 +56,28 @@ public static class CertificateClient
     /// </exception>
     public static Task<(X509Certificate2 Certificate, TrustedCas TrustedCas)> RedeemJoinTokenAsync(
         Token token,
+        ECDsa key,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    )
+    {
+        ByteString signature = ByteString.CopyFrom(key.SignData(token.Claim.Span, HashAlgorithmName.SHA256));
+        return RedeemAsync(token, new PublicKey(key), signature, time, cancellationToken);
+    }
+
+    /// <summary>Exchanges the join token of a volume host for a certificate for a key that only that host has.</summary>
+    /// <inheritdoc cref="RedeemJoinTokenAsync"/>
+    public static Task<(X509Certificate2 Certificate, TrustedCas TrustedCas)> RedeemForVolumeHostAsync(
+        Token token,
         PublicKey key,
+        TimeProvider time,
+        CancellationToken cancellationToken
+    ) => RedeemAsync(token, key, signature: ByteString.Empty, time, cancellationToken);
+
+    private static Task<(X509Certificate2 Certificate, TrustedCas TrustedCas)> RedeemAsync(
+        Token token,
+        PublicKey key,
+        ByteString signature,
         TimeProvider time,
         CancellationToken cancellationToken
     )
@@ -66,6 +87,7 @@ public static class CertificateClient
             Claim = token.Claim,
             Epoch = token.Epoch,
             PublicKey = ByteString.CopyFrom(key.ExportSubjectPublicKeyInfo()),
+            Signature = signature,
         };
         return RequestCertificateAsync(
             token.Monitors.Select(HostPort.Parse),
