@@ -268,6 +268,13 @@ groups:
         annotations:
           summary: "Encrypted OSDs cannot unlock their disks after a restart"
           command: "cairn health detail"
+      - alert: CairnClientPrefixEmpty
+        expr: (ceph_health_detail{name="CLIENT_PREFIX_EMPTY"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "A client's capabilities have an empty object prefix, which restricts nothing"
+          command: "cairn health detail"
       - alert: CairnServiceKeyLost
         expr: (ceph_health_detail{name="SERVICE_KEY_LOST"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m

@@ -165,12 +165,24 @@ internal sealed class SimulatedOsds : IMapSink, IAsyncDisposable
     private string? GetRefusalReason(Credential peer) =>
         _map is { } map ? CertificateValidator.GetRefusalReason(peer, map) : null;
 
+    /// <summary>The only call that these OSDs serve needs no more than a valid key.</summary>
+    private ValueTask RequireAcceptedPeerAsync(Grpc.Core.ServerCallContext context, Maps.Auth.Right required)
+    {
+        string? reason = GetRefusalReason(context.GetPeerCredential());
+        if (reason is not null)
+        {
+            throw AuthorizationInterceptor.CreatePeerRejection(reason);
+        }
+
+        return ValueTask.CompletedTask;
+    }
+
     private WebApplication CreateAdminServer(CairnConfig config, HostPort address)
     {
         GrpcClientLimiter limiter = new(config, TimeProvider.System);
         IPEndPoint endPoint = new(IPAddress.Parse(address.Host), address.Port);
         WebApplicationBuilder builder = ServerBuilder.CreateGrpc(endPoint, _identities[0], limiter, _ =>
-            new(GetRefusalReason)
+            new(RequireAcceptedPeerAsync)
         );
         builder.Services.AddSingleton(new OsdEpochService(_simulator));
         WebApplication server = builder.Build();

@@ -44,6 +44,33 @@ public sealed class AuthCommandTests
         Assert.Equal(result, world.Map.Auth["client.a"].Mon);
     }
 
+    [Theory]
+    [InlineData("allow rw pool=a object_prefix=''")]
+    [InlineData("allow r, allow w object_prefix \"\"")]
+    [InlineData("allow rw pool=a namespace=''")]
+    [InlineData("allow rw pool=''")]
+    [InlineData("profile volumes pool=a volume=''")]
+    public void An_empty_restriction_is_an_error(string osd) =>
+        Assert.Equal(ErrorCode.CapsInvalid, _world.Command(CreateAddCommand("client.a", "", osd)).Code);
+
+    [Fact]
+    public void An_empty_prefix_of_release_01_is_replayed_and_reported_until_it_is_corrected()
+    {
+        World world = new(FeatureLevel.Oldest);
+        Assert.Null(world.Command(CreateAddCommand("client.a", "", "allow rw pool=a object_prefix=''")).Code);
+        world.LogFeatureLevel = FeatureLevel.Latest;
+        Assert.True(IsReported());
+
+        Assert.Null(world.Command(CreateSetCapsCommand("client.a", "", "allow rw pool=a object_prefix='a.'")).Code);
+        Assert.False(IsReported());
+
+        bool IsReported()
+        {
+            HealthInput input = new(world.State, world.Map, [], new ClusterStats(), ["a"], ["a"], 1, 0);
+            return HealthEvaluator.Evaluate(input).Checks.Any(static check => check.Code == "CLIENT_PREFIX_EMPTY");
+        }
+    }
+
     [Fact]
     public void A_client_can_be_added_updated_and_removed_idempotently()
     {

@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
@@ -19,18 +20,41 @@ public sealed class CommandPolicyTests
 
     private static IEnumerable<FieldDescriptor> Actions => Command.Descriptor.Oneofs[0].Fields;
 
-    [Fact]
-    public void Every_action_is_classified() =>
-        Assert.All(Actions, static action => Assert.NotNull(CommandPolicy.Classify((Action)action.FieldNumber)));
-
     [Theory]
     [InlineData("profile viewer")]
     [InlineData("profile gateway user=client.*")]
-    public void Viewers_and_gateways_cannot_change_anything_themselves(string caps) =>
-        Assert.Equal(
-            [Action.Volume, Action.Operation],
-            Actions.Select(static a => Create(a)).Where(c => Allows(caps, c)).Select(static c => c.ActionCase)
-        );
+    [InlineData("profile monitor-backup")]
+    public void Viewers_gateways_and_backup_jobs_cannot_change_anything_themselves(string caps) =>
+        Assert.DoesNotContain(Actions, action => Allows(caps, Create(action)));
+
+    [Theory]
+    [InlineData("pause", false)]
+    [InlineData("full", false)]
+    [InlineData("noout", true)]
+    public void An_operator_cannot_set_a_flag_that_stops_writes(string flag, bool isAllowed)
+    {
+        ChangeFlags set = new() { Set = { "noscrub", flag } };
+        ChangeFlags unset = new() { Unset = { flag } };
+
+        Assert.Equal(isAllowed, Allows(Operator, new Command { ChangeFlags = set }));
+        Assert.True(Allows(Operator, new Command { ChangeFlags = unset }));
+    }
+
+    [Theory]
+    [InlineData("granted", false)]
+    [InlineData("other", true)]
+    public void A_gateway_cannot_rename_a_pool_to_a_name_that_a_capability_refers_to(string name, bool isAllowed)
+    {
+        Capabilities caps = new() { Osd = "allow rw pool=granted" };
+        AuthAdd add = new() { Entity = "client.app", Caps = caps };
+        _world.Command(new Command { AuthAdd = add });
+        Principal caller = Principal.Find(_world.Map, EntityName.Client("admin"), gateway: EntityName.Client("gw"));
+        PoolRename rename = new() { Name = "private", NewName = name };
+
+        string? denial = CommandPolicy.GetDenial(_world.State, caller, new Command { PoolRename = rename });
+
+        Assert.Equal(isAllowed, denial is null);
+    }
 
     [Theory]
     [InlineData("allow rw pool=s3", "s3 user rm bob", true)]
@@ -301,8 +325,11 @@ public sealed class CommandPolicyTests
         Assert.True(forAdministrator.HasNoAccess(map with { Monitors = MonitorMap.None }));
     }
 
-    private bool Allows(string caps, Command command) =>
-        CommandPolicy.Allows(_world.State, "client.test", MonCaps.Parse(caps), command);
+    private bool Allows(string caps, Command command)
+    {
+        Principal caller = new(EntityName.Client("test"), new ClientCaps(caps, ""));
+        return CommandPolicy.GetDenial(_world.State, caller, command) is null;
+    }
 
     private static Command Create(FieldDescriptor action, FieldDescriptor? flag = null)
     {

@@ -230,7 +230,7 @@ internal static class RemedyExamples
             "POOL_NO_REDUNDANCY" or "POOL_WEAK_REDUNDANCY" or "POOL_NOT_FAULT_TOLERANT" => [Pool],
             "POOL_FULL" or "POOL_NEAR_FULL" => [Subject(HealthSubjectKind.ByteQuota, "data")],
             "OPERATION_FAILED" or "OPERATION_STALLED" => [Operation],
-            "CLIENT_CERTIFICATE_EXPIRING" or "SECRET_STORE_FULL" => [Client],
+            "CLIENT_CERTIFICATE_EXPIRING" or "CLIENT_PREFIX_EMPTY" or "SECRET_STORE_FULL" => [Client],
             "SERVICE_CERTIFICATE_EXPIRING" => [Service, Client],
             "SERVICE_DOWN" => [Service],
             "DAEMON_METRICS_UNAVAILABLE" or "CLIENT_EXCEEDS_LIMITS" => [Osd, Client],

@@ -116,7 +116,8 @@ public sealed class ServiceKeyTests
         AddClient(client, mon, osd);
 
         Assert.Equal(isAllowed, S3.IsAccessibleTo(_world.Map, client));
-        Assert.Equal(isAllowed, CommandPolicy.Allows(_world.State, client, MonCaps.Parse(mon), CreateKey('a')));
+        Principal caller = Principal.Find(_world.Map, Common.EntityName.Parse(client));
+        Assert.Equal(isAllowed, CommandPolicy.GetDenial(_world.State, caller, CreateKey('a')) is null);
     }
 
     [Fact]

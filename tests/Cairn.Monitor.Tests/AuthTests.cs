@@ -246,6 +246,20 @@ public sealed class AuthTests
         Assert.False(await TrySetAsync(current, other, signer: other));
         Assert.False(await TrySetAsync(other, current, signer: other));
         Assert.True(await TrySetAsync(current, other, signer: current));
+
+        // An administrator's key alone cannot abort the rotation either.
+        Maps.Wire.TrustedCaList aborted = new()
+        {
+            Version = 2,
+            Current = ByteString.CopyFrom(current.Certificate.RawData),
+        };
+        AuthSetTrustedCas abort = new() { TrustedCas = aborted, Abort = true };
+        CommandResult unsigned = await quorum.SubmitAsync(new Command { AuthSetTrustedCas = abort });
+        Assert.Equal(ErrorCode.CertificateUntrusted, unsigned.Code);
+
+        abort.Signature = current.Sign(aborted);
+        CommandResult signed = await quorum.SubmitAsync(new Command { AuthSetTrustedCas = abort });
+        Assert.Equal(CommandStatus.Ok, signed.Status);
     }
 
     private static async Task RunAsync(

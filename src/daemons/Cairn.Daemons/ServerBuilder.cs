@@ -29,7 +29,7 @@ public static class ServerBuilder
         IPEndPoint endPoint,
         EntityIdentity identity,
         GrpcClientLimiter limiter,
-        Func<IServiceProvider, PeerAuthInterceptor> guard,
+        Func<IServiceProvider, AuthorizationInterceptor> guard,
         bool allowAnonymous = false
     )
     {
@@ -45,7 +45,7 @@ public static class ServerBuilder
         {
             grpc.MaxReceiveMessageSize = GrpcChannelFactory.MaxMessageBytes;
             grpc.MaxSendMessageSize = GrpcChannelFactory.MaxMessageBytes;
-            grpc.Interceptors.Add<PeerAuthInterceptor>();
+            grpc.Interceptors.Add<AuthorizationInterceptor>();
         });
 
         // Cairn never uses compression. An attacker could otherwise make a daemon decompress a thousand times what was

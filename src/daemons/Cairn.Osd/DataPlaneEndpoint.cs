@@ -1,5 +1,7 @@
 using System.Globalization;
+using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects;
@@ -38,24 +40,25 @@ internal sealed class DataPlaneEndpoint(
     {
         switch (frame)
         {
-            case OsdOpFrame request:
+            case OsdOpFrame request when IsSentBy(connection, AuthorizationTable.OperationFrames):
                 DispatchOp(connection, request.Op, payload);
                 break;
 
-            case DiscardedOpFrame request:
+            case DiscardedOpFrame request when IsSentBy(connection, AuthorizationTable.OperationFrames):
                 RejectDiscardedOp(connection, request, payload);
                 break;
 
-            case PgMessageFrame message when IsPeerOsd(connection, message.From):
+            case PgMessageFrame message
+                when IsSentBy(connection, AuthorizationTable.PgMessageFrames) && IsPeerOsd(connection, message.From):
                 AssignToShardLoop(connection);
                 DispatchPgMessage(connection, message, payload);
                 break;
 
-            case PingFrame ping:
+            case PingFrame ping when IsSentBy(connection, AuthorizationTable.NoticeFrames):
                 AnswerPing(connection, ping, payload);
                 break;
 
-            case MapNoticeFrame notice:
+            case MapNoticeFrame notice when IsSentBy(connection, AuthorizationTable.NoticeFrames):
                 RequestMapIfNewer(notice.Epoch);
                 payload.Dispose();
                 break;
@@ -221,6 +224,19 @@ internal sealed class DataPlaneEndpoint(
             connection.Tag = new PeerConnection(id, () => connection.Close());
             connection.MoveToEventLoop(shards.GetNextLoop());
         }
+    }
+
+    /// <summary>Whether the connection's peer is of a kind that can send a frame.</summary>
+    private static bool IsSentBy(DataConnection connection, Right senders)
+    {
+        Right peer = connection.Peer.Type switch
+        {
+            EntityType.Client => Right.Client,
+            EntityType.Osd => Right.Osd,
+            EntityType.Monitor => Right.Monitor,
+            _ => Right.None,
+        };
+        return (senders & peer) != Right.None;
     }
 
     /// <summary>Whether the connection is authenticated as the OSD that a frame claims to come from.</summary>

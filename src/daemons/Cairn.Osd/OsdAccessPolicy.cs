@@ -12,15 +12,7 @@ namespace Cairn.Osd;
 /// Decides which peers may connect to this OSD and call its gRPC services, according to the newest local map.
 /// Individual operations are authorized later.
 /// </summary>
-/// <param name="getNewestMap">
-/// Returns the newest map, or the stored one while <paramref name="maps"/> is still empty.
-/// </param>
-internal sealed class OsdAccessPolicy(
-    OsdId whoami,
-    SharedMapCache maps,
-    ClientCapsCache clients,
-    Func<OsdMap?> getNewestMap
-)
+internal sealed class OsdAccessPolicy(OsdId whoami, SharedMapCache maps, ClientCapsCache clients)
 {
     /// <summary>
     /// Returns the reason why a peer's certificate is rejected, or null if it is accepted. Ordinary clients are always
@@ -52,17 +44,6 @@ internal sealed class OsdAccessPolicy(
         }
 
         return CertificateValidator.GetRefusalReason(peer, maps.Newest);
-    }
-
-    /// <summary>Returns the reason why all gRPC calls from this peer are rejected, or null if they are not.</summary>
-    public string? GetRpcRefusalReason(Credential peer)
-    {
-        if (peer.Name.Type == EntityType.Monitor)
-        {
-            return $"{peer.Name} is not allowed to make this call: only clients and OSDs may use this service";
-        }
-
-        return GetRefusalReason(peer) ?? peer.GetRevocationReason(getNewestMap());
     }
 
     /// <summary>

@@ -118,7 +118,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
         _mapDistributor = CreateMapDistributor(options.Id);
 
         // The network accepts connections as soon as it is created, so the access policy must exist by then.
-        AccessPolicy = new OsdAccessPolicy(options.Id, _maps, _clients, () => NewestMap);
+        AccessPolicy = new OsdAccessPolicy(options.Id, _maps, _clients);
         _network = CreateNetwork(options, dataPlane);
         _boot = CreateBootManager(options);
 

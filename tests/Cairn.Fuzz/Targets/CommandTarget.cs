@@ -1,3 +1,4 @@
+using Cairn.Common;
 using Cairn.Fuzz.Inputs;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
@@ -175,11 +176,12 @@ internal sealed class CommandTarget : FuzzTarget
     {
         foreach (string capabilities in Capabilities)
         {
-            CommandPolicy.Allows(state, "client.host0", MonCaps.Parse(capabilities), command);
+            Principal host = new(EntityName.Client("host0"), new ClientCaps(capabilities, ""));
+            CommandPolicy.GetDenial(state, host, command);
         }
 
-        MonCaps caps = MonCaps.Parse(ClientCaps.Get(state.Map!, entity).Mon);
-        return CommandPolicy.Allows(state, entity, caps, command);
+        Principal sender = Principal.Find(state.Map, EntityName.Parse(entity));
+        return CommandPolicy.GetDenial(state, sender, command) is null;
     }
 
     private static bool IsQuery(Command command)

@@ -189,6 +189,52 @@ public sealed class HostileVolumeClientTests
         Assert.DoesNotContain(exported, _world.GetSnapshotIds(_world["v"]));
     }
 
+    [Theory]
+    [InlineData(true, 89, true)]
+    [InlineData(true, 91, false)]
+    [InlineData(false, 91, true)]
+    public void The_diff_base_of_a_reader_expires(bool isReader, int days, bool isKept)
+    {
+        Ok(_world.Schedule("v", "10s=1"));
+        _world.Advance(1);
+        ulong exported = _world.GetSnapshotIds(_world["v"])[^1];
+        VolumeCommand mark = new() { Snapshot = $"{exported}", MarkDiffBase = new() };
+        Ok(_world.Run("v", mark, isReader ? _reader : null));
+
+        _world.World.NowMs += days * TimeSpan.MillisecondsPerDay;
+        _world.Advance(30);
+
+        Assert.Equal(isKept, _world.GetSnapshotIds(_world["v"]).Contains(exported));
+    }
+
+    [Fact]
+    public void A_reader_clones_named_snapshots_but_not_those_of_a_schedule()
+    {
+        Caller tenant = _world.AddClient("tenant", "profile volumes-read-only pool=vms, profile volumes pool=gold");
+        Ok(_world.Snapshot("v", "template"));
+        Ok(_world.Schedule("v", "10s=1"));
+        _world.Advance(1);
+        ulong scheduled = _world.GetSnapshotIds(_world["v"])[^1];
+
+        ResultAssert.Is(ErrorCode.PermissionDenied, _world.Clone("v", $"{scheduled}", "gold/a", tenant), "scheduled");
+        Ok(_world.Clone("v", "template", "gold/b", tenant));
+    }
+
+    [Fact]
+    public void A_clone_has_the_limits_of_its_parent_unless_its_creator_could_remove_them()
+    {
+        Caller user = _world.AddClient("user", "profile volumes pool=vms");
+        Ok(_world.Update("v", new VolumeUpdate { OperationsPerSecond = 100, BytesPerSecond = 200 }));
+        Ok(_world.Snapshot("v", "s"));
+
+        Ok(_world.Clone("v", "s", "limited", user));
+        Ok(_world.Clone("v", "s", "free"));
+
+        Assert.Equal(100ul, _world["limited"].Record.OperationsPerSecond);
+        Assert.Equal(200ul, _world["limited"].Record.BytesPerSecond);
+        Assert.Equal(0ul, _world["free"].Record.OperationsPerSecond);
+    }
+
     [Fact]
     public void A_volume_cannot_be_created_with_two_parents() =>
         ResultAssert.Is(

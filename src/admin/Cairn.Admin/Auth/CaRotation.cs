@@ -89,12 +89,11 @@ internal static class CaRotation
         };
 
         // Only a rotation in progress has a next or previous CA. Its first step introduces a CA that is not trusted
-        // yet, so the current CA must sign the new list. Later steps use only CAs that are already trusted.
+        // yet, so the current CA must sign the new list. The key of either CA can sign a later step.
         bool startsRotation = existing.Next.IsEmpty && existing.Previous.IsEmpty;
-        if (startsRotation)
-        {
-            command.Signature = SignWithCurrentCa(monitors, wanted);
-        }
+        command.Signature = startsRotation
+            ? Sign(monitors, monitors.Identity.TrustedCas.Current, wanted)
+            : SignWithEitherCa(monitors, TrustedCas.From(existing), wanted);
 
         if (!wanted.Previous.IsEmpty)
         {
@@ -105,10 +104,23 @@ internal static class CaRotation
         return command;
     }
 
-    private static ByteString SignWithCurrentCa(MonitorConnection monitors, TrustedCaList list)
+    /// <exception cref="IdentityException">This host has the key of neither CA.</exception>
+    private static ByteString SignWithEitherCa(MonitorConnection monitors, TrustedCas trusted, TrustedCaList list)
     {
-        using ClusterCa current = ClusterCa.Open(monitors.Config.TlsDirectory, monitors.Identity.TrustedCas.Current);
-        return current.Sign(list);
+        try
+        {
+            return Sign(monitors, trusted.Current, list);
+        }
+        catch (IdentityException)
+        {
+            return Sign(monitors, trusted.All[^1], list);
+        }
+    }
+
+    private static ByteString Sign(MonitorConnection monitors, X509Certificate2 authority, TrustedCaList list)
+    {
+        using ClusterCa ca = ClusterCa.Open(monitors.Config.TlsDirectory, authority);
+        return ca.Sign(list);
     }
 
     /// <summary>Determines from the trusted CAs which of the three steps is next, and prepares it.</summary>

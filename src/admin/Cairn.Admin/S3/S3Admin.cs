@@ -316,7 +316,7 @@ public sealed class S3Admin
         ];
         await auth.EditGrantsAsync(
             Client,
-            editMon: static _ => ["allow rx"],
+            editMon: static _ => ["profile service"],
             editOsd: existing => grants.Union(existing),
             cancellationToken
         );

@@ -32,7 +32,7 @@ public sealed record ClientCaps(string Mon, string Osd)
     /// <summary>The capabilities of a host that can use only the volumes that are published to it.</summary>
     public static ClientCaps VolumeHost { get; } = new("profile volume-host", "profile volume-host");
 
-    private static ClientCaps All { get; } = new(AllowAll, AllowAll);
+    internal static ClientCaps All { get; } = new(AllowAll, AllowAll);
 
     /// <summary>
     /// Returns a client's capabilities. An entity that is not listed in the map has none, except for the administrator.

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 
@@ -25,6 +26,9 @@ internal sealed record Grant(Access Access, string? Pool = null, string? Namespa
     /// The client that a gateway can act for, or that an issuer can add. A trailing <c>*</c> matches any suffix.
     /// </summary>
     public string? User { get; init; }
+
+    /// <summary>The keys of the restrictions with an empty value, which only release 0.1 has stored.</summary>
+    public ImmutableArray<string> EmptyRestrictions { get; init; } = [];
 
     public bool IsRestricted => Pool is not null || Namespace is not null || ObjectPrefix.Length > 0;
 

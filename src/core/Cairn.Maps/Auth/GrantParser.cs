@@ -19,7 +19,7 @@ internal static class GrantParser
         "'profile volumes pool=NAME [volume=NAME]' "
         + "(or volumes-read-only, volumes-backup or volumes-admin) "
         + "or one of the profiles viewer, operator, pool-owner, osd-host, osd-provisioner, gateway, gateway-admin, "
-        + "volume-host and volume-host-issuer";
+        + "monitor-backup, service, volume-host and volume-host-issuer";
 
     /// <summary>
     /// Parses a list of clauses. An empty text is valid. If any clause is invalid, there are no grants.
@@ -74,7 +74,15 @@ internal static class GrantParser
     }
 
     private static bool IsRoleProfile(string profile) =>
-        profile is "osd-host" or "osd-provisioner" or "viewer" or "operator" or "pool-owner" or "volume-host"
+        profile
+            is "osd-host"
+                or "osd-provisioner"
+                or "viewer"
+                or "operator"
+                or "pool-owner"
+                or "volume-host"
+                or "monitor-backup"
+                or "service"
         || TakesUserArgument(profile);
 
     private static bool TakesUserArgument(string profile) => GetUserRole(profile) != Role.None;
@@ -139,6 +147,11 @@ internal static class GrantParser
             }
 
             grant = restricted;
+            if (Unquote(value).Length == 0)
+            {
+                grant = grant with { EmptyRestrictions = grant.EmptyRestrictions.Add(key) };
+            }
+
             words = words[wordCount..];
         }
 
@@ -200,6 +213,8 @@ internal static class GrantParser
             "osd-provisioner" => new Grant(Access.Read) { Role = Role.OsdHost | Role.OsdProvisioner },
             "viewer" => new Grant(Access.Read) { Role = Role.Viewer },
             "operator" => new Grant(Access.Read) { Role = Role.Viewer | Role.Operator },
+            "monitor-backup" => new Grant(Access.None) { Role = Role.MonitorBackup },
+            "service" => new Grant(Access.None) { Role = Role.Service },
             "volume-host" => CreateVolumeHostGrant(isMonitor),
             _ => null,
         };

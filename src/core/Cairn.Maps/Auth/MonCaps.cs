@@ -12,12 +12,18 @@ public sealed record MonCaps(Access Access)
 {
     /// <summary>Whether the client is allowed to subscribe to the cluster maps.</summary>
     public bool CanReadMaps =>
-        Allows(Access.Read) || !VolumeGrants.IsEmpty || Has(Role.Gateway | Role.VolumeHost | Role.VolumeHostIssuer);
+        Allows(Access.Read)
+        || !VolumeGrants.IsEmpty
+        || Has(Role.Gateway | Role.VolumeHost | Role.VolumeHostIssuer | Role.Service);
+
+    /// <summary>Whether the client has read access other than a host's, which excludes the cluster log.</summary>
+    public bool CanReadLog { get; private init; }
 
     /// <summary>
-    /// Whether the client has <c>allow rx</c>, with which it can store secrets of its own and report its problems.
+    /// Whether the client has <c>profile service</c> or <c>allow rx</c>, with which it can store secrets of its own and
+    /// report its problems.
     /// </summary>
-    public bool IsService => Allows(Access.Read | Access.Execute);
+    public bool IsService => Has(Role.Service) || Allows(Access.Read | Access.Execute);
 
     /// <summary>The volume profiles. They allow volume commands and reading the maps, but nothing else.</summary>
     private ImmutableArray<Grant> VolumeGrants { get; init; } = [];
@@ -63,9 +69,13 @@ public sealed record MonCaps(Access Access)
         {
             VolumeGrants = [.. grants.Where(static g => g.IsVolumeProfile)],
             Roles = roles,
+            CanReadLog = grants.Any(GivesAccessToLog),
             UserGrants = [.. grants.Where(static g => g.User is not null)],
         };
     }
+
+    private static bool GivesAccessToLog(Grant grant) =>
+        grant.Access.HasFlag(Access.Read) && !grant.IsVolumeProfile && !grant.Role.HasFlag(Role.OsdHost);
 
     /// <summary>Parses a capability string. An invalid string grants nothing.</summary>
     public static MonCaps Parse(string text)
@@ -89,6 +99,10 @@ public sealed record MonCaps(Access Access)
 
         return highest;
     }
+
+    /// <summary>Returns the highest access that the client has to any volume of any pool.</summary>
+    public VolumeAccess GetHighestVolumeAccess() =>
+        VolumeGrants.Select(static grant => grant.VolumeAccess).Append(GetGeneralVolumeAccess()).Max();
 
     public bool CanBackUp(string pool, string id) =>
         GetVolumeGrants(pool, id).Any(static g => g.Role == Role.VolumeBackup);

@@ -62,6 +62,9 @@ public sealed class OsdCaps
     /// <summary>Whether a grant is a role's profile.</summary>
     public bool HasRole => _grants.Any(static g => g.Role != Role.None);
 
+    /// <summary>The keys of the restrictions that have an empty value, as in <c>object_prefix=''</c>.</summary>
+    public IEnumerable<string> EmptyRestrictions => _grants.SelectMany(static grant => grant.EmptyRestrictions);
+
     public bool IsEmpty => _grants.IsEmpty;
 
     /// <summary>Whether the grants that cover an object together allow the access.</summary>

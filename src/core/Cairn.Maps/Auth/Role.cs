@@ -1,7 +1,7 @@
 namespace Cairn.Maps.Auth;
 
 /// <summary>
-/// The roles that capability profiles confer. <c>CommandPolicy</c> in Cairn.Monitor.State lists the commands of each.
+/// The roles that capability profiles confer. <see cref="AuthorizationTable"/> lists the calls of each.
 /// </summary>
 [Flags]
 public enum Role
@@ -48,4 +48,13 @@ public enum Role
     /// Lets a gateway create credentials and grant rights for a user who can (<c>profile gateway-admin user=NAME</c>).
     /// </summary>
     GatewayAdmin = 256,
+
+    /// <summary>Backs up the monitors, and does nothing else (<c>profile monitor-backup</c>).</summary>
+    MonitorBackup = 512,
+
+    /// <summary>
+    /// Reads the maps, stores secrets of its own, reports its problems and runs its operations
+    /// (<c>profile service</c>).
+    /// </summary>
+    Service = 1024,
 }

@@ -44,11 +44,9 @@ public sealed record ServiceKeyOwner(string Name, string Client, string Pool, st
     public bool IsAccessibleTo(OsdMap map, string client)
     {
         ClientCaps caps = ClientCaps.Get(map, client);
-        if (client == Client || MonCaps.Parse(caps.Mon).Allows(Access.All))
-        {
-            return true;
-        }
-
-        return OsdCaps.Parse(caps.Osd).AllowsPoolByName(Access.Read | Access.Write, Pool);
+        return IsAccessibleTo(client, MonCaps.Parse(caps.Mon), OsdCaps.Parse(caps.Osd));
     }
+
+    internal bool IsAccessibleTo(string client, MonCaps mon, OsdCaps osd) =>
+        client == Client || mon.Allows(Access.All) || osd.AllowsPoolByName(Access.Read | Access.Write, Pool);
 }

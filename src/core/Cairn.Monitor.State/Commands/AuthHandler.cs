@@ -125,7 +125,7 @@ internal static partial class AuthHandler
             }
 
             ClientCaps newCaps = AddHostGrants(oldCaps, command);
-            ChangeResult? invalid = Validate(entity, newCaps);
+            ChangeResult? invalid = Validate(draft, entity, newCaps);
             if (invalid is not null)
             {
                 return invalid;
@@ -318,7 +318,7 @@ internal static partial class AuthHandler
     /// <returns>The refusal, or null if <paramref name="caps"/> has been resolved.</returns>
     private static ChangeResult? ValidateAndBindVolumeIds(Draft draft, string entity, ref ClientCaps caps)
     {
-        ChangeResult? refusal = Validate(entity, caps);
+        ChangeResult? refusal = Validate(draft, entity, caps);
         if (refusal is not null)
         {
             return refusal;
@@ -328,7 +328,7 @@ internal static partial class AuthHandler
     }
 
     /// <summary>Returns the refusal if a client's name or capabilities are invalid, or null.</summary>
-    private static ChangeResult? Validate(string entity, ClientCaps caps)
+    private static ChangeResult? Validate(Draft draft, string entity, ClientCaps caps)
     {
         if (!ClientNamePattern().IsMatch(entity))
         {
@@ -352,9 +352,25 @@ internal static partial class AuthHandler
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid mon capabilities '{caps.Mon}': {error}");
         }
 
-        if (!OsdCaps.TryParse(caps.Osd, out _, out error))
+        if (!OsdCaps.TryParse(caps.Osd, out OsdCaps osd, out error))
         {
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid osd capabilities '{caps.Osd}': {error}");
+        }
+
+        if (draft.IsFromRelease01 && mon.Has(Role.GatewayAdmin | Role.MonitorBackup | Role.Service))
+        {
+            return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"release 0.1 does not know a profile in '{caps.Mon}'");
+        }
+
+        // An unset shell variable must not grant a whole pool.
+        string? emptyRestriction = osd.EmptyRestrictions.FirstOrDefault();
+        if (emptyRestriction is not null && !draft.IsFromRelease01)
+        {
+            return ChangeResult.Invalid(
+                ErrorCode.CapsInvalid,
+                $"invalid osd capabilities \"{caps.Osd}\": the value of {emptyRestriction} is empty; "
+                    + "specify a value, or omit the restriction"
+            );
         }
 
         if (entity == ClientCaps.Administrator && !mon.Allows(Access.All))

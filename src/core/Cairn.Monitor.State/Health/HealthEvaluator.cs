@@ -28,6 +28,7 @@ public static class HealthEvaluator
         CertificateHealth.CheckCaKeys(input, checks);
         CertificateHealth.CheckClientCertificate(input, checks);
         EncryptionHealth.Check(input, checks);
+        CapabilityHealth.Check(input, checks);
         RejectedClientHealth.Check(input, checks);
         MetricsHealth.Check(input, checks);
         PoolHealth.Check(input, checks);

@@ -12,11 +12,13 @@ using Publication = Cairn.Maps.Wire.Publication;
 namespace Cairn.Monitor.State.Keys;
 
 /// <summary>
-/// Decides which client can send which command. A command that is not in the table requires <c>allow *</c>.
+/// Decides whether a caller can send a command. The <see cref="AuthorizationTable"/> names the rights, and this class
+/// checks the targets and arguments of a command for the rights that allow only some.
 /// </summary>
 public static class CommandPolicy
 {
-    private const Access Write = Access.Read | Access.Write;
+    /// <summary>The cluster flags that an operator cannot set, because they stop all writes.</summary>
+    private static readonly string[] FlagsThatStopIo = ["pause", "full"];
 
     /// <summary>
     /// The options that an operator can change. They affect the pace of background work, but not whether data is safe.
@@ -49,132 +51,47 @@ public static class CommandPolicy
         "deep_scrub_interval",
     ];
 
-    /// <summary>
-    /// Looks up an action in the table. Returns the access that allows it in any form and the roles that allow it
-    /// within their limits, or null if the action is not classified.
-    /// </summary>
-    public static (Access Access, Role Roles)? Classify(Action action) =>
-        action switch
+    /// <summary>Returns the reason why the caller cannot send the command, or null if it can.</summary>
+    public static string? GetDenial(MonitorState state, Principal caller, Command command)
+    {
+        CommandRule rule = AuthorizationTable.GetRule(command);
+        string? denial = GetMissingRight(state, caller, command, rule);
+        if (denial is not null || caller.Gateway is null)
         {
-            Action.OsdCreate or Action.OsdDestroy or Action.OsdRemove => (Write, Role.Operator | Role.OsdHost),
+            return denial;
+        }
 
-            Action.OsdIn
-            or Action.OsdOut
-            or Action.OsdDown
-            or Action.OsdReweight
-            or Action.OsdPrimaryAffinity
-            or Action.OsdMaintenance
-            or Action.OperationStart
-            or Action.OperationCancel
-            or Action.ChangeFlags
-            or Action.HealthMute
-            or Action.HealthUnmute
-            or Action.CrashArchive
-            or Action.ServiceRemove
-            or Action.ConfigSet
-            or Action.ConfigRemove
-            or Action.CrushAdd
-            or Action.CrushCreateOrMove
-            or Action.CrushMove
-            or Action.CrushLink
-            or Action.CrushRemove
-            or Action.CrushReweight
-            or Action.CrushReweightSubtree
-            or Action.CrushReweightAll
-            or Action.CrushAddBucket
-            or Action.CrushRenameBucket
-            or Action.CrushSwapBuckets
-            or Action.CrushSetDeviceClass
-            or Action.CrushRemoveDeviceClass
-            or Action.CrushRenameClass
-            or Action.CrushRuleCreate
-            or Action.CrushRuleRemove
-            or Action.CrushRuleRename
-            or Action.CrushWeightSetCreate
-            or Action.CrushWeightSetRemove
-            or Action.CrushWeightSetReweight
-            or Action.UpmapRemove
-            or Action.UpmapItemsSet
-            or Action.UpmapItemsRemove
-            or Action.UpmapPlan => (Write, Role.Operator),
+        OsdMap map = state.RequireMap();
+        if (rule.GrantsAccess || TargetGrantsAccess(map, command))
+        {
+            return MonCaps.GetGrantAsDenial(map, $"{caller.Gateway}", $"{caller.Name}");
+        }
 
-            Action.NamespaceAcquire or Action.NamespaceRelease => (Write, Role.PoolOwner | Role.VolumeHost),
-            Action.PoolSet
-            or Action.Volume
-            or Action.Operation
-            or Action.SnapshotCreate
-            or Action.SnapshotRemove
-            or Action.SnapshotScheduleSet
-            or Action.SnapshotDetach => (Write, Role.PoolOwner),
+        return null;
+    }
 
-            // These can destroy data, reduce its redundancy, or lock out clients.
-            Action.OsdLost
-            or Action.LossAccept
-            or Action.LossRecordUnfound
-            or Action.LossAcknowledge
-            or Action.SetFullRatios
-            or Action.PoolCreate
-            or Action.PoolRemove
-            or Action.PoolRename
-            or Action.PoolWiden
-            or Action.CrushSetMap
-            or Action.CrushSetTunables
-            or Action.PgTempSet
-            or Action.PrimaryTempSet
-            or Action.UpmapSet
-            or Action.BlocklistAdd
-            or Action.BlocklistRemove
-            or Action.MonRemove => (Write, Role.None),
-            Action.MonAdd => (Write, Role.OsdHost),
-            Action.SecretPut or Action.SecretRemove or Action.AuditRecord => (Write, Role.None),
-            Action.ServiceKeyCreate or Action.ServiceKeyClearLoss or Action.ServiceApprove or Action.ServiceLockOut => (
-                Access.All,
-                Role.None
-            ),
+    private static string? GetMissingRight(MonitorState state, Principal caller, Command command, CommandRule rule)
+    {
+        string? denial = caller.GetDenial(rule.Required);
+        if (denial is null || !caller.HasAny(rule.Limited))
+        {
+            return denial;
+        }
 
-            // A client that can grant access can grant it to itself.
-            Action.AuthCreateToken => (Access.All, Role.OsdHost | Role.VolumeHostIssuer),
-            Action.AuthAdd => (Access.All, Role.VolumeHostIssuer),
-            Action.AuthCaps
-            or Action.AuthRemove
-            or Action.AuthRevoke
-            or Action.AuthRevokeOne
-            or Action.AuthIssue
-            or Action.AuthSetTrustedCas
-            or Action.AuthRedeemToken
-            or Action.AuthRenew
-            or Action.HostGrant
-            or Action.HostRevoke
-            or Action.EncryptionSet => (Access.All, Role.None),
-            _ => null,
-        };
+        if (IsWithinLimits(state, caller, command, rule.Limited))
+        {
+            return null;
+        }
 
-    /// <summary>Returns the access that allows a command without any role.</summary>
-    public static Access GetRequiredAccess(Command command) => Classify(command.ActionCase)?.Access ?? Access.All;
+        return $"{caller.DescribeCaller()}, which do not allow this command with these arguments; "
+            + $"that requires {Principal.Describe(rule.Required)}";
+    }
 
-    /// <summary>Whether only monitors can send the command, because it reports a certificate that they sign.</summary>
-    public static bool IsForMonitors(Command command) =>
-        command.ActionCase is Action.AuthRedeemToken or Action.AuthRenew;
-
-    /// <summary>
-    /// Whether a command creates a credential or grants a right, for which a gateway needs a separate capability.
-    /// </summary>
-    public static bool GrantsAccess(OsdMap map, Command command) =>
+    /// <summary>Whether a command grants access because of its target, although its action does not always.</summary>
+    private static bool TargetGrantsAccess(OsdMap map, Command command) =>
         command.ActionCase switch
         {
-            Action.AuthAdd
-            or Action.AuthCaps
-            or Action.AuthCreateToken
-            or Action.AuthIssue
-            or Action.AuthSetTrustedCas
-            or Action.HostGrant
-            or Action.MonAdd
-            or Action.ServiceKeyCreate
-            or Action.ServiceLockOut
-            or Action.BlocklistRemove => true,
             Action.ServiceApprove => command.ServiceApprove.Targets.Count > 0,
-            Action.EncryptionSet => command.EncryptionSet.HasRecoveryKey,
-            Action.Volume => command.Volume.Publish is not null,
             Action.PoolRename => IsNamedInCapabilities(map, command.PoolRename.NewName),
             _ => false,
         };
@@ -185,73 +102,44 @@ public static class CommandPolicy
             MonCaps.Parse(caps.Mon).HasVolumeGrant(pool) || OsdCaps.Parse(caps.Osd).NamesPool(pool)
         );
 
-    /// <summary>
-    /// Whether a client can send a command, because of its access, its identity, or one of its roles.
-    /// </summary>
-    public static bool Allows(MonitorState state, string client, MonCaps caps, Command command)
+    /// <summary>Whether the command is within the limits of one of the caller's limited rights.</summary>
+    private static bool IsWithinLimits(MonitorState state, Principal caller, Command command, Right limited)
     {
-        if (caps.Allows(GetRequiredAccess(command)))
+        string client = caller.Name.ToString();
+        if (command.AuditRecord is not null)
         {
-            return true;
-        }
-
-        // A service, which is a client with 'allow rx', may store and remove secrets of its own.
-        bool isAboutSecret = command.ActionCase is Action.SecretPut or Action.SecretRemove;
-        if (isAboutSecret && caps.IsService)
-        {
-            return true;
+            return Records.AuditRecordHandler.IsAllowed(state.Map, client, command.AuditRecord);
         }
 
         if (command.ServiceKeyCreate is not null)
         {
             ServiceKeyOwner? owner = ServiceKeyOwner.Find(command.ServiceKeyCreate.Owner);
-            return owner is not null && state.Map is not null && owner.IsAccessibleTo(state.Map, client);
+            return owner is not null && owner.IsAccessibleTo(state.RequireMap(), client);
         }
 
         if (command.ServiceApprove is not null)
         {
-            return state.Map is not null
-                && Secrets.ServiceKeyHandler.CanApprove(state.Map, client, command.ServiceApprove);
+            return Secrets.ServiceKeyHandler.CanApprove(state.RequireMap(), client, command.ServiceApprove);
         }
 
-        AuditRecord? record = command.AuditRecord;
-        if (record is not null && Records.AuditRecordHandler.IsAllowed(state.Map, client, record))
-        {
-            return true;
-        }
-
-        return IsAllowedByRole(state, client, caps, command) || IsAllowedByVolumeProfile(state.Map, caps, command);
+        IEnumerable<Right> held = Enum.GetValues<Right>().Where(right => caller.HasAny(limited & right));
+        return held.Any(right => IsWithinLimitsOf(right, state, caller, command));
     }
 
-    /// <summary>
-    /// Whether the client has a role that <see cref="Classify"/> lists for the command, and the command is within that
-    /// role's limits.
-    /// </summary>
-    private static bool IsAllowedByRole(MonitorState state, string client, MonCaps caps, Command command)
+    private static bool IsWithinLimitsOf(Right right, MonitorState state, Principal caller, Command command)
     {
-        Role listedRoles = Classify(command.ActionCase)?.Roles ?? Role.None;
-        Role roles = caps.Roles & listedRoles;
-        if (roles.HasFlag(Role.Operator) && IsWithinOperatorLimits(command))
+        string client = caller.Name.ToString();
+        MonCaps caps = caller.MonCaps;
+        return right switch
         {
-            return true;
-        }
-
-        if (roles.HasFlag(Role.OsdHost) && IsWithinOsdHostLimits(state, client, command))
-        {
-            return true;
-        }
-
-        if (roles.HasFlag(Role.PoolOwner) && IsAboutOwnPool(state.Map, caps, command))
-        {
-            return true;
-        }
-
-        if (roles.HasFlag(Role.VolumeHost) && IsAboutOwnPublishedLock(state.Map, client, command))
-        {
-            return true;
-        }
-
-        return roles.HasFlag(Role.VolumeHostIssuer) && IssuesVolumeHost(state.Map!, caps, command);
+            Right.Operator => IsWithinOperatorLimits(command),
+            Right.OsdHost => IsWithinOsdHostLimits(state, client, command),
+            Right.PoolOwner => IsAboutOwnPool(state.Map, caps, command),
+            Right.UseVolumes => IsAboutUsableVolumes(state.Map, caps, command),
+            Right.VolumeHost => IsAboutOwnPublishedLock(state.Map, client, command),
+            Right.VolumeHostIssuer => IssuesVolumeHost(state.RequireMap(), caps, command),
+            _ => false,
+        };
     }
 
     private static bool IsWithinOperatorLimits(Command command)
@@ -259,6 +147,11 @@ public static class CommandPolicy
         if (OverridesSafetyCheck(command))
         {
             return false;
+        }
+
+        if (command.ChangeFlags is not null)
+        {
+            return !command.ChangeFlags.Set.Intersect(FlagsThatStopIo).Any();
         }
 
         string? option = command.ConfigSet?.Name ?? command.ConfigRemove?.Name;
@@ -411,14 +304,8 @@ public static class CommandPolicy
         return namespaces.Length > 0 && namespaces.All(id => caps.OwnsPool(FindPoolName(map, id.Pool)));
     }
 
-    private static bool IsAllowedByVolumeProfile(OsdMap? map, MonCaps caps, Command command)
+    private static bool IsAboutUsableVolumes(OsdMap? map, MonCaps caps, Command command)
     {
-        // The state machine checks the access to each volume or operation, once it has found it.
-        if (command.Volume is not null || command.Operation is not null)
-        {
-            return caps.CanReadMaps;
-        }
-
         // The namespace commands, except those for the lock, are accepted for volumes only until the monitors own the
         // catalog.
         NamespaceId[] namespaces = GetNamespaces(command);

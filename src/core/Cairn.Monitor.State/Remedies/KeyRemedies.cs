@@ -135,6 +135,14 @@ internal sealed class KeyRemedies(HealthInput input, OsdRemedies osds)
                 .If("a backup of the monitors has it"),
         ];
 
+    public static IEnumerable<Remedy> ForEmptyPrefix(string client) =>
+        [
+            Safe(
+                $"Correct the capabilities of {client}",
+                Manually("Repeat them in 'cairn auth caps', with the intended prefix or without object_prefix")
+            ),
+        ];
+
     public static IEnumerable<Remedy> ForTooManySecrets(string client) =>
         [
             Risky(

@@ -143,6 +143,7 @@ public sealed class RemedyCatalog
             "OSD_UNENCRYPTED" => ForEach(names, _keys.ForUnencryptedOsd),
             "SERVICE_KEY_LOST" => KeyRemedies.ForLostServiceKey(),
             "SERVICE_LOCKED_OUT" => KeyRemedies.ForLockedOutService(),
+            "CLIENT_PREFIX_EMPTY" => ForEach(names, KeyRemedies.ForEmptyPrefix),
             "SECRET_STORE_FULL" => ForEach(names, KeyRemedies.ForTooManySecrets),
 
             // RemedyTests fails for a code that is missing above. A monitor must still report the check.

@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 
 namespace Cairn.Monitor.State.Volumes;
@@ -181,7 +182,7 @@ internal static class VolumeCreateHandler
         RequireRoomInChain(editor, parent, snapshot);
 
         ulong size = SizeHistory.GetAtSnapshot(parent.Record, snapshot).Size;
-        return new VolumeRecord
+        VolumeRecord clone = new()
         {
             Size = size,
             ObjectSize = parent.Record.ObjectSize,
@@ -194,6 +195,16 @@ internal static class VolumeCreateHandler
                 Size = size,
             },
         };
+
+        // A client that cannot change the limits of its clone must not get rid of them by cloning.
+        bool canSetLimits = editor.Allows(VolumeAccess.Manage, command.Volumes[0].Pool, id: null);
+        if (!canSetLimits && !editor.Draft.IsFromRelease01)
+        {
+            clone.OperationsPerSecond = parent.Record.OperationsPerSecond;
+            clone.BytesPerSecond = parent.Record.BytesPerSecond;
+        }
+
+        return clone;
     }
 
     /// <summary>Requires that a clone of this snapshot would not make its chain of clones too long.</summary>
@@ -214,6 +225,18 @@ internal static class VolumeCreateHandler
         }
     }
 
+    /// <summary>A clone keeps its parent snapshot from expiring, so a reader cannot clone a scheduled one.</summary>
+    private static void RequireCanPin(CatalogEditor editor, CatalogVolume parent, ulong snapshot)
+    {
+        SnapshotSchedule? schedule = editor.Map.SnapshotSchedules.GetValueOrDefault(parent.Key.Namespace);
+        bool isInSchedule = schedule is not null && schedule.SnapshotIds.Contains(snapshot);
+        bool isScheduled = isInSchedule || parent.GetSnapshot(snapshot).Scheduled;
+        if (isScheduled && !editor.Draft.IsFromRelease01)
+        {
+            editor.Require(VolumeAccess.Use, parent.Pool, parent.Record.Id, "clone a scheduled snapshot");
+        }
+    }
+
     /// <summary>
     /// Finds the snapshot to clone. A provisioning command that names none clones the temporary snapshot of its handle.
     /// That handle is closed, and its snapshot is kept hidden for as long as the clone needs it.
@@ -228,7 +251,9 @@ internal static class VolumeCreateHandler
         if (!usesTemporarySnapshot)
         {
             CatalogVolume volume = editor.Find(target, VolumeAccess.Read, "clone this volume", orIfKept: true);
-            return (volume, editor.FindSnapshot(volume, command.Snapshot));
+            ulong snapshot = editor.FindSnapshot(volume, command.Snapshot);
+            RequireCanPin(editor, volume, snapshot);
+            return (volume, snapshot);
         }
 
         CatalogVolume parent = editor.Find(target, VolumeAccess.Use, "clone this volume");

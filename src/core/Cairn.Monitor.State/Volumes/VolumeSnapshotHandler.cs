@@ -22,6 +22,9 @@ internal static class VolumeSnapshotHandler
     /// </summary>
     private const int MaxDiffBases = 16;
 
+    /// <summary>The age up to which a snapshot is kept as the diff base of a client that does not manage it.</summary>
+    private const long MaxDiffBaseAgeMs = 90 * TimeSpan.MillisecondsPerDay;
+
     private const int MaxReleasesPerEntry = 200;
     private const long MsPerSecond = 1000;
     private const long LongestMonthSeconds = 31 * 86_400;
@@ -384,7 +387,25 @@ internal static class VolumeSnapshotHandler
     }
 
     private static bool CanExpire(CatalogEditor editor, CatalogVolume volume, ulong snapshot) =>
-        !editor.IsSnapshotNeeded(volume, snapshot) && !IsDiffBase(volume.GetSnapshot(snapshot));
+        !editor.IsSnapshotNeeded(volume, snapshot) && !IsKeptAsDiffBase(editor, volume, snapshot);
+
+    private static bool IsKeptAsDiffBase(CatalogEditor editor, CatalogVolume volume, ulong snapshot)
+    {
+        SnapshotRecord record = volume.GetSnapshot(snapshot);
+        if (!IsDiffBase(record))
+        {
+            return false;
+        }
+
+        // A manager's mark does not expire, and neither did any mark in release 0.1.
+        if (record.DiffBase || editor.Draft.IsFromRelease01)
+        {
+            return true;
+        }
+
+        long createdUnixMs = editor.GetSnapshots(volume).All.First(s => s.Id == snapshot).CreatedUnixMs;
+        return editor.Draft.StampUnixMs - createdUnixMs <= MaxDiffBaseAgeMs;
+    }
 
     /// <summary>
     /// Finds the command's targets, without duplicates. The snapshot of a backup needs only read access.

@@ -203,7 +203,10 @@ internal sealed class CertificateIssuer(
         }
     }
 
-    /// <summary>Checks that the current CA has signed any new CA, and that this monitor stays trusted.</summary>
+    /// <summary>
+    /// Checks that a trusted CA has signed the change, that the current one has signed any new CA, and that this
+    /// monitor stays trusted.
+    /// </summary>
     /// <returns>The reason to refuse the change, or null if it is acceptable.</returns>
     private static (ErrorCode Code, string Message)? ValidateCaChange(
         TrustedCas before,
@@ -218,6 +221,16 @@ internal sealed class CertificateIssuer(
             return (
                 ErrorCode.CertificateUntrusted,
                 "the new CA was not signed with the key of the current CA; "
+                    + "run 'cairn auth rotate-ca' of this release on a host that has the CA key"
+            );
+        }
+
+        // Any trusted key is sufficient, so that a rotation can be aborted if the new key has been lost.
+        if (!before.All.Any(ca => ClusterCa.IsSignedBy(ca, command.TrustedCas, command.Signature)))
+        {
+            return (
+                ErrorCode.CertificateUntrusted,
+                "the step was not signed with the key of a trusted CA; "
                     + "run 'cairn auth rotate-ca' of this release on a host that has the CA key"
             );
         }

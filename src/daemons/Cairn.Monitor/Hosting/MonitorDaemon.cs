@@ -62,6 +62,8 @@ internal sealed class MonitorDaemon(
 
     public MonitorRpcService Rpc { get; private set; } = null!;
 
+    public RpcAuthorizer Authorizer { get; private set; } = null!;
+
     /// <inheritdoc cref="RaftNode.HasDiverged"/>
     public bool HasDiverged => _node is { HasDiverged: true };
 
@@ -90,7 +92,9 @@ internal sealed class MonitorDaemon(
         ReportingComponents reporting = CreateReportingComponents(core, leaderWork, observers);
 
         _workers = new WorkerSupervisor(node, core.Proposer, feed, workerSettings, identity, time, _logger);
-        Rpc = CreateRpcService(core, leaderWork, observers, reporting);
+        LeaderProbe probe = new(core.Gateway, observers.Monitors, feed);
+        Authorizer = new RpcAuthorizer(feed, members, core.Gateway, probe, leaderWork.Volumes);
+        Rpc = CreateRpcService(core, leaderWork, observers, reporting, probe);
         _backgroundTasks = CreateBackgroundTasks(core, leaderWork, observers, reporting);
     }
 
@@ -306,7 +310,8 @@ internal sealed class MonitorDaemon(
         CoreComponents core,
         LeaderComponents leaderWork,
         ObserverComponents observers,
-        ReportingComponents reporting
+        ReportingComponents reporting,
+        LeaderProbe probe
     )
     {
         MembershipRpcHandler membershipRpcHandler = new(
@@ -331,7 +336,9 @@ internal sealed class MonitorDaemon(
             _logger
         );
         return new MonitorRpcService(
+            Authorizer,
             core.Gateway,
+            probe,
             commands,
             new OsdRpcHandler(
                 core.Proposer,
@@ -353,7 +360,6 @@ internal sealed class MonitorDaemon(
             new VersionRpcHandler(members, core.Gateway, settings, feed),
             new BackupRpcHandler(core.Node, feed, time),
             new SecretRpcHandler(core.Node, feed),
-            leaderWork.Volumes,
             feed,
             events,
             observers.Leaders,

@@ -147,40 +147,22 @@ internal static class MonitorHost
         services.AddHostedService(provider => provider.GetRequiredService<MonitorDaemon>());
     }
 
-    private static PeerAuthInterceptor CreateAuthInterceptor(IServiceProvider services)
-    {
-        MonitorMembership members = services.GetRequiredService<MonitorMembership>();
-        return new PeerAuthInterceptor(
-            members.GetRejectionReason,
-            nameof(MonitorRpcService.Probe),
-            nameof(CertificateIssuer.Renew),
-            nameof(CertificateIssuer.Redeem)
-        )
-        {
-            // A volume heartbeat from a rejected client is passed on. The service rejects it too, but first records
-            // that the process is alive and that its volumes are blocked.
-            IsExemptClientRequest = IsVolumeHeartbeat,
-        };
-    }
+    private static AuthorizationInterceptor CreateAuthInterceptor(IServiceProvider services) =>
+        new(services.GetRequiredService<MonitorDaemon>().Authorizer.AuthorizeAsync);
 
-    private static bool IsVolumeHeartbeat(object request) =>
-        request is Maps.Commands.Command command && command.Volume?.Heartbeat is not null;
+    private static bool CanReadMaps(Credential peer, OsdMap? map) =>
+        RpcAuthorizer.GetDenialReason(new RpcCaller(peer), map, Right.ReadMaps) is null;
 
-    private static bool CanReadMaps(Credential peer, OsdMap? map)
-    {
-        RpcCaller caller = new(peer);
-        string? denialReason = RpcAuthorizer.GetDenialReason(caller, map, Access.Read, static caps => caps.CanReadMaps);
-        return denialReason is null;
-    }
-
-    /// <summary>Whether the peer may send large requests, which CRUSH maps and statistics need.</summary>
+    /// <summary>Whether a client may send large requests, which CRUSH maps need.</summary>
     private static bool CanSendLargeRequests(Credential peer, OsdMap? map)
     {
-        RpcCaller caller = new(peer);
-        string? denialReason = RpcAuthorizer.GetDenialReason(caller, map, Access.Read | Access.Write, static caps =>
-            caps.Has(Role.Operator | Role.Gateway)
-        );
-        return denialReason is null;
+        if (!CanReadMaps(peer, map))
+        {
+            return false;
+        }
+
+        Principal client = Principal.Find(map, peer.Name);
+        return client.HasAny(Right.Write | Right.Operator) || client.MonCaps.Has(Role.Gateway);
     }
 
     /// <summary>

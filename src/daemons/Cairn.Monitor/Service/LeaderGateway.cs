@@ -185,7 +185,7 @@ internal sealed class LeaderGateway(
                     return attempt.Reply;
                 }
             }
-            catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e) || !IsTransient(e.StatusCode))
+            catch (RpcException e) when (AuthorizationInterceptor.IsPeerRejection(e) || !IsTransient(e.StatusCode))
             {
                 // A retry would fail in the same way, so the caller answers from this monitor's own state.
                 return null;
@@ -269,7 +269,7 @@ internal sealed class LeaderGateway(
         {
             return Unanswered<TReply>(e.Message);
         }
-        catch (RpcException e) when (PeerAuthInterceptor.IsPeerRejection(e))
+        catch (RpcException e) when (AuthorizationInterceptor.IsPeerRejection(e))
         {
             // This monitor was just removed and does not know it yet. Its callers should try another monitor rather
             // than see a permission error.

@@ -1,5 +1,6 @@
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.History;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
@@ -48,7 +49,7 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
             {
                 // Access is checked only once the subscriber is up to date. A revoked OSD must first receive the map
                 // with its revocation, which makes it stop.
-                RpcAuthorizer.Reauthorize(caller, state.Map, isMapStream: true);
+                RpcAuthorizer.Reauthorize(caller, state.Map, Right.ReadMaps);
             }
         }
     }

@@ -11,24 +11,24 @@ using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
 using Cairn.Monitor.Raft;
 using Cairn.Monitor.State.Applying;
-using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Services;
 using Cairn.Monitor.State.Wire;
-using Cairn.Monitor.Volumes;
 using Grpc.Core;
 using Microsoft.Extensions.Hosting;
 using Status = Grpc.Core.Status;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>The monitors' gRPC service. It authorizes each call and routes it to a handler.</summary>
+/// <summary>The monitors' gRPC service. It routes each call that has been authorized to a handler.</summary>
 /// <remarks>
 /// A call that needs the leader is passed to <see cref="LeaderGateway"/> with two functions: one that handles it here,
 /// and one that repeats it on another monitor. A forwarded call arrives at the same method on the leader, which
 /// authorizes the original caller again.
 /// </remarks>
 internal sealed class MonitorRpcService(
+    RpcAuthorizer authorizer,
     LeaderGateway leader,
+    LeaderProbe probe,
     CommandRpcHandler commands,
     OsdRpcHandler osds,
     MapRpcHandler maps,
@@ -42,7 +42,6 @@ internal sealed class MonitorRpcService(
     VersionRpcHandler versions,
     BackupRpcHandler backups,
     SecretRpcHandler secrets,
-    VolumeRpcHandler volumes,
     StateFeed feed,
     EventFeed events,
     LeaderTracker leaders,
@@ -58,24 +57,13 @@ internal sealed class MonitorRpcService(
     /// </summary>
     public override async Task<CommandResult> SubmitCommand(Command request, ServerCallContext context)
     {
-        RpcAuthorizer.RequireNonOsd(request, context);
-        RpcAuthorizer.RequireMonitorIfReserved(request, context);
-
-        RpcCaller caller = LeaderGateway.GetCaller(context);
-
-        // Even a denied heartbeat shows that the client still has its volumes open. RejectHeartbeatAsync therefore
-        // sends it to the leader, which records that and then throws the denial.
-        if (request.Volume?.Heartbeat is not null)
+        CommandResult? refusal = await authorizer.AuthorizeCommandAsync(context, request);
+        if (refusal is not null)
         {
-            string? denial = RpcAuthorizer.GetDenialReason(caller, feed.State.Map, Access.Read, CanReadMaps);
-            if (denial is not null)
-            {
-                return await RejectHeartbeatAsync(request, caller, denial, context);
-            }
+            return refusal;
         }
 
-        await RequireAsync(context, () => GetCommandDenial(caller, request));
-
+        RpcCaller caller = LeaderGateway.GetCaller(context);
         CommandResult result = await leader.RouteToLeaderAsync(
             context,
             token => commands.SubmitAsync(request, caller, LeaderGateway.GetCallerAddress(context), token),
@@ -96,7 +84,6 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        await RequireMapAccessAsync(context);
         await SendHeadersAsync(context);
 
         CancellationToken leaderless = leaders.LeaderlessToken;
@@ -108,15 +95,13 @@ internal sealed class MonitorRpcService(
 
     public override async Task<MapUpdate> GetMaps(GetMapsRequest request, ServerCallContext context)
     {
-        await RequireMapAccessAsync(context);
-
         // The first leader creates the cluster immediately, so a call that arrives before that waits for it.
         await feed.WaitForEpochAsync(new Epoch(1), context.CancellationToken);
 
         bool wantsConfirmedNewestMap = request.Confirm && request.FirstEpoch == 0;
         if (wantsConfirmedNewestMap)
         {
-            await CatchUpWithLeaderAsync(context);
+            await probe.CatchUpAsync(context);
         }
 
         bool isClient = LeaderGateway.GetCaller(context).Name.Type == EntityType.Client;
@@ -125,7 +110,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<OsdBootReply> OsdBoot(OsdBootRequest request, ServerCallContext context)
     {
-        await RequireOsdAsync(context, request.Osd);
+        RpcAuthorizer.RequireOsd(context, request.Osd);
         return await leader.RouteToLeaderAsync(
             context,
             token => osds.HandleBootAsync(request, LeaderGateway.GetCredential(context), token),
@@ -135,7 +120,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<OsdFailureReply> OsdFailure(OsdFailureRequest request, ServerCallContext context)
     {
-        await RequireOsdAsync(context, request.Reporter);
+        RpcAuthorizer.RequireOsd(context, request.Reporter);
         return await leader.RouteToLeaderAsync(
             context,
             token => osds.HandleFailureAsync(request, token),
@@ -145,7 +130,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<EpochReply> OsdMarkMeDown(OsdMarkMeDownRequest request, ServerCallContext context)
     {
-        await RequireOsdAsync(context, request.Osd);
+        RpcAuthorizer.RequireOsd(context, request.Osd);
         return await leader.RouteToLeaderAsync(
             context,
             token => osds.HandleMarkMeDownAsync(request, token),
@@ -155,7 +140,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<EpochReply> OsdAlive(OsdAliveRequest request, ServerCallContext context)
     {
-        await RequireOsdAsync(context, request.Osd);
+        RpcAuthorizer.RequireOsd(context, request.Osd);
         return await leader.RouteToLeaderAsync(
             context,
             token => osds.HandleAliveAsync(request, token),
@@ -165,7 +150,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<EpochReply> OsdPgTemp(OsdPgTempRequest request, ServerCallContext context)
     {
-        await RequireOsdAsync(context, request.Osd);
+        RpcAuthorizer.RequireOsd(context, request.Osd);
         return await leader.RouteToLeaderAsync(
             context,
             token => osds.HandlePgTempAsync(request, token),
@@ -175,7 +160,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<ReportStatsReply> ReportStats(ReportStatsRequest request, ServerCallContext context)
     {
-        await RequireOsdAsync(context, request.Osd?.Osd ?? -1);
+        RpcAuthorizer.RequireOsd(context, request.Osd?.Osd ?? -1);
         return await leader.RouteToLeaderAsync(
             context,
             token => osds.HandleStatsAsync(request, token),
@@ -191,7 +176,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<ReportCrashReply> ReportCrash(CrashReport request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.None);
         return await leader.RouteToLeaderAsync(
             context,
             token => crashes.HandleReportAsync(request, LeaderGateway.GetCredential(context).Name, token),
@@ -201,7 +185,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<ServiceReply> RegisterService(ServiceReport request, ServerCallContext context)
     {
-        EntityName client = await RequireServiceAsync(context, request.Instance);
+        EntityName client = RequireService(context, request.Instance);
         return await leader.RouteToLeaderAsync(
             context,
             token => services.RegisterAsync(client, request, token),
@@ -211,7 +195,7 @@ internal sealed class MonitorRpcService(
 
     public override async Task<ServiceReply> DeregisterService(ServiceInstance request, ServerCallContext context)
     {
-        EntityName client = await RequireServiceAsync(context, request);
+        EntityName client = RequireService(context, request);
         return await leader.RouteToLeaderAsync(
             context,
             token => services.DeregisterAsync(client, request, token),
@@ -221,7 +205,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<ListServicesReply> ListServices(ListServicesRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(context, services.ListAsync, (client, options) =>
             client.ListServicesAsync(request, options)
         );
@@ -229,7 +212,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<StatusReply> Status(StatusRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(
             context,
             token => status.GetStatusAsync(GetCallerInfo(context, request.CertificateExpiryUnixMs), token),
@@ -239,7 +221,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<HealthReport> Health(HealthRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(
             context,
             token =>
@@ -250,9 +231,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<MonStatReply> MonStat(MonStatRequest request, ServerCallContext context)
     {
-        // Access to maps is sufficient, because clients use this call to learn the latest epoch.
-        await RequireMapAccessAsync(context);
-
         MonStatReply? leaderReply = await leader.TryQueryLeaderAsync(context, (client, options) =>
             client.MonStatAsync(request, options)
         );
@@ -261,14 +239,12 @@ internal sealed class MonitorRpcService(
 
     public override async Task<VersionsReply> Versions(VersionsRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
         DfReply? usage = await TryGetUsageAsync(context);
         return await versions.GetVersionsAsync(usage, context.CancellationToken);
     }
 
     public override async Task<DfReply> Df(DfRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(context, status.GetUsageAsync, (client, options) =>
             client.DfAsync(request, options)
         );
@@ -276,7 +252,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<LoadReply> Load(LoadRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(
             context,
             token => status.GetLoadAsync(request.Rows, token),
@@ -289,7 +264,6 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(context, status.GetAutoscaleStatusAsync, (client, options) =>
             client.AutoscaleStatusAsync(request, options)
         );
@@ -297,7 +271,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<GetConfigReply> GetConfig(GetConfigRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
         GetConfigReply reply = await leader.RouteToLeaderAsync(
             context,
             token => status.GetConfigAsync(request.Entity, token),
@@ -308,15 +281,11 @@ internal sealed class MonitorRpcService(
         return isClient ? MaskSecrets(reply) : reply;
     }
 
-    public override async Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context)
-    {
-        await RequireAccessAsync(context, Access.Read);
-        return status.ShowConfig(request.All);
-    }
+    public override Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context) =>
+        Task.FromResult(status.ShowConfig(request.All));
 
     public override async Task<SafetyReply> AskSafety(SafetyRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
         return await leader.RouteToLeaderAsync(
             context,
             token => safety.CheckAsync(request, token),
@@ -327,11 +296,9 @@ internal sealed class MonitorRpcService(
     /// <summary>Reports what a command would do, without changing anything.</summary>
     public override async Task<PreviewReply> Preview(Command request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read);
-
         // If the caller could not submit the command, the preview shows that as the command's refusal.
         RpcCaller caller = LeaderGateway.GetCaller(context);
-        string? denial = GetCommandDenial(caller, request);
+        string? denial = authorizer.GetCommandDenial(caller, request);
         if (denial is not null)
         {
             return new PreviewReply { Refusal = denial };
@@ -358,7 +325,6 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        await RequireAccessAsync(context, Access.Read);
         ListCertificatesReply? leaderReply = await leader.TryQueryLeaderAsync(context, (client, options) =>
             client.ListCertificatesAsync(request, options)
         );
@@ -374,8 +340,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<GetSecretsReply> GetSecrets(GetSecretsRequest request, ServerCallContext context)
     {
-        RpcAuthorizer.RequireOwnCertificate(context);
-        await RequireAccessAsync(context, Access.Read | Access.Write, static caps => caps.IsService);
         return await leader.RouteToLeaderAsync(
             context,
             token => secrets.GetAsync(request, LeaderGateway.GetCaller(context), token),
@@ -388,7 +352,6 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        await RequireMapAccessAsync(context);
         return await leader.RouteToLeaderAsync(
             context,
             token => secrets.GetServiceKeyAsync(request, LeaderGateway.GetCaller(context), token),
@@ -398,7 +361,6 @@ internal sealed class MonitorRpcService(
 
     public override async Task<BackupReply> Backup(BackupRequest request, ServerCallContext context)
     {
-        await RequireAccessAsync(context, Access.Read | Access.Write);
         return await leader.RouteToLeaderAsync(
             context,
             token => backups.BackupAsync(LeaderGateway.GetCaller(context), token),
@@ -412,7 +374,6 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        await RequireAccessAsync(context, Access.Read);
         IReadOnlyList<PgStat> pgs = await leader.RouteToLeaderAsync(
             context,
             token => status.DumpPgsAsync(request, token),
@@ -430,7 +391,6 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        await RequireAccessAsync(context, Access.Read);
         await SendHeadersAsync(context);
 
         // Unlike a map subscription, this stream stays open while there is no leader.
@@ -454,7 +414,6 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        await RequireAccessAsync(context, Access.Read);
         IReadOnlyList<ClusterRecord>? records = await leader.TryQueryLeaderAsync(context, (client, options) =>
             StreamingCallAdapter.ToUnaryCall(client.ReadLog(request, options))
         );
@@ -468,7 +427,6 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        await RequireAccessAsync(context, Access.Read);
         IReadOnlyList<CrashReport>? reports = await leader.TryQueryLeaderAsync(context, (client, options) =>
             StreamingCallAdapter.ToUnaryCall(client.ReadCrashes(request, options))
         );
@@ -482,71 +440,15 @@ internal sealed class MonitorRpcService(
         ServerCallContext context
     )
     {
-        RpcAuthorizer.RequireMonitor(context);
         await members.SendStateAsync(responseStream, context.CancellationToken);
     }
 
     public override Task<ProbeReply> Probe(ProbeRequest request, ServerCallContext context) =>
-        request.Confirm ? ProbeLeaderAsync(context) : monitors.HandleProbeAsync(context.CancellationToken);
+        request.Confirm ? probe.ProbeAsync(context) : monitors.HandleProbeAsync(context.CancellationToken);
 
-    /// <summary>
-    /// Requires that the caller has the capability. Before denying access, it catches up with the leader's map, because
-    /// the capability may have just been granted or the OSD just created.
-    /// </summary>
-    /// <param name="alternative">An alternative condition that also grants access.</param>
-    /// <exception cref="RpcException">
-    /// PermissionDenied, with the actual and required capabilities, or Unavailable if no leader responded.
-    /// </exception>
-    private Task RequireAccessAsync(ServerCallContext context, Access required, Func<MonCaps, bool>? alternative = null)
-    {
-        RpcCaller caller = LeaderGateway.GetCaller(context);
-        return RequireAsync(context, () =>
-            RpcAuthorizer.GetDenialReason(caller, feed.State.Map, required, alternative)
-        );
-    }
-
-    private async Task RequireAsync(ServerCallContext context, Func<string?> getDenial)
-    {
-        if (getDenial() is null)
-        {
-            return;
-        }
-
-        await CatchUpWithLeaderAsync(context);
-
-        string? denial = getDenial();
-        if (denial is not null)
-        {
-            throw RpcAuthorizer.CreateDeniedException(LeaderGateway.GetCaller(context), feed.State.Map, denial);
-        }
-    }
-
-    private string? GetCommandDenial(RpcCaller caller, Command command)
-    {
-        OsdMap? map = feed.State.Map;
-        Access required = CommandPolicy.GetRequiredAccess(command);
-        string? denial = RpcAuthorizer.GetDenialReason(caller, map, required, caps =>
-            AllowsCommand(caller, caps, command)
-        );
-        if (denial is not null || map is null)
-        {
-            return denial;
-        }
-
-        return CommandPolicy.GrantsAccess(map, command) ? RpcAuthorizer.GetGrantDenial(caller, map) : null;
-    }
-
-    private Task RequireMapAccessAsync(ServerCallContext context) =>
-        RequireAccessAsync(context, Access.Read, CanReadMaps);
-
-    private static bool CanReadMaps(MonCaps caps) => caps.CanReadMaps;
-
-    private bool AllowsCommand(RpcCaller caller, MonCaps caps, Command command) =>
-        CommandPolicy.Allows(feed.State, caller.Name.ToString(), caps, command);
-
-    /// <summary>Requires that the caller is a client that can register this service under its own name.</summary>
+    /// <summary>Requires that the caller can register this kind of service.</summary>
     /// <returns>The client.</returns>
-    private async Task<EntityName> RequireServiceAsync(ServerCallContext context, ServiceInstance? instance)
+    private EntityName RequireService(ServerCallContext context, ServiceInstance? instance)
     {
         if (instance is null || instance.Kind == ServiceKind.Unspecified || !Enum.IsDefined(instance.Kind))
         {
@@ -554,55 +456,16 @@ internal sealed class MonitorRpcService(
         }
 
         RpcCaller caller = LeaderGateway.GetCaller(context);
-        if (caller.Name.Type != EntityType.Client || caller.User is not null)
+        OsdMap? map = feed.State.Map;
+        Principal client = caller.ToPrincipal(map);
+        if (!client.HasAny(Right.Write) && !ServicePolicy.CanRegister(client.MonCaps, instance.Kind))
         {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} cannot register a service"));
+            string denial =
+                $"{client.DescribeCaller()}, which do not allow a service of the kind {instance.Kind.GetName()}";
+            throw RpcAuthorizer.CreateDeniedException(caller, map, denial);
         }
 
-        await RequireAccessAsync(context, Access.Read | Access.Write, caps =>
-            ServicePolicy.CanRegister(caps, instance.Kind)
-        );
         return caller.Name;
-    }
-
-    /// <summary>Requires that the caller is the given OSD and is still in the map.</summary>
-    private Task RequireOsdAsync(ServerCallContext context, int osd)
-    {
-        RpcAuthorizer.RequireOsd(context, osd);
-        return RequireAccessAsync(context, Access.None);
-    }
-
-    /// <summary>
-    /// Denies a volume heartbeat on the leader. The client's process still has its volumes open, and its I/O is
-    /// blocked. The leader has to know both, so it records the heartbeat before it throws.
-    /// </summary>
-    private Task<CommandResult> RejectHeartbeatAsync(
-        Command request,
-        RpcCaller caller,
-        string denial,
-        ServerCallContext context
-    )
-    {
-        return leader.RouteToLeaderAsync(context, RecordAndDeny, (client, options) =>
-            client.SubmitCommandAsync(request, options)
-        );
-
-        Task<CommandResult> RecordAndDeny(CancellationToken _)
-        {
-            volumes.RecordRejectedHeartbeat(caller.Credential.Name.ToString(), request.Volume, denial);
-            throw RpcAuthorizer.CreateDeniedException(caller, feed.State.Map, denial);
-        }
-    }
-
-    /// <summary>Waits until this monitor has the leader's newest map.</summary>
-    /// <remarks>
-    /// This avoids Raft's read barrier, which leaves a connection open to the leader. If that leader hung, an election
-    /// would wait for it.
-    /// </remarks>
-    private async Task CatchUpWithLeaderAsync(ServerCallContext context)
-    {
-        ProbeReply newest = await ProbeLeaderAsync(context);
-        await feed.WaitForEpochAsync(new Epoch(newest.Epoch), context.CancellationToken);
     }
 
     private static (string Name, long EndsUnixMs) GetCallerInfo(ServerCallContext context, long endsUnixMs) =>
@@ -669,11 +532,6 @@ internal sealed class MonitorRpcService(
     /// </summary>
     private static Task SendHeadersAsync(ServerCallContext context) => context.WriteResponseHeadersAsync([]);
 
-    private Task<ProbeReply> ProbeLeaderAsync(ServerCallContext context) =>
-        leader.RouteToLeaderAsync(context, monitors.HandleLeaderProbeAsync, static (client, options) =>
-            client.ProbeAsync(new ProbeRequest { Confirm = true }, options)
-        );
-
     private async Task StreamEventsAsync(
         Channel<ClusterEvent> watcher,
         RpcCaller caller,
@@ -683,7 +541,7 @@ internal sealed class MonitorRpcService(
     {
         await foreach (ClusterEvent item in watcher.Reader.ReadAllAsync(cancellationToken))
         {
-            RpcAuthorizer.Reauthorize(caller, feed.State.Map, isMapStream: false);
+            RpcAuthorizer.Reauthorize(caller, feed.State.Map, Right.ReadLog);
             await stream.WriteAsync(item, cancellationToken);
         }
     }

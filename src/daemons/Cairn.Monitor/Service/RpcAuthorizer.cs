@@ -5,14 +5,92 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
+using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Membership;
+using Cairn.Monitor.State;
+using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Keys;
+using Cairn.Monitor.Volumes;
 using Grpc.Core;
 
 namespace Cairn.Monitor.Service;
 
-/// <summary>Authorizes calls to the monitors.</summary>
-internal static class RpcAuthorizer
+/// <summary>Authorizes calls to the monitors by the <see cref="AuthorizationTable"/>.</summary>
+internal sealed class RpcAuthorizer(
+    StateFeed feed,
+    MonitorMembership members,
+    LeaderGateway leader,
+    LeaderProbe probe,
+    VolumeRpcHandler volumes
+)
 {
+    /// <summary>Requires that the caller has one of the rights.</summary>
+    /// <exception cref="RpcException">
+    /// PermissionDenied, with the actual and required capabilities, or Unavailable if no leader responded.
+    /// </exception>
+    public async ValueTask AuthorizeAsync(ServerCallContext context, Right required)
+    {
+        // The server passes on calls without a certificate only to the certificate service.
+        if (required is Right.Anonymous or Right.AnyCertificate)
+        {
+            return;
+        }
+
+        RequireAcceptedPeer(context);
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        string? denial = await ConfirmDenialAsync(context, () => GetDenialReason(caller, feed.State.Map, required));
+        if (denial is not null)
+        {
+            throw CreateDeniedException(caller, feed.State.Map, denial);
+        }
+    }
+
+    /// <summary>Requires that the caller can send a command.</summary>
+    /// <returns>
+    /// Null if it can. If a client of the cluster cannot send a command about volumes or operations, the result is a
+    /// refusal, as it is if the state machine denies the access to the command's target.
+    /// </returns>
+    /// <inheritdoc cref="AuthorizeAsync" path="/exception"/>
+    public async Task<CommandResult?> AuthorizeCommandAsync(ServerCallContext context, Command command)
+    {
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        bool isHeartbeat = command.Volume?.Heartbeat is not null;
+
+        // The heartbeat of a client whose key has been revoked is denied below, once the leader has recorded it.
+        if (!isHeartbeat || context.GetPeerEntity().Type != EntityType.Client)
+        {
+            RequireAcceptedPeer(context);
+        }
+
+        if (isHeartbeat)
+        {
+            string? reason = GetCommandDenial(caller, command);
+            return reason is null ? null : await RejectHeartbeatAsync(command, caller, reason, context);
+        }
+
+        string? denial = await ConfirmDenialAsync(context, () => GetCommandDenial(caller, command));
+        if (denial is null)
+        {
+            return null;
+        }
+
+        bool isAboutCatalog = command.Volume is not null || command.Operation is not null;
+        if (isAboutCatalog && GetDenialReason(caller, feed.State.Map, Right.ReadMaps) is null)
+        {
+            return ChangeResult.Refused(ErrorCode.PermissionDenied, denial).ToWire();
+        }
+
+        throw CreateDeniedException(caller, feed.State.Map, denial);
+    }
+
+    /// <summary>Returns the reason why the caller cannot send a command, or null if it can.</summary>
+    public string? GetCommandDenial(RpcCaller caller, Command command)
+    {
+        MonitorState state = feed.State;
+        return GetIdentityRejection(caller, state.Map)
+            ?? CommandPolicy.GetDenial(state, caller.ToPrincipal(state.Map), command);
+    }
+
     /// <summary>Requires that the caller is the given OSD. An OSD can act only on its own behalf.</summary>
     public static void RequireOsd(ServerCallContext context, int osd)
     {
@@ -35,109 +113,9 @@ internal static class RpcAuthorizer
         return new RpcException(new Status(StatusCode.PermissionDenied, reason), code.ToTrailers());
     }
 
-    /// <summary>
-    /// Requires that the caller is a monitor. Only monitors can fetch the entire state, because it contains data that
-    /// clients must not see.
-    /// </summary>
-    public static void RequireMonitor(ServerCallContext context)
-    {
-        EntityName caller = context.GetClaimedUser() ?? context.GetPeerEntity();
-        if (caller.Type != EntityType.Monitor)
-        {
-            throw new RpcException(new Status(StatusCode.PermissionDenied, $"{caller} is not a monitor"));
-        }
-    }
-
-    /// <summary>Requires that the command is not from an OSD, which may only manage its own secrets.</summary>
-    public static void RequireNonOsd(Command command, ServerCallContext context)
-    {
-        EntityName caller = LeaderGateway.GetCaller(context).Name;
-        bool isSecretCommand = command.SecretPut is not null || command.SecretRemove is not null;
-        if (isSecretCommand)
-        {
-            RequireOwnCertificate(context);
-        }
-        else if (caller.Type == EntityType.Osd)
-        {
-            throw new RpcException(
-                new Status(StatusCode.PermissionDenied, $"{caller} is not allowed to send commands")
-            );
-        }
-    }
-
-    /// <summary>Requires that no gateway is acting for the caller, because a secret is for its owner alone.</summary>
-    public static void RequireOwnCertificate(ServerCallContext context)
-    {
-        RpcCaller caller = LeaderGateway.GetCaller(context);
-        if (caller.User is not null)
-        {
-            throw new RpcException(
-                new Status(StatusCode.PermissionDenied, $"{caller.Via} cannot access the secrets of {caller.Name}")
-            );
-        }
-    }
-
-    /// <summary>
-    /// Requires that a command that reports a certificate comes from a monitor, because only they sign those.
-    /// </summary>
-    public static void RequireMonitorIfReserved(Command command, ServerCallContext context)
-    {
-        if (!CommandPolicy.IsForMonitors(command))
-        {
-            return;
-        }
-
-        RpcCaller caller = LeaderGateway.GetCaller(context);
-        if (caller.Name.Type != EntityType.Monitor)
-        {
-            throw new RpcException(
-                new Status(
-                    StatusCode.PermissionDenied,
-                    $"{caller} is not a monitor; use 'cairn auth join' or 'cairn auth renew'"
-                )
-            );
-        }
-    }
-
-    /// <summary>
-    /// Returns the reason why the caller is denied, or null. Monitors are always allowed, and OSDs as long as they are
-    /// in the map.
-    /// </summary>
-    /// <param name="alternative">An alternative condition that also grants access.</param>
-    public static string? GetDenialReason(
-        RpcCaller caller,
-        OsdMap? map,
-        Access required,
-        Func<MonCaps, bool>? alternative = null
-    )
-    {
-        string? rejection = GetIdentityRejection(caller, map);
-        if (rejection is not null)
-        {
-            return rejection;
-        }
-
-        // Only clients have capabilities.
-        if (caller.Name.Type != EntityType.Client)
-        {
-            return null;
-        }
-
-        string client = caller.Name.ToString();
-        string capsText = GetMonCapsText(map, client);
-        MonCaps caps = MonCaps.Parse(capsText);
-        if (caps.Allows(required))
-        {
-            return null;
-        }
-
-        if (alternative is not null && alternative(caps))
-        {
-            return null;
-        }
-
-        return $"{client} has mon capabilities '{capsText}', but this operation requires '{FormatAccess(required)}'";
-    }
+    /// <summary>Returns the reason why the caller has none of the rights, or null if it has one.</summary>
+    public static string? GetDenialReason(RpcCaller caller, OsdMap? map, Right required) =>
+        GetIdentityRejection(caller, map) ?? caller.ToPrincipal(map).GetDenial(required);
 
     /// <summary>
     /// Returns the reason why the caller's gateway cannot create credentials or grant rights, or null if it can or
@@ -149,15 +127,12 @@ internal static class RpcAuthorizer
     /// <summary>
     /// Terminates a stream if its certificate was revoked or its client lost the capability after it was opened.
     /// </summary>
-    /// <param name="isMapStream">
-    /// Whether it is a stream of maps, which some clients can read without general read access.
-    /// </param>
-    public static void Reauthorize(RpcCaller caller, OsdMap? map, bool isMapStream)
+    public static void Reauthorize(RpcCaller caller, OsdMap? map, Right required)
     {
         string? denial;
         if (caller.Name.Type == EntityType.Client)
         {
-            denial = GetDenialReason(caller, map, Access.Read, caps => isMapStream && caps.CanReadMaps);
+            denial = GetDenialReason(caller, map, required);
         }
         else
         {
@@ -211,24 +186,50 @@ internal static class RpcAuthorizer
         return isGateway ? MonCaps.GetActAsDenial(map, caller.Via, caller.Name.ToString()) : null;
     }
 
-    /// <summary>
-    /// Returns a client's monitor capabilities. Until there is a map, only the administrator has any.
-    /// </summary>
-    private static string GetMonCapsText(OsdMap? map, string client)
+    /// <summary>Rejects a peer that is revoked or is no longer a monitor, for whichever caller it acts.</summary>
+    private void RequireAcceptedPeer(ServerCallContext context)
     {
-        if (map is not null)
+        string? reason = members.GetRejectionReason(context.GetPeerCredential());
+        if (reason is not null)
         {
-            return ClientCaps.Get(map, client).Mon;
+            throw AuthorizationInterceptor.CreatePeerRejection(reason);
         }
-
-        return client == ClientCaps.Administrator ? "allow *" : "";
     }
 
-    private static string FormatAccess(Access required) =>
-        required switch
+    /// <summary>
+    /// Returns a denial only if it still applies after this monitor has caught up with the leader's map, because the
+    /// capability may have just been granted or the OSD just created.
+    /// </summary>
+    private async ValueTask<string?> ConfirmDenialAsync(ServerCallContext context, Func<string?> getDenial)
+    {
+        if (getDenial() is null)
         {
-            Access.All => "allow *",
-            Access.Read => "allow r",
-            _ => "allow rw",
-        };
+            return null;
+        }
+
+        await probe.CatchUpAsync(context);
+        return getDenial();
+    }
+
+    /// <summary>
+    /// Denies a volume heartbeat on the leader. The client's process still has its volumes open, and its I/O is
+    /// blocked. The leader has to know both, so it records the heartbeat before it throws.
+    /// </summary>
+    private Task<CommandResult> RejectHeartbeatAsync(
+        Command request,
+        RpcCaller caller,
+        string denial,
+        ServerCallContext context
+    )
+    {
+        return leader.RouteToLeaderAsync(context, RecordAndDeny, (client, options) =>
+            client.SubmitCommandAsync(request, options)
+        );
+
+        Task<CommandResult> RecordAndDeny(CancellationToken _)
+        {
+            volumes.RecordRejectedHeartbeat(caller.Credential.Name.ToString(), request.Volume, denial);
+            throw CreateDeniedException(caller, feed.State.Map, denial);
+        }
+    }
 }

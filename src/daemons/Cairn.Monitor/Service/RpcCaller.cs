@@ -1,4 +1,6 @@
 using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Security;
 
 namespace Cairn.Monitor.Service;
@@ -16,6 +18,9 @@ internal readonly record struct RpcCaller(Credential Credential, EntityName? Use
 
     /// <summary>The gateway's name, or an empty string if there is none.</summary>
     public string Via => User is null ? "" : Credential.Name.ToString();
+
+    /// <summary>Returns the caller with the capabilities that it has in a map.</summary>
+    public Principal ToPrincipal(OsdMap? map) => Principal.Find(map, Name, User is null ? null : Credential.Name);
 
     public override string ToString() => User is null ? Name.ToString() : $"{Name} via {Via}";
 }

@@ -89,7 +89,7 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
 
     private static void RequireServiceKeyAccess(RpcCaller caller, OsdMap map, ServiceKeyOwner owner)
     {
-        string? rejection = RpcAuthorizer.GetDenialReason(caller, map, Access.None);
+        string? rejection = RpcAuthorizer.GetDenialReason(caller, map, Right.ValidKey);
         if (rejection is not null)
         {
             throw RpcAuthorizer.CreateDeniedException(caller, map, rejection);
@@ -102,12 +102,10 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         }
     }
 
-    /// <summary>Requires that the caller has read and write access, or the capabilities of a service.</summary>
+    /// <summary>Repeats the authorization of the call, with a state that is known to be current.</summary>
     private static void RequireSecretAccess(RpcCaller caller, MonitorState state)
     {
-        string? denial = RpcAuthorizer.GetDenialReason(caller, state.Map, Access.Read | Access.Write, static caps =>
-            caps.IsService
-        );
+        string? denial = RpcAuthorizer.GetDenialReason(caller, state.Map, Right.OwnSecrets);
         if (denial is not null)
         {
             throw RpcAuthorizer.CreateDeniedException(caller, state.Map, denial);

@@ -2,79 +2,68 @@ using Cairn.Common;
 using Cairn.Daemons;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
+using Cairn.Security;
 using Grpc.Core;
 
 namespace Cairn.Osd.Admin;
 
-/// <summary>
-/// Authorizes admin calls. A client may do what its OSD capabilities allow on all pools, and what its role allows. An
-/// OSD may do anything.
-/// </summary>
-internal static class AdminAuthorizer
+/// <summary>Authorizes the gRPC calls to this OSD by the <see cref="AuthorizationTable"/>.</summary>
+internal sealed class AdminAuthorizer(OsdDaemon daemon)
 {
-    /// <summary>Rejects the call unless the caller has the needed access to all objects, or has the role.</summary>
-    /// <param name="role">The role that is also sufficient, if any.</param>
-    /// <returns>The name of the caller, for the log.</returns>
-    public static string RequireAccess(ServerCallContext context, OsdMap map, Access needed, Role role)
+    /// <summary>Requires that the caller has one of the rights.</summary>
+    /// <exception cref="RpcException">PermissionDenied, or Unavailable if the OSD has no map yet.</exception>
+    public ValueTask AuthorizeAsync(ServerCallContext context, Right required)
     {
-        EntityName caller = GetCaller(context, map);
-        if (!IsAllowed(context, map, needed) && !HasRole(caller, map, role))
+        // Unlike Maps.Newest, NewestMap falls back to the stored map while the OSD still waits for the monitors.
+        OsdMap? map = daemon.NewestMap;
+        if (map is null && required != Right.ValidKey)
         {
-            string denial = DescribeDenial(caller, map, needed, role);
-            throw new RpcException(new Status(StatusCode.PermissionDenied, denial));
+            throw new RpcException(new Status(StatusCode.Unavailable, $"osd.{daemon.Id.Value} has no map yet"));
         }
 
-        EntityName peer = context.GetPeerEntity();
-        return caller == peer ? caller.ToString() : $"{caller} via {peer}";
-    }
+        Principal caller = GetCaller(context, map);
+        RequireAcceptedPeer(context.GetPeerCredential(), caller, required, map);
 
-    /// <summary>Whether the caller's OSD capabilities allow this access to all objects.</summary>
-    public static bool IsAllowed(ServerCallContext context, OsdMap map, Access needed)
-    {
-        EntityName caller = GetCaller(context, map);
-        string caps = GetCaps(caller, map);
-        return OsdCaps.Parse(caps).AllowsAllObjects(needed);
-    }
-
-    private static bool HasRole(EntityName caller, OsdMap map, Role role)
-    {
-        string monCaps = ClientCaps.Get(map, caller.ToString()).Mon;
-        return MonCaps.Parse(monCaps).Has(role);
-    }
-
-    private static string DescribeDenial(EntityName caller, OsdMap map, Access needed, Role role)
-    {
-        string caps = GetCaps(caller, map);
-        string neededCaps = needed == Access.All ? "allow *" : "allow r";
-        string denial = $"{caller} has OSD capabilities '{caps}', but this operation requires '{neededCaps}'";
-        if (role == Role.None)
-        {
-            return denial;
-        }
-
-        string profile = role == Role.Viewer ? "viewer" : "operator";
-        return $"{denial} or the mon capability 'profile {profile}'";
-    }
-
-    /// <summary>Returns the entity whose capabilities apply: the peer, or the user that it acts for.</summary>
-    private static EntityName GetCaller(ServerCallContext context, OsdMap map)
-    {
-        EntityName? user = context.GetClaimedUser();
-        EntityName peer = context.GetPeerEntity();
-        if (user is null)
-        {
-            return peer;
-        }
-
-        string? denial = MonCaps.GetActAsDenial(map, peer.ToString(), user.Value.ToString());
+        string? denial = GetGatewayDenial(caller, map) ?? caller.GetDenial(required);
         if (denial is not null)
         {
             throw new RpcException(new Status(StatusCode.PermissionDenied, denial));
         }
 
-        return user.Value;
+        return ValueTask.CompletedTask;
     }
 
-    private static string GetCaps(EntityName caller, OsdMap map) =>
-        caller.IsOsd ? "allow *" : ClientCaps.Get(map, caller.ToString()).Osd;
+    /// <summary>Returns the entity whose capabilities apply: the peer, or the user that it claims to act for.</summary>
+    public static Principal GetCaller(ServerCallContext context, OsdMap? map)
+    {
+        EntityName peer = context.GetPeerEntity();
+        EntityName? user = context.GetClaimedUser();
+        return user is null ? Principal.Find(map, peer) : Principal.Find(map, user.Value, gateway: peer);
+    }
+
+    private void RequireAcceptedPeer(Credential peer, Principal caller, Right required, OsdMap? map)
+    {
+        bool mayBeOutsideMap = caller.Name.Type == EntityType.Monitor && required.HasFlag(Right.AnyMonitor);
+        string? refusal = mayBeOutsideMap ? null : daemon.AccessPolicy.GetRefusalReason(peer);
+        refusal ??= peer.GetRevocationReason(map);
+        if (refusal is not null)
+        {
+            throw AuthorizationInterceptor.CreatePeerRejection(refusal);
+        }
+    }
+
+    private static string? GetGatewayDenial(Principal caller, OsdMap? map)
+    {
+        if (caller.Gateway is null)
+        {
+            return null;
+        }
+
+        if (map is null)
+        {
+            return $"{caller.Gateway} cannot act for {caller.Name} before the OSD has a map";
+        }
+
+        return MonCaps.GetActAsDenial(map, $"{caller.Gateway}", $"{caller.Name}");
+    }
 }

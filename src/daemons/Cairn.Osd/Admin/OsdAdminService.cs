@@ -41,7 +41,8 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override Task<GetNewestMapReply> GetNewestMap(GetNewestMapRequest request, ServerCallContext context)
     {
-        OsdMap map = AuthorizeAndGetMap(context);
+        OsdMap? map = daemon.NewestMap;
+        Invariant.Require(map is not null, "a call is not authorized before the OSD has a map");
         var reply = new GetNewestMapReply
         {
             Epoch = map.Epoch.Value,
@@ -53,16 +54,11 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override Task<MapUpdate> GetKnownMaps(GetKnownMapsRequest request, ServerCallContext context)
     {
-        AuthorizeAndGetMap(context);
         return Task.FromResult(daemon.GetKnownMaps());
     }
 
     public override async Task<ScrubPgReply> ScrubPg(ScrubPgRequest request, ServerCallContext context)
     {
-        // A worker has a monitor's certificate. That has no capabilities here, except those of the user it acts for.
-        RequireValidPeer(context);
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.Operator);
-
         long requestedAt = daemon.Clock.Now.UnixMs;
         var pg = new PgId(request.Pool, request.Seed);
         bool isDeep = request.Deep || request.Repair;
@@ -75,8 +71,6 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         ServerCallContext context
     )
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
-
         var pg = new PgId(request.Pool, request.Seed);
         int unfound = await QueryPgAsync(pg, static replica => replica?.Unfound.Count() ?? 0);
         if (unfound > request.RecordedObjects)
@@ -95,8 +89,6 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ListUnfoundReply> ListUnfound(ListUnfoundRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
-
         var pg = new PgId(request.Pool, request.Seed);
         RequirePrimaryAndGetPool(pg);
         ListUnfoundReply? reply = await QueryPgAsync(pg, DescribeUnfoundIfActive);
@@ -108,8 +100,6 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     /// </summary>
     public override async Task<ListOpsReply> ListOps(ListOpsRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
-
         List<ListOpsReply.Types.Op> ops;
         if (request.History)
         {
@@ -121,7 +111,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         }
 
         // A read-only caller has no need to see other clients' request ids.
-        if (!AdminAuthorizer.IsAllowed(context, daemon.Maps.Newest, Access.All))
+        if (!AdminAuthorizer.GetCaller(context, daemon.NewestMap).HasAny(Right.ControlOsds))
         {
             foreach (ListOpsReply.Types.Op op in ops)
             {
@@ -143,8 +133,6 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         ServerCallContext context
     )
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
-
         var pg = new PgId(request.Pool, request.Seed);
         IReadOnlyList<InconsistentObject>? inconsistencies = await QueryPgAsync(pg, GetInconsistenciesIfPrimary);
         if (inconsistencies is null)
@@ -166,8 +154,6 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
     /// <summary>Describes this OSD's replica of a PG as JSON, for <c>cairn pg query</c>.</summary>
     public override async Task<QueryPgReply> QueryPg(QueryPgRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
-
         var pg = new PgId(request.Pool, request.Seed);
         PgStats? stats = daemon.Stats.Find(pg);
 
@@ -198,13 +184,11 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override Task<ShowConfigReply> ShowConfig(ShowConfigRequest request, ServerCallContext context)
     {
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.Read, Role.Viewer);
         return Task.FromResult(daemon.Config.Describe(request.All));
     }
 
     public override Task<StopOsdReply> StopOsd(StopOsdRequest request, ServerCallContext context)
     {
-        string requester = AuthorizeStop(context);
         if (request.Osd != daemon.Id.Value)
         {
             throw CreateError(StatusCode.FailedPrecondition, $"this daemon is {daemon.Id}, not osd.{request.Osd}");
@@ -213,7 +197,7 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         // The leader repeats the request until the OSD no longer responds.
         if (!lifetime.ApplicationStopping.IsCancellationRequested)
         {
-            loggers.CreateLogger("Cairn.Osd").StopRequested(requester);
+            loggers.CreateLogger("Cairn.Osd").StopRequested(DescribeCaller(context));
             lifetime.StopApplication();
         }
 
@@ -222,8 +206,6 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
 
     public override async Task<ListDisksReply> ListDisks(ListDisksRequest request, ServerCallContext context)
     {
-        // Read access is not enough, because a listing wakes sleeping disks and reveals all disks of the host.
-        AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.Viewer);
         try
         {
             return await Task.Run(() => DiskInventory.ListViaHelper(DiskInventory.SocketPath, daemon.Fsid));
@@ -404,72 +386,12 @@ internal sealed class OsdAdminService(OsdDaemon daemon, IHostApplicationLifetime
         return result.Task;
     }
 
-    /// <summary>
-    /// Checks that the caller may stop this OSD. The leading monitor does so during a cluster operation, and an
-    /// administrator may also do so directly.
-    /// </summary>
-    /// <returns>The name of the caller, for the log.</returns>
-    private string AuthorizeStop(ServerCallContext context)
+    /// <summary>Returns the name of the caller and of any gateway, for the log.</summary>
+    private static string DescribeCaller(ServerCallContext context)
     {
-        Credential peer = RequireValidPeer(context);
-        EntityName caller = context.GetClaimedUser() ?? peer.Name;
-        if (caller.Type == EntityType.Monitor)
-        {
-            return caller.ToString();
-        }
-
-        // The caller needs full access to all objects, and no role can substitute for that. Other OSDs have such
-        // access, so they are rejected separately.
-        string requester = AdminAuthorizer.RequireAccess(context, daemon.Maps.Newest, Access.All, Role.None);
-        if (caller.IsOsd)
-        {
-            throw CreateError(StatusCode.PermissionDenied, $"{caller} is not allowed to stop other OSDs");
-        }
-
-        return requester;
-    }
-
-    /// <summary>Checks the certificate for a call that monitors may make too, and that the interceptor skips.</summary>
-    private Credential RequireValidPeer(ServerCallContext context)
-    {
-        // Unlike Maps.Newest, NewestMap falls back to the stored map while the OSD still waits for the monitors.
-        Credential peer = context.GetPeerCredential();
-        string? refusal = daemon.AccessPolicy.GetRefusalReason(peer) ?? peer.GetRevocationReason(daemon.NewestMap);
-        if (refusal is not null)
-        {
-            throw CreateError(StatusCode.PermissionDenied, ErrorCode.CertificateRejected, refusal);
-        }
-
-        return peer;
-    }
-
-    /// <summary>
-    /// Returns the newest map if the caller is allowed to see it. Monitors are always allowed, because they may have
-    /// lost their own.
-    /// </summary>
-    private OsdMap AuthorizeAndGetMap(ServerCallContext context)
-    {
-        OsdMap? map = daemon.NewestMap;
-        if (map is null)
-        {
-            throw CreateError(StatusCode.Unavailable, $"osd.{daemon.Id.Value} has no map yet");
-        }
-
-        // A monitor only needs a certificate that has not been revoked. Any other caller also needs read access.
-        Credential caller = context.GetPeerCredential();
-        bool isMonitor = caller.Name.Type == EntityType.Monitor && context.GetClaimedUser() is null;
-        string? refusal = isMonitor ? caller.GetRevocationReason(map) : daemon.AccessPolicy.GetRpcRefusalReason(caller);
-        if (refusal is not null)
-        {
-            throw CreateError(StatusCode.PermissionDenied, ErrorCode.CertificateRejected, refusal);
-        }
-
-        if (!isMonitor)
-        {
-            AdminAuthorizer.RequireAccess(context, map, Access.Read, Role.Viewer);
-        }
-
-        return map;
+        EntityName peer = context.GetPeerEntity();
+        EntityName? user = context.GetClaimedUser();
+        return user is null ? $"{peer}" : $"{user} via {peer}";
     }
 
     private static RpcException CreateNotActiveError(PgId pg) =>

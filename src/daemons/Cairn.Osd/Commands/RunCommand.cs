@@ -271,19 +271,10 @@ internal static class RunCommand
         Environment.Exit(DaemonExitCode.Failed);
     }
 
-    /// <summary>
-    /// Creates the check for all gRPC calls except those that monitors may make, which check their callers themselves.
-    /// </summary>
-    private static PeerAuthInterceptor CreateAuthInterceptor(IServiceProvider services)
+    private static AuthorizationInterceptor CreateAuthInterceptor(IServiceProvider services)
     {
-        OsdDaemon daemon = services.GetRequiredService<OsdDaemon>();
-        return new PeerAuthInterceptor(
-            daemon.AccessPolicy.GetRpcRefusalReason,
-            nameof(OsdAdminService.StopOsd),
-            nameof(OsdAdminService.ScrubPg),
-            nameof(OsdAdminService.GetNewestMap),
-            nameof(OsdAdminService.GetKnownMaps)
-        );
+        AdminAuthorizer authorizer = new(services.GetRequiredService<OsdDaemon>());
+        return new AuthorizationInterceptor(authorizer.AuthorizeAsync);
     }
 
     /// <summary>

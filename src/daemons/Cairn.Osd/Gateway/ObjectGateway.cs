@@ -53,7 +53,7 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
     /// </summary>
     public override async Task<OperateReply> Operate(OperateRequest request, ServerCallContext context)
     {
-        ValidateRequest(request, context);
+        ValidateRequest(request);
 
         // The start epoch stays the same if the loop below retries with a later map.
         request.Op.StartEpoch = daemon.Maps.Newest.Epoch.Value;
@@ -118,18 +118,11 @@ internal sealed class ObjectGateway(OsdDaemon daemon) : ObjectService.ObjectServ
             Message = reply.Reply?.Message ?? "",
         };
 
-    private static void ValidateRequest(OperateRequest request, ServerCallContext context)
+    private static void ValidateRequest(OperateRequest request)
     {
         if (request.Op is null)
         {
             throw new RpcException(new Status(StatusCode.InvalidArgument, "the request has no operation"));
-        }
-
-        if (context.GetClaimedUser() is not null)
-        {
-            throw new RpcException(
-                new Status(StatusCode.PermissionDenied, "objects cannot be accessed on behalf of another client")
-            );
         }
     }
 
