@@ -53,6 +53,28 @@ public sealed class AuthCommandTests
     public void An_empty_restriction_is_an_error(string osd) =>
         Assert.Equal(ErrorCode.CapsInvalid, _world.Command(CreateAddCommand("client.a", "", osd)).Code);
 
+    [Theory]
+    [InlineData("profile osd-provisioner")]
+    [InlineData("profile monitor-backup")]
+    [InlineData("profile service")]
+    [InlineData("profile gateway-admin user=client.b")]
+    public void A_profile_that_release_01_has_refused_is_refused_in_its_log(string mon)
+    {
+        World world = new(FeatureLevel.Oldest);
+        Assert.Equal(ErrorCode.CapsInvalid, world.Command(CreateAddCommand("client.a", mon, "")).Code);
+    }
+
+    [Fact]
+    public void A_client_of_release_01_can_stay_confined_to_the_default_namespace()
+    {
+        const string Confined = "allow rw pool=a namespace=''";
+        World world = new(FeatureLevel.Oldest);
+        Assert.Null(world.Command(CreateAddCommand("client.a", "", Confined)).Code);
+        world.LogFeatureLevel = FeatureLevel.Latest;
+
+        Assert.Null(world.Command(CreateSetCapsCommand("client.a", "allow r", Confined)).Code);
+    }
+
     [Fact]
     public void An_empty_prefix_of_release_01_is_replayed_and_reported_until_it_is_corrected()
     {

@@ -327,6 +327,19 @@ internal static partial class AuthHandler
         return VolumeGrantResolver.Resolve(draft, ref caps);
     }
 
+    /// <summary>
+    /// Returns the name of an empty restriction, or null. A client of release 0.1 can keep an empty namespace, which
+    /// confines it to the default namespace.
+    /// </summary>
+    private static string? FindForbiddenEmptyRestriction(Draft draft, string entity, OsdCaps requested)
+    {
+        const string Namespace = "namespace";
+
+        OsdCaps present = OsdCaps.Parse(ClientCaps.Get(draft.Map, entity).Osd);
+        bool canKeepNamespace = present.EmptyRestrictions.Contains(Namespace);
+        return requested.EmptyRestrictions.FirstOrDefault(name => name != Namespace || !canKeepNamespace);
+    }
+
     /// <summary>Returns the refusal if a client's name or capabilities are invalid, or null.</summary>
     private static ChangeResult? Validate(Draft draft, string entity, ClientCaps caps)
     {
@@ -357,19 +370,19 @@ internal static partial class AuthHandler
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"invalid osd capabilities '{caps.Osd}': {error}");
         }
 
-        if (draft.IsFromRelease01 && mon.Has(Role.GatewayAdmin | Role.MonitorBackup | Role.Service))
+        const Role NewerRoles = Role.GatewayAdmin | Role.MonitorBackup | Role.Service | Role.OsdProvisioner;
+        if (draft.IsFromRelease01 && mon.Has(NewerRoles))
         {
             return ChangeResult.Invalid(ErrorCode.CapsInvalid, $"release 0.1 does not know a profile in '{caps.Mon}'");
         }
 
         // An unset shell variable must not grant a whole pool.
-        string? emptyRestriction = osd.EmptyRestrictions.FirstOrDefault();
+        string? emptyRestriction = FindForbiddenEmptyRestriction(draft, entity, osd);
         if (emptyRestriction is not null && !draft.IsFromRelease01)
         {
             return ChangeResult.Invalid(
                 ErrorCode.CapsInvalid,
-                $"invalid osd capabilities \"{caps.Osd}\": the value of {emptyRestriction} is empty; "
-                    + "specify a value, or omit the restriction"
+                $"invalid osd capabilities \"{caps.Osd}\": the value of {emptyRestriction} is empty"
             );
         }
 
