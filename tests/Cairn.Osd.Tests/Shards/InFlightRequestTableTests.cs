@@ -5,6 +5,7 @@ using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Osd.Gateway;
 using Cairn.Osd.Shards;
+using Cairn.Pg.Clients;
 using Cairn.Security;
 
 namespace Cairn.Osd.Tests.Shards;
@@ -68,10 +69,18 @@ public sealed class InFlightRequestTableTests
         Assert.Equal(90 * MiB, _budget.Bytes);
     }
 
-    private long Add(string client)
+    [Fact]
+    public void A_request_that_waits_for_its_object_holds_no_memory()
+    {
+        Add("waiting", new OpMemory(DataBytes: 8 * MiB, ValueBytes: 0));
+
+        Assert.Equal(0, _budget.Bytes);
+    }
+
+    private long Add(string client, OpMemory memory = default)
     {
         OsdOp op = new(new RequestId(1, 1), new PgId(1, 0), new ObjectId(1, "", "o"), new Epoch(1), [new StatOp()]);
         GrpcReplySink connection = new(new Credential(EntityName.Client(client)), host: "", CancellationToken.None);
-        return _table.Add(new ClientRequest(op, connection, PooledBuffer.Empty, 0));
+        return _table.Add(new ClientRequest(op, connection, PooledBuffer.Empty, 0) { Memory = memory });
     }
 }

@@ -284,7 +284,7 @@ internal sealed class ClientOpDispatcher
             return false;
         }
 
-        // The shell has usually reserved this memory already, but the object may have grown since then.
+        // The memory is reserved only now, so that operations that wait for their objects delay no others.
         OpMemory memory = EstimateMemory(op.Op);
         if (memory.NeedsReservation && !_pg.Environment.TryReserve(op.ConnectionToken, memory.TotalBytes))
         {

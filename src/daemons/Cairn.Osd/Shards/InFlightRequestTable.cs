@@ -41,8 +41,12 @@ internal sealed class InFlightRequestTable(BufferRegistry buffers, ReceiveBudget
         _lastToken++;
         _requests.Add(_lastToken, request);
 
-        // If another shard has taken the memory since it was checked, the request waits for it in its PG.
-        TryReserve(request, request.Memory.TotalBytes);
+        // An operation on an object may have to wait for it, so its PG reserves the memory just before it is executed.
+        if (request.Op.Object is null)
+        {
+            TryReserve(request, request.Memory.TotalBytes);
+        }
+
         return _lastToken;
     }
 

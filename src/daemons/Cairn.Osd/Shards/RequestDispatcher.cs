@@ -65,9 +65,8 @@ internal sealed class RequestDispatcher(
     public void Admit(ClientRequest request)
     {
         EntityName client = request.Connection.Peer;
-        if (FairQueue.HasWaiting && KeepsLeaseAlive(request.Op) && FairQueue.TryOvertake(client))
+        if (MustNotWait(request.Op) && FairQueue.TryOvertake(client))
         {
-            // A client must not lose its locks and watches while its other requests are delayed.
             StartRequest(request);
             return;
         }
@@ -287,6 +286,19 @@ internal sealed class RequestDispatcher(
         long startedUs = services.Clock.MonotonicUs;
         RouteRequest(request);
         FairQueue.Charge(client, startedUs, services.Clock.MonotonicUs);
+    }
+
+    /// <summary>Whether an operation overtakes the other requests of its client.</summary>
+    private bool MustNotWait(OsdOp op)
+    {
+        // The writes that a snapshot has paused may fill their client's window until this operation releases them.
+        if (op.Steps is [ResumeOp])
+        {
+            return true;
+        }
+
+        // A client must not lose its locks and watches while its other requests are delayed.
+        return FairQueue.HasWaiting && KeepsLeaseAlive(op);
     }
 
     private bool WaitsForItsClientsReplies(ClientRequest request)

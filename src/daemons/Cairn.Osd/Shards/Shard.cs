@@ -243,7 +243,9 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         long startedUs = _services.Clock.MonotonicUs;
         ClientRequest? expensive = host.FindExpensiveRequest(startedUs);
         RunInput(host, input);
-        if (expensive is not null)
+
+        // While the request keeps waiting, the inputs are the work of others, such as recovery.
+        if (expensive is { IsReleased: true })
         {
             _requests.FairQueue.Charge(expensive.Connection.Peer, startedUs, _services.Clock.MonotonicUs);
         }
