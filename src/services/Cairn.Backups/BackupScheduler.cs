@@ -5,6 +5,7 @@ using Cairn.Control;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Losses;
 using Cairn.Messaging.Operations;
+using Google.Protobuf;
 
 namespace Cairn.Backups;
 
@@ -117,9 +118,27 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
     private static string GetPolicyId(string statusKey) => statusKey.Split('/')[0];
 
-    /// <summary>Returns the status with a key, which is empty if the job has never run.</summary>
-    private static StatusRecord ParseStatus(IReadOnlyDictionary<string, byte[]> records, string key) =>
-        StatusRecord.Parser.ParseFrom(records.GetValueOrDefault(key, []));
+    /// <summary>
+    /// Returns the status with a key. It is empty if the job has never run, and also if the record is invalid, so that
+    /// one record from a thief cannot stop all backups. The job then runs, and replaces the record.
+    /// </summary>
+    internal static StatusRecord ParseStatus(IReadOnlyDictionary<string, byte[]> records, string key)
+    {
+        StatusRecord status;
+        try
+        {
+            status = StatusRecord.Parser.ParseFrom(records.GetValueOrDefault(key, []));
+        }
+        catch (InvalidProtocolBufferException)
+        {
+            return new StatusRecord();
+        }
+
+        long[] times = [status.SuccessUnixMs, status.FailureUnixMs, status.CanceledUnixMs];
+        long maxUnixMs = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
+        bool isValid = status.Failures >= 0 && times.All(unixMs => unixMs >= 0 && unixMs <= maxUnixMs);
+        return isValid ? status : new StatusRecord();
+    }
 
     /// <summary>Returns the time until the next evaluation.</summary>
     private static long GetIntervalMs(List<Job> jobs)
