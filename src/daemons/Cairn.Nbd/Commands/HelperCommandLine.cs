@@ -24,6 +24,7 @@ internal static class HelperCommandLine
     public static readonly string Executable = Environment.ProcessPath!;
 
     private static readonly TimeSpan KeyPollInterval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RenewalRetryInterval = TimeSpan.FromSeconds(10);
 
     private static readonly DaemonDescription Daemon = new($"cairn {Name}", "Cairn.Nbd")
     {
@@ -102,13 +103,20 @@ internal static class HelperCommandLine
         await host.Arguments.InvocationConfiguration.Output.WriteLineAsync(copy.CopyDirectory);
 
         string lastError = "";
+        long? failedAt = null;
         while (true)
         {
             await Task.Delay(KeyPollInterval, host.Time, host.Stopping);
-            string error = await TryUpdateKeyAsync(host, copy, id);
+            bool canRenew = failedAt is null || host.Time.GetElapsedTime(failedAt.Value) >= RenewalRetryInterval;
+            string error = await TryUpdateKeyAsync(host, copy, id, canRenew);
             if (error.Length > 0 && error != lastError)
             {
                 host.Logger.CannotUpdateKey(client, error);
+            }
+
+            if (error.Length > 0 && canRenew)
+            {
+                failedAt = host.Time.GetTimestamp();
             }
 
             lastError = error;
@@ -116,14 +124,14 @@ internal static class HelperCommandLine
     }
 
     /// <returns>The reason for a failure, or an empty string.</returns>
-    private static async Task<string> TryUpdateKeyAsync(DaemonHost host, KeyCopy copy, string id)
+    private static async Task<string> TryUpdateKeyAsync(DaemonHost host, KeyCopy copy, string id, bool canRenew)
     {
         try
         {
             // The update comes first, so that the server gets a new key even while renewals fail.
             bool needsRenewal = copy.IsChangedByServer;
             copy.Update();
-            if (needsRenewal)
+            if (needsRenewal && canRenew)
             {
                 await RenewHostCertificateAsync(host, id);
                 copy.Reset();
