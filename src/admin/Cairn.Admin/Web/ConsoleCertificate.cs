@@ -126,7 +126,13 @@ internal static class ConsoleCertificate
     {
         bool isCurrent = existing.NotBefore <= now && now + RenewalPeriod < existing.NotAfter;
         bool hasSameHosts = ListHosts(existing.Extensions).SequenceEqual(ListHosts([names]));
-        return existing.Subject == subject && isCurrent && hasSameHosts;
+
+        // The console owns the directory, and must not have this command recommend a CA of its own to the browsers.
+        X509BasicConstraintsExtension? constraints = existing
+            .Extensions.OfType<X509BasicConstraintsExtension>()
+            .FirstOrDefault();
+        bool isEndEntity = constraints is { CertificateAuthority: false };
+        return existing.Subject == subject && isCurrent && hasSameHosts && isEndEntity;
     }
 
     /// <summary>Returns the names and addresses that a certificate's extensions list, in sorted order.</summary>
