@@ -57,6 +57,27 @@ public sealed class CommandPolicyTests
     }
 
     [Theory]
+    [InlineData("allow rw", "mine", false)]
+    [InlineData("allow rw", "other", true)]
+    [InlineData("allow *", "mine", true)]
+    public void Only_an_administrator_renames_a_pool_to_a_name_that_a_capability_refers_to(
+        string monCaps,
+        string name,
+        bool isAllowed
+    )
+    {
+        Capabilities caps = new() { Mon = monCaps, Osd = "allow rw pool=mine" };
+        AuthAdd add = new() { Entity = "client.app", Caps = caps };
+        _world.Command(new Command { AuthAdd = add });
+        Principal caller = Principal.Find(_world.Map, EntityName.Client("app"));
+        PoolRename rename = new() { Name = "private", NewName = name };
+
+        string? denial = CommandPolicy.GetDenial(_world.State, caller, new Command { PoolRename = rename });
+
+        Assert.Equal(isAllowed, denial is null);
+    }
+
+    [Theory]
     [InlineData("allow rw pool=s3", "s3 user rm bob", true)]
     [InlineData("allow r pool=s3", "s3 user rm bob", false)]
     [InlineData("allow rw pool=s3", "backup policy rm nightly", false)]

@@ -172,6 +172,38 @@ public sealed class LineageTests
     }
 
     [Fact]
+    public void The_keys_of_a_volume_host_take_one_entry_in_the_map_unless_one_of_them_stays_valid()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        foreach (string host in (string[])["client.planted", "client.shared"])
+        {
+            Capabilities caps = new() { Mon = "profile volume-host", Osd = "profile volume-host" };
+            AuthAdd add = new() { Entity = host, Caps = caps };
+            Assert.Null(_world.Command(new Command { AuthAdd = add }).Code);
+        }
+
+        SenderCertificate[] planted = [.. Enumerable.Range(0, 50).Select(_ => Obtain(alice, "client.planted"))];
+        SenderCertificate ofThief = Obtain(alice, "client.shared");
+        SenderCertificate ofOwner = Obtain(_admin, "client.shared");
+
+        Assert.Null(Revoke("client.alice").Code);
+
+        AssertRevoked([.. planted, ofThief]);
+        AssertValid(ofOwner);
+        Assert.Equal([("client.shared", ofThief.KeyId)], _world.Map.Revocations.Keys);
+    }
+
+    [Fact]
+    public void A_revocation_names_the_join_tokens_that_it_removes()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        SenderCertificate bob = AddAdministrator(alice, "client.bob");
+        CreateToken(bob, "client.pending");
+
+        Assert.Contains("join tokens for client.pending", Revoke("client.alice").Message);
+    }
+
+    [Fact]
     public void Only_an_administrator_reports_a_theft_with_a_token()
     {
         AddClient("client.host9", "profile osd-host");
@@ -372,6 +404,7 @@ public sealed class LineageTests
     [Theory]
     [InlineData("profile osd-host", true)]
     [InlineData("allow r", false)]
+    [InlineData("profile osd-provisioner", false)]
     public void Removing_a_host_revokes_its_client_but_no_other_client_of_that_name(string caps, bool isRevoked)
     {
         AddClient("client.host2", caps);

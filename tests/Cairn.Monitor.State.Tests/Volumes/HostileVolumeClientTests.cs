@@ -3,6 +3,7 @@ using Cairn.Maps.Namespaces;
 using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Volumes;
+using Cairn.Monitor.State.Wire;
 using static Cairn.Monitor.State.Tests.Volumes.CatalogWorld;
 
 namespace Cairn.Monitor.State.Tests.Volumes;
@@ -16,6 +17,54 @@ public sealed class HostileVolumeClientTests
     {
         Ok(_world.Create("v"));
         _reader = _world.AddClient("reader", "profile volumes-read-only pool=vms");
+    }
+
+    /// <summary>Each of these commands keeps a snapshot from expiring, or the volume from being removed.</summary>
+    [Theory]
+    [InlineData("profile viewer", "", false)]
+    [InlineData("profile osd-host, profile volumes pool=gold", "profile volumes pool=gold", false)]
+    [InlineData("allow r, profile volumes pool=gold", "allow r pool=vms, profile volumes pool=gold", true)]
+    public void Only_a_client_that_can_read_a_volume_can_hold_it(string monCaps, string osdCaps, bool isAllowed)
+    {
+        Ok(_world.Snapshot("v", "s"));
+        Caller client = _world.AddClient("c", monCaps, osdCaps);
+
+        ChangeResult[] results =
+        [
+            _world.Open("v", client, writable: false),
+            _world.Run("v", new() { SnapshotCreate = new() { ReadOnly = true } }, client),
+            _world.Run("v", new() { Snapshot = "s", MarkDiffBase = new() }, client),
+            _world.Clone("v", "s", "gold/clone", client),
+        ];
+
+        ErrorCode? expected = isAllowed ? null : ErrorCode.PermissionDenied;
+        Assert.All(results, result => Assert.Equal(expected, result.Code));
+    }
+
+    [Fact]
+    public void The_removal_of_a_host_waits_for_a_volume_that_was_opened_with_its_key_meanwhile()
+    {
+        Caller host = _world.AddClient(
+            "host2",
+            "profile osd-host, profile volumes pool=vms",
+            "profile volumes pool=vms"
+        );
+        World world = _world.World;
+        world.MarkDown(2);
+        OperationStart start = new() { Kind = OperationKind.RemoveHost, Host = "host2" };
+        ulong id = world.Command(new Command { OperationStart = start }).Operation;
+        ChangeResult Advance(OperationPhase phase)
+        {
+            OperationStep step = new() { Id = id, Phase = phase };
+            return world.Apply(new Change { OperationStep = step })[0];
+        }
+
+        Ok(Advance(OperationPhase.Stopping));
+        Ok(_world.Open("v", host));
+
+        ResultAssert.Is(ErrorCode.InUse, Advance(OperationPhase.Completed), "vms/v");
+        _world.Expire(host);
+        Ok(Advance(OperationPhase.Completed));
     }
 
     [Fact]

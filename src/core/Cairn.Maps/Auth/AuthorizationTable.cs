@@ -32,6 +32,9 @@ public static class AuthorizationTable
     private const Right AnyVolumes = Right.ReadVolumes | Right.VolumeHost;
     private const Right InspectOsds = Right.ReadAllObjects | Right.Viewer;
 
+    /// <summary>The entry for renaming a pool to a name that a capability refers to, which then applies to it.</summary>
+    public static CommandRule PoolRenameThatGrantsAccess { get; } = new(Right.Administer, GrantsAccess: true);
+
     /// <summary>Returns the rights of which each allows an RPC. There are none for an RPC without an entry.</summary>
     /// <param name="method">The path of the call, such as <c>/cairn.monitor.MonitorService/Status</c>.</param>
     /// <remarks>The project file fails the build unless every RPC in protos/cairn is named here.</remarks>
@@ -198,7 +201,11 @@ public static class AuthorizationTable
             Action.SecretPut or Action.SecretRemove => new(Right.OwnSecrets),
             Action.AuditRecord => new(Right.Write, Limited: Right.ServicePools | Right.ControlOsds | Right.Operator),
             Action.ServiceKeyCreate => new(Right.Administer, Limited: Right.ServiceKeys, GrantsAccess: true),
-            Action.ServiceApprove => new(Right.Administer, Limited: Right.ServiceKeys),
+            Action.ServiceApprove => new(
+                Right.Administer,
+                Limited: Right.ServiceKeys,
+                GrantsAccess: command.ServiceApprove.Targets.Count > 0
+            ),
             Action.ServiceLockOut => new(Right.Administer, GrantsAccess: true),
             Action.ServiceKeyClearLoss => new(Right.Administer),
 

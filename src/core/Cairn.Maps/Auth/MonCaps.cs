@@ -104,6 +104,10 @@ public sealed record MonCaps(Access Access)
     public VolumeAccess GetHighestVolumeAccess() =>
         VolumeGrants.Select(static grant => grant.VolumeAccess).Append(GetGeneralVolumeAccess()).Max();
 
+    /// <summary>Whether the client's access to a volume rests on more than being able to read the cluster's status.</summary>
+    public bool IsGrantedVolume(string pool, string id) =>
+        GetGeneralVolumeAccess() > VolumeAccess.Read || GetVolumeGrants(pool, id).Any();
+
     public bool CanBackUp(string pool, string id) =>
         GetVolumeGrants(pool, id).Any(static g => g.Role == Role.VolumeBackup);
 

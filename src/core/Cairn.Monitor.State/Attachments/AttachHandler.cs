@@ -25,6 +25,7 @@ internal static class AttachHandler
     public static string Open(CatalogEditor editor, VolumeCommand command, ulong stamp)
     {
         CatalogVolume volume = FindVolumeToOpen(editor, command);
+        editor.RequireDataAccess(volume);
         ulong snapshot = FindSnapshotToOpen(editor, command, volume);
         Attachment attachment = CreateAttachment(editor, command, snapshot);
         attachment.OpenStamp = attachment.Guest is null ? 0 : stamp;

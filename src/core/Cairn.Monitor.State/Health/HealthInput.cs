@@ -12,7 +12,7 @@ namespace Cairn.Monitor.State.Health;
 /// <param name="Map">The newest map.</param>
 /// <param name="Pgs">A view of every PG in the map.</param>
 /// <param name="Monitors">The names of all monitors.</param>
-/// <param name="MonitorsInQuorum">The names of the monitors that the leader can reach, including itself.</param>
+/// <param name="MonitorsInQuorum">The names of the monitors that the leader can reach and that vote, including itself.</param>
 /// <param name="DefaultPoolSize"><c>osd_pool_default_size</c>.</param>
 /// <param name="LeaderForMs">
 /// How long this monitor has been the leader. A new leader has not received reports for every PG yet, which does not

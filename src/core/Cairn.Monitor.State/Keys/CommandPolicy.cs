@@ -54,20 +54,26 @@ public static class CommandPolicy
     /// <summary>Returns the reason why the caller cannot send the command, or null if it can.</summary>
     public static string? GetDenial(MonitorState state, Principal caller, Command command)
     {
-        CommandRule rule = AuthorizationTable.GetRule(command);
+        CommandRule rule = GetRule(state.Map, command);
         string? denial = GetMissingRight(state, caller, command, rule);
-        if (denial is not null || caller.Gateway is null)
+        if (denial is not null || caller.Gateway is null || !rule.GrantsAccess)
         {
             return denial;
         }
 
-        OsdMap map = state.RequireMap();
-        if (rule.GrantsAccess || TargetGrantsAccess(map, command))
+        return MonCaps.GetGrantAsDenial(state.RequireMap(), $"{caller.Gateway}", $"{caller.Name}");
+    }
+
+    /// <summary>Returns the table's entry, except for the one command whose entry depends on the map.</summary>
+    private static CommandRule GetRule(OsdMap? map, Command command)
+    {
+        PoolRename? rename = command.PoolRename;
+        if (rename is not null && map is not null && IsNamedInCapabilities(map, rename.NewName))
         {
-            return MonCaps.GetGrantAsDenial(map, $"{caller.Gateway}", $"{caller.Name}");
+            return AuthorizationTable.PoolRenameThatGrantsAccess;
         }
 
-        return null;
+        return AuthorizationTable.GetRule(command);
     }
 
     private static string? GetMissingRight(MonitorState state, Principal caller, Command command, CommandRule rule)
@@ -86,15 +92,6 @@ public static class CommandPolicy
         return $"{caller.DescribeCaller()}, which do not allow this command with these arguments; "
             + $"that requires {Principal.Describe(rule.Required)}";
     }
-
-    /// <summary>Whether a command grants access because of its target, although its action does not always.</summary>
-    private static bool TargetGrantsAccess(OsdMap map, Command command) =>
-        command.ActionCase switch
-        {
-            Action.ServiceApprove => command.ServiceApprove.Targets.Count > 0,
-            Action.PoolRename => IsNamedInCapabilities(map, command.PoolRename.NewName),
-            _ => false,
-        };
 
     /// <summary>Capabilities refer to pools by name, so they apply to any pool that gets this name.</summary>
     private static bool IsNamedInCapabilities(OsdMap map, string pool) =>

@@ -125,7 +125,7 @@ internal sealed class DerivedCredentials
     }
 
     /// <summary>Revokes the credentials.</summary>
-    /// <returns>The suffix for the command's result, which is empty if there were no certificates.</returns>
+    /// <returns>The suffix for the command's result, which is empty if there were no credentials.</returns>
     public string Revoke()
     {
         foreach (string osd in _untracedOsds)
@@ -133,9 +133,9 @@ internal sealed class DerivedCredentials
             KeyRevocationHandler.RevokeCertificates(_draft, osd);
         }
 
-        foreach (CertificateRecord certificate in _certificates)
+        foreach (var certificates in _certificates.GroupBy(static certificate => certificate.Entity))
         {
-            KeyRevocationHandler.RevokeKey(_draft, certificate);
+            RevokeKeys(certificates.Key, [.. certificates]);
         }
 
         if (_tokens.Count > 0)
@@ -145,7 +145,34 @@ internal sealed class DerivedCredentials
             _draft.Map = _draft.Map with { Revocations = revocations with { JoinTokens = remaining } };
         }
 
-        return Entities.Length == 0 ? "" : $"; also revoked the keys that it had obtained for {FormatEntities()}";
+        return DescribeRevokedKeys() + DescribeRevokedTokens();
+    }
+
+    private void RevokeKeys(string entity, CertificateRecord[] certificates)
+    {
+        // Even a key without an administrator's rights can obtain millions of certificates for volume hosts, and every map would
+        // list each of them. Other entities may have certificates that are not listed, which must stay valid.
+        bool isVolumeHost = MonCaps.Parse(ClientCaps.Get(_draft.Map, entity).Mon).Has(Role.VolumeHost);
+        bool areAllDerived = _draft.Certificates.Of(entity).Count(IsValid) == certificates.Length;
+        if (isVolumeHost && areAllDerived)
+        {
+            KeyRevocationHandler.RevokeCertificates(_draft, entity);
+            return;
+        }
+
+        foreach (CertificateRecord certificate in certificates)
+        {
+            KeyRevocationHandler.RevokeKey(_draft, certificate);
+        }
+    }
+
+    private string DescribeRevokedKeys() =>
+        Entities.Length == 0 ? "" : $"; also revoked the keys that it had obtained for {FormatEntities()}";
+
+    private string DescribeRevokedTokens()
+    {
+        string[] entities = [.. _tokens.Select(static token => token.Entity).Distinct().Order(StringComparer.Ordinal)];
+        return entities.Length == 0 ? "" : $"; also revoked join tokens for {Format(entities)}";
     }
 
     private static bool IsDerived(IEnumerable<KeyUse> lineage, StolenKeys[] stolen) =>
@@ -260,9 +287,10 @@ internal sealed class DerivedCredentials
         return osd is not null && _draft.Map.IsUp(osd.Value) ? osd : null;
     }
 
-    private string FormatEntities()
+    private string FormatEntities() => Format(Entities);
+
+    private static string Format(string[] entities)
     {
-        string[] entities = Entities;
         string named = string.Join(", ", entities.Take(MaxNamedEntities));
         int omittedCount = entities.Length - MaxNamedEntities;
         return omittedCount > 0 ? $"{named} and {omittedCount} more (see 'cairn auth ls')" : named;

@@ -7,6 +7,7 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Daemons;
+using Cairn.Monitor.State.Hosts;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Secrets;
 using Cairn.Monitor.State.Wire;
@@ -130,8 +131,7 @@ internal static partial class KeyRevocationHandler
     private static string? FindHostClient(OsdMap map, string host)
     {
         string client = $"client.{host}";
-        MonCaps caps = MonCaps.Parse(ClientCaps.Get(map, client).Mon);
-        return CanBelongToHost(client) && caps.Has(Role.OsdHost) ? client : null;
+        return CanBelongToHost(client) && HostKeyPolicy.HasHostKey(map, host) ? client : null;
     }
 
     /// <summary>Refuses the removal of a host whose key is still used for volumes, because the removal revokes it.</summary>

@@ -99,6 +99,7 @@ internal static class OperationCommandHandler
         {
             VolumeTarget target = new() { Pool = named.Pool, Id = named.Id };
             CatalogVolume volume = editor.Find(target, VolumeAccess.Read, "read this volume");
+            editor.RequireDataAccess(volume);
             request.Volume = OperationEditor.Describe(editor, volume, named.Snapshot);
         }
 

@@ -47,8 +47,7 @@ internal static class OsdOperationHandler
             return RefuseConflict(map, conflict);
         }
 
-        bool removesHost = start.Kind == OperationKind.RemoveHost;
-        refusal = removesHost ? KeyRevocationHandler.CheckHostRemoval(draft, start.Host) : null;
+        refusal = CheckHostKeyIsUnused(draft, start.Kind, start.Host);
         if (refusal is not null)
         {
             return refusal;
@@ -109,9 +108,20 @@ internal static class OsdOperationHandler
             return ChangeResult.Refused(ErrorCode.OsdUp, "an OSD has been started again");
         }
 
+        // A drain can take hours, during which a guest may have been started on the host.
+        ChangeResult? refusal = CheckHostKeyIsUnused(draft, operation.Kind, operation.Host);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
         Complete(draft, operation, osds);
         return ChangeResult.Ok();
     }
+
+    /// <summary>Refuses an operation that removes a host, if that would revoke a key with open volumes.</summary>
+    public static ChangeResult? CheckHostKeyIsUnused(Draft draft, OperationKind kind, string host) =>
+        kind == OperationKind.RemoveHost ? KeyRevocationHandler.CheckHostRemoval(draft, host) : null;
 
     /// <summary>
     /// Cancels an operation, and undoes its changes to the map. OSDs that it has stopped are not started again.

@@ -121,6 +121,13 @@ public static class OsdOperationPolicy
             return new OperationPlan(progress, dataBlocker);
         }
 
+        Draft draft = new(state, map, new Limits(), state.ActiveFeatureLevel);
+        ChangeResult? keyInUse = OsdOperationHandler.CheckHostKeyIsUnused(draft, operation.Kind, operation.Host);
+        if (keyInUse is not null)
+        {
+            return new OperationPlan(progress, keyInUse.Message);
+        }
+
         return PlanStep(state, operation, OperationPhase.Completed, progress);
     }
 

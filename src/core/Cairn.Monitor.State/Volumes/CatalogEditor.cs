@@ -45,6 +45,35 @@ internal sealed class CatalogEditor : CatalogView
     /// <summary>The handle that its own process closes with this transaction, which ends its lease, or null.</summary>
     public HandleKey? ClosedHandle { get; set; }
 
+    /// <summary>
+    /// Requires that the caller may read a volume's data, and not only its description. Only a reader has a reason to
+    /// open, snapshot or clone a volume, which keeps it or its snapshots from being removed.
+    /// </summary>
+    public void RequireDataAccess(CatalogVolume volume)
+    {
+        // Release 0.1 allowed this with any read access to the monitors.
+        if (Draft.IsFromRelease01 || FindPublication(volume) is not null)
+        {
+            return;
+        }
+
+        string pool = GetPoolName(volume.Pool);
+        if (Caps.IsGrantedVolume(pool, volume.Record.Id))
+        {
+            return;
+        }
+
+        OsdCaps osdCaps = OsdCaps.Parse(ClientCaps.Get(Map, Entity).Osd);
+        if (!osdCaps.Allows(Access.Read, pool, VolumeNamespace.GetName(volume.Record.Id), name: null))
+        {
+            throw new VolumeRefusedException(
+                ErrorCode.PermissionDenied,
+                $"{Entity} cannot read the data of volume '{GetPath(volume)}'; "
+                    + $"that requires 'profile volumes-read-only pool={pool}' for both mon and osd"
+            );
+        }
+    }
+
     /// <param name="change">Makes the changes, and returns the result message.</param>
     public static ChangeResult Run(Draft draft, string entity, Func<CatalogEditor, string> change)
     {

@@ -251,6 +251,7 @@ internal static class VolumeCreateHandler
         if (!usesTemporarySnapshot)
         {
             CatalogVolume volume = editor.Find(target, VolumeAccess.Read, "clone this volume", orIfKept: true);
+            editor.RequireDataAccess(volume);
             ulong snapshot = editor.FindSnapshot(volume, command.Snapshot);
             RequireCanPin(editor, volume, snapshot);
             return (volume, snapshot);

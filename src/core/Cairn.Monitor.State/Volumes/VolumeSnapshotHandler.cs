@@ -40,6 +40,7 @@ internal static class VolumeSnapshotHandler
         CatalogVolume[] volumes = FindAll(editor, command, create.Name, needed);
         foreach (CatalogVolume volume in volumes)
         {
+            editor.RequireDataAccess(volume);
             editor.RequireConsistent(volume);
             editor.RequireSnapshotName(volume, create.Name);
 
@@ -207,6 +208,7 @@ internal static class VolumeSnapshotHandler
     public static string MarkDiffBase(CatalogEditor editor, VolumeCommand command)
     {
         CatalogVolume volume = editor.Find(command.Volumes[0], VolumeAccess.Read, "export this volume");
+        editor.RequireDataAccess(volume);
         bool canManage = editor.Allows(VolumeAccess.Manage, volume.Pool, volume.Record.Id);
         DiffBaseMarker marker = new(editor.Entity, canManage);
 

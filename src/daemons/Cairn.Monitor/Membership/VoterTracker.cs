@@ -49,7 +49,10 @@ internal sealed class VoterTracker(RaftNode node, LeaderGateway gateway, Monitor
         while (node.Leader?.Name == settings.Name)
         {
             RaftContact[] contacts = node.GetContacts();
-            _confirmed = _confirmed.Intersect(contacts);
+            lock (_gate)
+            {
+                _confirmed = _confirmed.Intersect(contacts);
+            }
 
             RaftContact[] unconfirmed = [.. contacts.Where(contact => !IsVoter(contact))];
             bool[] areConfirmed = await Task.WhenAll(unconfirmed.Select(contact => TryConfirmAsync(contact, stop)));

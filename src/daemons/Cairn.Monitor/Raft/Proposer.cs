@@ -298,6 +298,7 @@ internal sealed class Proposer(
     /// </summary>
     private async Task CatchUpAndProposeAgainAsync(List<Proposal> batch, long term, CancellationToken stop)
     {
+        // The membership is stable only once every entry has been applied, because any of them may change it.
         bool hasCaughtUp = await TryWaitForStableMembershipAsync(batch, stop);
         if (hasCaughtUp)
         {
