@@ -265,6 +265,8 @@ internal sealed class ClientOpDispatcher
     /// <returns>False if it must keep waiting.</returns>
     public bool TryRun(WaitingOp op, ObjectId id, ObjectLockState lockState)
     {
+        // A read that has been overtaken holds its place again, so that a stream of writes cannot starve it.
+        op.IsYielding = false;
         if (ConflictsWithRunningOp(op, id, lockState) || _pauseTracker.IsPaused(op))
         {
             return false;
@@ -288,6 +290,7 @@ internal sealed class ClientOpDispatcher
         OpMemory memory = EstimateMemory(op.Op);
         if (memory.NeedsReservation && !_pg.Environment.TryReserve(op.ConnectionToken, memory.TotalBytes))
         {
+            op.IsYielding = !op.IsWrite;
             _locks.RetryLater(id);
             return false;
         }

@@ -78,7 +78,8 @@ internal sealed class ObjectLockState
         foreach (WaitingOp op in Waiting)
         {
             bool isEitherWrite = op.IsWrite || other.IsWrite;
-            if (isEitherWrite && op.Range.Overlaps(other.Range))
+            bool mayOvertake = op.IsYielding && op.Client.Entity != other.Client.Entity;
+            if (isEitherWrite && !mayOvertake && op.Range.Overlaps(other.Range))
             {
                 return true;
             }

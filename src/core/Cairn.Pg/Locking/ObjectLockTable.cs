@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using Cairn.Objects;
 using Cairn.Pg.Log;
 
@@ -349,15 +350,48 @@ internal sealed class ObjectLockTable(PgContext pg, Func<WaitingOp, ObjectId, Ob
 
     /// <summary>The operations at the front of a queue that keep waiting. By default there are none.</summary>
     /// <param name="WriteRange">The smallest range that contains the writes among them.</param>
-    /// <param name="ReadRange">The smallest range that contains the reads among them.</param>
-    private readonly record struct SkippedOps(int Count, DataRange WriteRange, DataRange ReadRange)
+    /// <param name="ReadRange">The smallest range that contains the reads among them that are not yielding.</param>
+    /// <param name="Yielding">The entities that have a yielding read among them, or null if there is none.</param>
+    private readonly record struct SkippedOps(
+        int Count,
+        DataRange WriteRange,
+        DataRange ReadRange,
+        ImmutableHashSet<string>? Yielding
+    )
     {
-        public bool ConflictWith(WaitingOp op) =>
-            WriteRange.Overlaps(op.Range) || (op.IsWrite && ReadRange.Overlaps(op.Range));
+        public bool ConflictWith(WaitingOp op)
+        {
+            if (WriteRange.Overlaps(op.Range))
+            {
+                return true;
+            }
 
-        public SkippedOps Including(WaitingOp op) =>
-            op.IsWrite
-                ? new SkippedOps(Count + 1, WriteRange.Union(op.Range), ReadRange)
-                : new SkippedOps(Count + 1, WriteRange, ReadRange.Union(op.Range));
+            if (!op.IsWrite)
+            {
+                return false;
+            }
+
+            bool isBehindOwnRead = Yielding is not null && Yielding.Contains(op.Client.Entity);
+            return isBehindOwnRead || ReadRange.Overlaps(op.Range);
+        }
+
+        public SkippedOps Including(WaitingOp op)
+        {
+            SkippedOps next = this with { Count = Count + 1 };
+            if (op.IsWrite)
+            {
+                return next with { WriteRange = WriteRange.Union(op.Range) };
+            }
+
+            if (op.IsYielding)
+            {
+                return next with { Yielding = (Yielding ?? []).Add(op.Client.Entity) };
+            }
+
+            return next with
+            {
+                ReadRange = ReadRange.Union(op.Range),
+            };
+        }
     }
 }

@@ -35,6 +35,12 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     /// </summary>
     public bool NeedsQuiesce { get; set; }
 
+    /// <summary>
+    /// Whether this is a read whose last attempt failed only because its client has not received its earlier replies. The
+    /// client decides how long that takes, so the writes of other entities may overtake it.
+    /// </summary>
+    public bool IsYielding { get; set; }
+
     /// <summary>What the PG has decided about executing the request.</summary>
     public Admission Admission { get; set; }
 
