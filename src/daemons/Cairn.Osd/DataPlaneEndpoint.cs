@@ -155,13 +155,11 @@ internal sealed class DataPlaneEndpoint(
             ReadOnlyMemory<byte> bulkData = frame.Data.Count > 0 ? frame.Data[0] : default;
             PgMessage message = PgMessageCodec.Decode(frame.Body.Span, bulkData);
 
-            // Only bulk data still points into the payload. If there is some, the shard disposes of the payload later.
-            // Otherwise this call disposes of it now, and returns an empty buffer.
-            PooledBuffer bulkDataOwner = KeepPayloadOnlyForBulkData(payload, bulkData);
-
+            // Only bulk data still points into the payload. The shard gets it even without any, so that the message
+            // counts toward its sender's budget while it is queued.
             Shard shard = shards.GetShard(frame.Pg);
             var peerConnection = (PeerConnection)connection.Tag!; // AssignToShardLoop has set the tag.
-            var work = new PeerMessageWorkItem(frame.From, message, bulkData, bulkDataOwner, peerConnection)
+            var work = new PeerMessageWorkItem(frame.From, message, bulkData, payload, peerConnection)
             {
                 Span = ShardTracer.StartReplicaSpan(frame.Trace),
             };
@@ -175,27 +173,11 @@ internal sealed class DataPlaneEndpoint(
         }
     }
 
-    /// <summary>
-    /// Returns what the shard must dispose of after a decoded message. Only bulk data points into the payload, so
-    /// without any, the payload is released at once.
-    /// </summary>
-    private static PooledBuffer KeepPayloadOnlyForBulkData(PooledBuffer payload, ReadOnlyMemory<byte> bulkData)
-    {
-        if (!bulkData.IsEmpty)
-        {
-            return payload;
-        }
-
-        payload.Dispose();
-        return PooledBuffer.Empty;
-    }
-
     private void AnswerPing(DataConnection connection, PingFrame ping, PooledBuffer payload)
     {
         if (ping.DialBack && IsPeerOsd(connection, ping.From))
         {
-            _ = ProbeAndReplyAsync(connection, ping);
-            payload.Dispose();
+            _ = ProbeAndReplyAsync(connection, ping, payload);
             return;
         }
 
@@ -203,10 +185,10 @@ internal sealed class DataPlaneEndpoint(
         RequestMapIfNewer(ping.Epoch);
     }
 
-    private async Task ProbeAndReplyAsync(DataConnection connection, PingFrame ping)
+    private async Task ProbeAndReplyAsync(DataConnection connection, PingFrame ping, PooledBuffer payload)
     {
         DialBackResult result = await dialBackProber.ProbeAsync(ping.From);
-        connection.Send(CreatePingReply(ping, result));
+        connection.Send(CreatePingReply(ping, result), payload);
     }
 
     private PingReplyFrame CreatePingReply(PingFrame ping, DialBackResult result) =>

@@ -358,6 +358,7 @@ internal sealed class OsdDaemon : IAsyncDisposable
             Scheduling = options.Scheduling,
             OpComplaintMs = (long)options.OpComplaintTime.TotalMilliseconds,
             RequestBudget = RequestBudget,
+            PeerBudget = _network.PeerBudget,
             ReplyBudget = new ReceiveBudget(options.MaxReplyBytes, options.MaxRequests, Time),
             RejectionLog = _network.RejectionLog,
             Clients = _clients,

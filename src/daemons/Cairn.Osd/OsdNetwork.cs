@@ -69,6 +69,10 @@ internal sealed class OsdNetwork : IAsyncDisposable
         var dialBack = new DialBackProber(networkConnector, maps, addressSelector);
         var endpoint = new DataPlaneEndpoint(options.Id, shards, maps, clients, clock, dialBack, requestMap, logger);
         RequestBudget = new ReceiveBudget(options.MaxRequestBytes, options.MaxRequests, clock.Time);
+        PeerBudget = new ReceiveBudget(options.MaxRequestBytes, options.MaxRequests, clock.Time)
+        {
+            ChargesAnnouncedBytes = true,
+        };
         _listener = CreateListener(options.DataAddress, dataPlane, endpoint);
         if (clusterAddress is not null)
         {
@@ -86,6 +90,12 @@ internal sealed class OsdNetwork : IAsyncDisposable
     /// Limits the memory held by client requests, whether they arrived on the data plane or over gRPC.
     /// </summary>
     public ReceiveBudget RequestBudget { get; }
+
+    /// <summary>
+    /// Limits the memory held by PG messages from other OSDs. A message keeps its reservation only until its shard has
+    /// handled it and its data is durable. Neither depends on another message, so OSDs cannot wait for each other.
+    /// </summary>
+    public ReceiveBudget PeerBudget { get; }
 
     /// <summary>The log in which the listeners record rejected clients.</summary>
     public RejectionLog RejectionLog { get; }
@@ -124,7 +134,7 @@ internal sealed class OsdNetwork : IAsyncDisposable
             dataPlane,
             localEndPoint,
             accept: _ => endpoint,
-            getBudget: peer => peer.IsOsd ? null : RequestBudget,
+            getBudget: peer => peer.IsOsd ? PeerBudget : RequestBudget,
             _logger
         );
     }

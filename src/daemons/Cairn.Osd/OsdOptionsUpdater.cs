@@ -35,6 +35,7 @@ internal sealed class OsdOptionsUpdater(
         _options = options;
         DaemonLogging.SetMinimumLevel(configTracker.Options.Config);
         services.RequestBudget.Resize(options.MaxRequestBytes, options.MaxRequests);
+        services.PeerBudget.Resize(options.MaxRequestBytes, options.MaxRequests);
         services.ReplyBudget.Resize(options.MaxReplyBytes, options.MaxRequests);
 
         services.PgOptions = options.Pg;

@@ -40,6 +40,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
             ("silent connections", OpenSilentConnectionsAsync),
             ("idle connections", OpenIdleConnectionsAsync),
             ("incomplete requests", SendIncompleteRequestsAsync),
+            ("incomplete payloads", SendIncompletePayloadsAsync),
             ("incomplete calls", SendIncompleteCallsAsync),
             ("unread replies", LeaveRepliesUnreadAsync),
             ("future epochs", SendFutureEpochsAsync),
@@ -60,6 +61,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
         Task.WhenAll(
             OpenIdleConnectionsAsync(stop),
             SendIncompleteRequestsAsync(stop),
+            SendIncompletePayloadsAsync(stop),
             SendIncompleteCallsAsync(stop),
             LeaveRepliesUnreadAsync(stop)
         );
@@ -91,6 +93,16 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
 
         Task OmitEndOfHeaderAsync(CancellationToken token) =>
             SendWithoutReadingAsync(CreateIncompleteFrame(header: 15 << 20, payload: 0, sent: 14 << 20), token);
+    }
+
+    /// <summary>Sends all but the last byte of large payloads, which the OSD would have to keep.</summary>
+    private Task SendIncompletePayloadsAsync(CancellationToken stop)
+    {
+        const int HeaderBytes = 2;
+        const int PayloadBytes = 32 << 20;
+        byte[] frame = new byte[FramePreamble.Bytes + HeaderBytes + PayloadBytes - 1];
+        FramePreamble.Write(frame, new byte[HeaderBytes], PayloadBytes, payloadCrc: 0);
+        return RunConcurrentlyAsync(24, token => SendWithoutReadingAsync(frame, token), stop);
     }
 
     private Task SendIncompleteCallsAsync(CancellationToken stop)

@@ -20,7 +20,7 @@ internal sealed class RecordingHandler(Action<DataConnection, Frame, PooledBuffe
         _frames.Writer.TryWrite((frame, copy));
     }
 
-    public void OnClosed(DataConnection connection, Exception? reason) => _closed.SetResult(reason);
+    public void OnClosed(DataConnection connection, Exception? reason) => _closed.TrySetResult(reason);
 
     public async Task<(Frame Frame, byte[] Payload)> NextAsync() =>
         await _frames.Reader.ReadAsync(TestContext.Current.CancellationToken).AsTask().WaitAsync(Hang.Limit);

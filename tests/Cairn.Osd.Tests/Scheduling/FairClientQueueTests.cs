@@ -1,12 +1,13 @@
 using Cairn.Common;
 using Cairn.Osd.Scheduling;
+using Cairn.Security;
 
 namespace Cairn.Osd.Tests.Scheduling;
 
 public sealed class FairClientQueueTests
 {
-    private static readonly EntityName Greedy = EntityName.Client("greedy");
-    private static readonly EntityName Modest = EntityName.Client("modest");
+    private static readonly Credential Greedy = new(EntityName.Client("greedy"));
+    private static readonly Credential Modest = new(EntityName.Client("modest"));
 
     /// <summary>Each request is represented by its size in bytes.</summary>
     private readonly FairClientQueue<int> _queue;

@@ -4,6 +4,7 @@ using System.Diagnostics;
 using Cairn.Common;
 using Cairn.Crush;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Frames;
 using Cairn.Objects;
@@ -41,6 +42,7 @@ public sealed class ShardRestartTests : IDisposable
     private readonly ReceiveBudget _requests = new(1 << 20, 100, TimeProvider.System);
 
     private readonly ReceiveBudget _replies = new(16 << 20, 100, TimeProvider.System);
+    private readonly ReceiveBudget _peerMessages = new(1 << 30, 100, TimeProvider.System);
 
     private int _shardCount = 1;
     private SharedMapCache _maps = new();
@@ -99,7 +101,7 @@ public sealed class ShardRestartTests : IDisposable
             Pg = Moved,
             Epoch = created.Epoch,
         };
-        shards.GetShard(Moved).Post(new PeerMessageWorkItem(RemoteOsd, late, default, new MemoryStream()));
+        shards.GetShard(Moved).Post(new PeerMessageWorkItem(RemoteOsd, late, default, PooledBuffer.Empty));
         await DrainAsync(shards);
         Assert.Equal([Idle, Child], ListHostedPgs(shards));
     }
@@ -334,7 +336,7 @@ public sealed class ShardRestartTests : IDisposable
             Pg = Idle,
             Epoch = map.Epoch,
         };
-        shards.GetShard(Idle).Post(new PeerMessageWorkItem(RemoteOsd, stray, default, new MemoryStream()));
+        shards.GetShard(Idle).Post(new PeerMessageWorkItem(RemoteOsd, stray, default, PooledBuffer.Empty));
         await DrainAsync(shards);
         Post(2);
         await DrainAsync(shards);
@@ -368,7 +370,7 @@ public sealed class ShardRestartTests : IDisposable
                         RemoteOsd,
                         message,
                         default,
-                        new MemoryStream(),
+                        PooledBuffer.Empty,
                         new PeerConnection(connection, () => isClosed = true)
                     )
                 );
@@ -400,23 +402,23 @@ public sealed class ShardRestartTests : IDisposable
         await using ObjectStore store = await OpenAsync();
         ShardSet shards = await StartAsync(store, [idle]);
         byte[] data = new byte[10 << 20];
-        MemoryStream[] payloads = [.. Enumerable.Range(0, 10).Select(_ => new MemoryStream(data))];
-        foreach (MemoryStream payload in payloads)
+        ClientReceiveBudget share = _peerMessages.CreateClientBudget();
+        List<PooledBuffer> payloads = [];
+        for (int i = 0; i < 10; i++)
         {
-            shards
-                .GetShard(Idle)
-                .Post(
-                    new PeerMessageWorkItem(
-                        RemoteOsd,
-                        new PgRemove { Pg = Idle, Epoch = idle.Epoch.Next },
-                        data,
-                        payload
-                    )
-                );
+            PooledBuffer payload = await PooledBuffer.CopyAsync(data, share, CancellationToken.None);
+            payloads.Add(payload);
+            PgRemove message = new() { Pg = Idle, Epoch = idle.Epoch.Next };
+            shards.GetShard(Idle).Post(new PeerMessageWorkItem(RemoteOsd, message, Data: default, payload));
         }
 
         await DrainAsync(shards);
-        Assert.Equal(6, payloads.Count(static p => p.CanRead)); // 64 MiB.
+        Assert.Equal(6, payloads.Count(IsInUse)); // 64 MiB.
+
+        // The messages that wait for the map do not keep the sender's other messages from being received.
+        Assert.Equal(0, _peerMessages.Count);
+
+        static bool IsInUse(PooledBuffer payload) => Record.Exception(payload.Retain) is null;
     }
 
     [Fact]
@@ -550,6 +552,85 @@ public sealed class ShardRestartTests : IDisposable
         Assert.Equal((0, 0), (_replies.Bytes, _replies.Count));
     }
 
+    /// <param name="waitsInPg">Whether the second read has passed its client's queue when the memory runs out.</param>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_read_that_waits_for_the_memory_of_its_key_holds_up_no_other_key(bool waitsInPg)
+    {
+        const int ObjectBytes = 12 << 20;
+        OsdMap map = CreateMap() with { Osds = [CreateUpOsd() with { UpThru = new Epoch(10) }, CreateUpOsd()] };
+        map = WithPool(map, Idle.Pool, pgNum: 1);
+        map = map with { Auth = map.Auth.Add("client.reader", new ClientCaps(Mon: "", Osd: "allow r")) };
+        StoreIdentity identity = new(Guid.NewGuid(), Guid.NewGuid(), LocalOsd.Value);
+        ObjectStore.Create(_directory, identity, new StoreOptions { CapacityBytes = 64 << 20 });
+        await using ObjectStore store = await OpenAsync();
+        ShardSet shards = await StartAsync(store, [map]);
+
+        ulong sequence = 0;
+        void Post(FakeClient client, ObjectOp step)
+        {
+            sequence++;
+            OsdOp op = new(new RequestId(1, sequence), Idle, new ObjectId(Idle.Pool, "", "o"), map.Epoch, [step]);
+            shards.GetShard(Idle).Post(new ClientRequestWorkItem(new(op, client, PooledBuffer.Empty, 0)));
+        }
+
+        async Task WaitForRepliesAsync(FakeClient client, int count)
+        {
+            using CancellationTokenSource hang = new(Hang.Limit);
+            while (client.Frames.Count < count)
+            {
+                hang.Token.ThrowIfCancellationRequested();
+                await DrainAsync(shards);
+            }
+        }
+
+        FakeClient writer = new();
+        WriteOp write = new(ObjectBytes - 1, new byte[1]);
+        Post(writer, write);
+        await WaitForRepliesAsync(writer, 1);
+
+        EntityName name = waitsInPg ? EntityName.Client("reader") : writer.Peer;
+        FakeClient thief = new()
+        {
+            Peer = name,
+            KeyId = 7,
+            ConsumesReplies = false,
+        };
+
+        // The budget is 16 MiB. It has room for this reply and for one of the two that follow.
+        Post(thief, new ReadOp(0, 7 << 20));
+        await WaitForRepliesAsync(thief, 1);
+        ReadOp read = new(9 << 20, 3 << 20);
+        if (waitsInPg)
+        {
+            // The shard receives these requests in one round, so both reads wait for the write to be committed.
+            CallbackWorkItem postTogether = new(_ =>
+            {
+                Post(writer, write);
+                Post(thief, read);
+                Post(thief, read);
+            });
+            shards.GetShard(Idle).Post(postTogether);
+        }
+        else
+        {
+            Post(writer, write);
+            Post(thief, read);
+            await WaitForRepliesAsync(thief, 2);
+            Post(thief, read);
+        }
+
+        await WaitForRepliesAsync(thief, 2);
+        Post(writer, write);
+        await WaitForRepliesAsync(writer, 3);
+
+        Assert.Equal(2, thief.Frames.Count);
+        thief.ConsumeReplies();
+        await WaitForRepliesAsync(thief, 3);
+        thief.ConsumeReplies();
+    }
+
     [Fact]
     public async Task The_commit_span_of_a_write_to_an_erasure_coded_pool_ends()
     {
@@ -617,6 +698,7 @@ public sealed class ShardRestartTests : IDisposable
             },
             OpComplaintMs = 30_000,
             RequestBudget = _requests,
+            PeerBudget = _peerMessages,
             ReplyBudget = _replies,
             RejectionLog = new RejectionLog(TimeProvider.System),
             ReservationManager = new ReservationManager(shards, 1),
@@ -710,7 +792,9 @@ public sealed class ShardRestartTests : IDisposable
     {
         public EntityName Peer { get; init; } = EntityName.Client("admin");
 
-        public Credential Credential => new(Peer);
+        public ulong KeyId { get; init; }
+
+        public Credential Credential => new(Peer, KeyId: KeyId);
 
         public bool IsClosed { get; set; }
 

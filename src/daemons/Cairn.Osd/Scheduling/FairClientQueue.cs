@@ -1,11 +1,12 @@
 using System.Diagnostics.CodeAnalysis;
-using Cairn.Common;
+using Cairn.Security;
 
 namespace Cairn.Osd.Scheduling;
 
 /// <summary>
-/// Shares a shard fairly among its clients. A client is an entity, with any number of connections. Each client's
-/// requests stay in order, and the clients take turns. While other clients are active, three limits apply:
+/// Shares a shard fairly among its clients. A client is a key, with any number of connections, so that a stolen key
+/// cannot hold up the other keys of its name. Each client's requests stay in order, and the clients take turns. While
+/// other clients are active, three limits apply:
 /// <list type="bullet">
 /// <item>A round admits only a few requests per client, so that a single request does not queue behind many.</item>
 /// <item>A <see cref="ClientWindow"/> limits the requests that a client has running.</item>
@@ -61,7 +62,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     /// <summary>The interval at which a request that lacks room is checked, unless the shard runs anyway.</summary>
     private const long RetryIntervalUs = 4_000;
 
-    private readonly Dictionary<EntityName, ClientState> _clients = [];
+    private readonly Dictionary<Credential, ClientState> _clients = [];
 
     /// <summary>The clients that have queued requests, in the order of their turns.</summary>
     private readonly List<ClientState> _waitingClients = [];
@@ -96,9 +97,9 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     /// Whether another client is active. If so, the caller must report the client's requests to
     /// <see cref="AddToWindow"/>, and the expensive ones to <see cref="Charge"/>.
     /// </summary>
-    public bool IsContended(EntityName client, long nowUs)
+    public bool IsContended(Credential client, long nowUs)
     {
-        // The usual case of a single client needs no comparison of names.
+        // The usual case of a single client needs no comparison of keys.
         if (nowUs < _earlierClientArrivalUs + ActiveForUs)
         {
             return true;
@@ -110,7 +111,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
 
     /// <summary>Admits a request that may start now, and queues any other.</summary>
     /// <returns>False if the request was queued; <see cref="TryDequeue"/> returns it later.</returns>
-    public bool TryAdmit(EntityName client, T request, long nowUs)
+    public bool TryAdmit(Credential client, T request, long nowUs)
     {
         ClientState clientState = RecordArrival(client, nowUs);
         if (clientState.Requests.Count > 0)
@@ -134,7 +135,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     /// Admits a small request that must not wait for its client's other requests, such as the renewal of a lock.
     /// </summary>
     /// <returns>False if the client has used up this round. It must then use <see cref="TryAdmit"/>.</returns>
-    public bool TryOvertake(EntityName client)
+    public bool TryOvertake(Credential client)
     {
         if (!_clients.TryGetValue(client, out ClientState? clientState) || !HasQuota(clientState, RequestsPerRound))
         {
@@ -171,11 +172,11 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     }
 
     /// <summary>Counts an admitted request as running, until the caller removes the returned entry.</summary>
-    public ClientWindow.Entry AddToWindow(EntityName client, T request, long nowUs) =>
+    public ClientWindow.Entry AddToWindow(Credential client, T request, long nowUs) =>
         GetState(client).Window.Add(getBytes(request), nowUs);
 
     /// <summary>Pauses all of a client's requests, for the time that one of them has kept the OSD busy.</summary>
-    public void Charge(EntityName client, long fromUs, long toUs)
+    public void Charge(Credential client, long fromUs, long toUs)
     {
         ClientState clientState = GetState(client);
         long busyUs = Math.Min(toUs - fromUs, MaxChargedUs);
@@ -193,7 +194,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     /// <param name="bytes">The data that the request has brought, read or generated.</param>
     /// <param name="fromUs">The time at which the request started.</param>
     /// <param name="toUs">The time at which its reply was ready.</param>
-    public void ChargeOversized(EntityName client, long bytes, long fromUs, long toUs)
+    public void ChargeOversized(Credential client, long bytes, long fromUs, long toUs)
     {
         ClientState clientState = GetState(client);
         long busyUs = Math.Min(toUs - fromUs + (bytes / NetworkBytesPerUs), MaxChargedUs);
@@ -202,7 +203,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     }
 
     /// <summary>Returns the clients that have requests waiting because they are paused.</summary>
-    public IEnumerable<EntityName> ListPausedClients(long nowUs) =>
+    public IEnumerable<Credential> ListPausedClients(long nowUs) =>
         _waitingClients
             .Where(state => IsContended(state.Client, nowUs) && GetPauseEndUs(state, state.Requests.Peek()) > nowUs)
             .Select(static state => state.Client);
@@ -226,7 +227,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     }
 
     /// <summary>Returns the state of a client, which is created for its first request.</summary>
-    private ClientState GetState(EntityName client)
+    private ClientState GetState(Credential client)
     {
         if (_latestClient is not null && _latestClient.Client == client)
         {
@@ -243,7 +244,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     }
 
     /// <summary>Records that a client is active, and returns its state.</summary>
-    private ClientState RecordArrival(EntityName client, long nowUs)
+    private ClientState RecordArrival(Credential client, long nowUs)
     {
         ClientState clientState = GetState(client);
         if (_latestClient is not null && _latestClient != clientState)
@@ -320,9 +321,9 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
         return getBytes(request) > MaxOrdinaryBytes ? Math.Max(endUs, clientState.OversizedAtUs) : endUs;
     }
 
-    private sealed class ClientState(EntityName client)
+    private sealed class ClientState(Credential client)
     {
-        public EntityName Client => client;
+        public Credential Client => client;
 
         public Queue<T> Requests { get; } = new();
 

@@ -109,7 +109,7 @@ internal sealed class ClientReplySender(
         const long MaxOrdinaryBytes = FairClientQueue<ClientRequest>.MaxOrdinaryBytes;
         if (request.DataBytes > MaxOrdinaryBytes)
         {
-            fairQueue.ChargeOversized(request.Connection.Peer, request.DataBytes, request.StartedUs, nowUs);
+            fairQueue.ChargeOversized(request.Connection.Credential, request.DataBytes, request.StartedUs, nowUs);
             return;
         }
 
@@ -119,7 +119,7 @@ internal sealed class ClientReplySender(
         if (unexpectedBytes > MaxOrdinaryBytes)
         {
             long transferUs = unexpectedBytes / FairClientQueue<ClientRequest>.NetworkBytesPerUs;
-            fairQueue.Charge(request.Connection.Peer, request.StartedUs, nowUs + transferUs);
+            fairQueue.Charge(request.Connection.Credential, request.StartedUs, nowUs + transferUs);
         }
     }
 

@@ -46,7 +46,9 @@ internal sealed class MessageDispatcher(
         RoutingResult routingResult = pgs.Route(work.From, work.Message, work, out PgHost? host);
         if (routingResult == RoutingResult.Queued)
         {
-            // The registry keeps the message with its payload, and redelivers it later.
+            // The registry keeps the message with its payload, and redelivers it later. That can take long, so the
+            // message must not hold up others. The registry has a limit of its own.
+            work.Payload.ReleaseReservation();
             return;
         }
 

@@ -5,6 +5,7 @@ using Cairn.Objects.Operations;
 using Cairn.Osd.Scheduling;
 using Cairn.Pg.Hosting;
 using Cairn.Pg.Inputs;
+using Cairn.Security;
 
 namespace Cairn.Osd.Shards;
 
@@ -64,7 +65,7 @@ internal sealed class RequestDispatcher(
     /// <summary>Starts a request that has arrived, unless the fair queue or the disk scheduler queues it.</summary>
     public void Admit(ClientRequest request)
     {
-        EntityName client = request.Connection.Peer;
+        Credential client = request.Connection.Credential;
         if (MustNotWait(request.Op) && FairQueue.TryOvertake(client))
         {
             StartRequest(request);
@@ -108,9 +109,9 @@ internal sealed class RequestDispatcher(
     {
         inFlightRequests.EndTimedOutReservations();
         FairQueue.AgeRecentRequests();
-        foreach (EntityName client in FairQueue.ListPausedClients(services.Clock.MonotonicUs))
+        foreach (Credential client in FairQueue.ListPausedClients(services.Clock.MonotonicUs))
         {
-            services.RejectionLog.RecordExcess(client, "time for expensive operations");
+            services.RejectionLog.RecordExcess(client.User ?? client.Name, "time for expensive operations");
         }
 
         foreach (ClientRequest request in FairQueue.FirstWaiting.Where(WaitsForItsClientsReplies))
@@ -276,7 +277,7 @@ internal sealed class RequestDispatcher(
     /// <summary>Starts a scheduled request, and charges its client if the request may be expensive.</summary>
     private void StartRequest(ClientRequest request)
     {
-        EntityName client = request.Connection.Peer;
+        Credential client = request.Connection.Credential;
         if (!FairQueue.IsContended(client, request.ArrivedUs) || !IsExpensive(request.Op))
         {
             RouteRequest(request);
@@ -393,7 +394,7 @@ internal sealed class RequestDispatcher(
     private void StartInPg(ClientRequest request, long requestToken, PgHost host, ClientPermissions caps)
     {
         request.StartedUs = services.Clock.MonotonicUs;
-        EntityName client = request.Connection.Peer;
+        Credential client = request.Connection.Credential;
         if (FairQueue.IsContended(client, request.StartedUs))
         {
             request.WindowEntry = FairQueue.AddToWindow(client, request, request.StartedUs);

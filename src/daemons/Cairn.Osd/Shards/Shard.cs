@@ -247,7 +247,7 @@ internal sealed class Shard : ILoopWorkItem, ICommitSink
         // While the request keeps waiting, the inputs are the work of others, such as recovery.
         if (expensive is { IsReleased: true })
         {
-            _requests.FairQueue.Charge(expensive.Connection.Peer, startedUs, _services.Clock.MonotonicUs);
+            _requests.FairQueue.Charge(expensive.Connection.Credential, startedUs, _services.Clock.MonotonicUs);
         }
     }
 

@@ -46,6 +46,9 @@ internal sealed class ShardServices
     /// </summary>
     public required ReceiveBudget ReplyBudget { get; init; }
 
+    /// <inheritdoc cref="OsdNetwork.PeerBudget"/>
+    public required ReceiveBudget PeerBudget { get; init; }
+
     /// <summary>The log in which the shards name the clients that they keep delaying.</summary>
     public required RejectionLog RejectionLog { get; init; }
 

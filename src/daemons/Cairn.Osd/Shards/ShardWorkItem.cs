@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Cairn.Maps;
+using Cairn.Messaging.DataPlane;
 using Cairn.Pg;
 using Cairn.Pg.Effects;
 using Cairn.Pg.Hosting;
@@ -28,7 +29,7 @@ internal sealed record PeerMessageWorkItem(
     OsdId From,
     PgMessage Message,
     ReadOnlyMemory<byte> Data,
-    IDisposable Payload,
+    PooledBuffer Payload,
     PeerConnection? Connection = null
 ) : ShardWorkItem, IPendingItem
 {
@@ -37,7 +38,7 @@ internal sealed record PeerMessageWorkItem(
     /// </summary>
     public Activity? Span { get; init; }
 
-    int IPendingItem.Bytes => Data.Length;
+    int IPendingItem.Bytes => Payload.Length;
 
     bool IPendingItem.IsRetransmitted => true;
 }

@@ -7,6 +7,7 @@ using Cairn.Messaging.DataPlane;
 using Cairn.Messaging.DataPlane.Handshake;
 using Cairn.Messaging.DataPlane.Loops;
 using Cairn.Messaging.DataPlane.Transport;
+using Cairn.Security;
 using Microsoft.Extensions.Logging;
 
 namespace Cairn.Hosting.Listening;
@@ -22,6 +23,18 @@ public sealed class DataListener : IAsyncDisposable
     private const string ModeChanged = "the cluster now requires secure connections";
 
     /// <summary>
+    /// An OSD needs one connection for PG messages, and a few for heartbeats and probes. The rest is for connections that
+    /// it has abandoned, which remain open until they time out.
+    /// </summary>
+    private const int MaxConnectionsPerOsd = 32;
+
+    /// <summary>The header of an OSD's frame has a few numbers, and the padding of a ping.</summary>
+    private const int MaxOsdHeaderBytes = 8 << 10;
+
+    /// <summary>The number of pings from all OSDs whose replies have not been sent yet.</summary>
+    private const int MaxUnansweredPings = 4096;
+
+    /// <summary>
     /// While other clients are waiting for budget, a client must send a chunk of its payload (up to 512 KiB) within
     /// this time.
     /// </summary>
@@ -32,6 +45,7 @@ public sealed class DataListener : IAsyncDisposable
     private readonly DataPlaneOptions _options;
     private readonly Func<DataConnection, IFrameHandler> _accept;
     private readonly Func<EntityName, ReceiveBudget?> _getBudget;
+    private readonly ReceiveBudget _heartbeatBudget;
     private readonly ILogger _logger;
     private readonly Socket _tcpSocket;
     private readonly Socket _unixSocket;
@@ -51,9 +65,7 @@ public sealed class DataListener : IAsyncDisposable
     /// The address to listen on. Port 0 selects any free port; see <see cref="Address"/>.
     /// </param>
     /// <param name="accept">Returns the handler for a new connection. The peer has already been authenticated.</param>
-    /// <param name="getBudget">
-    /// Returns the budget for a peer's requests, or null for OSDs, which throttle themselves.
-    /// </param>
+    /// <param name="getBudget">Returns the budget for a peer's requests or PG messages, or null for no limit.</param>
     /// <exception cref="IOException">The address cannot be bound.</exception>
     public DataListener(
         DataPlaneOptions options,
@@ -66,6 +78,7 @@ public sealed class DataListener : IAsyncDisposable
         _options = options;
         _accept = accept;
         _getBudget = getBudget;
+        _heartbeatBudget = new ReceiveBudget(maxBytes: long.MaxValue, MaxUnansweredPings, options.Time);
         _logger = logger;
 
         // A quarter of the connection slots is reserved for OSDs.
@@ -326,6 +339,7 @@ public sealed class DataListener : IAsyncDisposable
     {
         if (accepted.Peer.IsOsd)
         {
+            CloseOldestIfTooMany(accepted.Peer);
             return;
         }
 
@@ -333,6 +347,23 @@ public sealed class DataListener : IAsyncDisposable
         if (!hasSlot)
         {
             Evict(accepted);
+        }
+    }
+
+    /// <summary>Closes the oldest connection of an OSD that has too many.</summary>
+    private void CloseOldestIfTooMany(EntityName osd)
+    {
+        lock (_lock)
+        {
+            DataConnection[] open = [.. _connections.Where(c => c.Peer == osd && !c.IsClosed)];
+            if (open.Length <= MaxConnectionsPerOsd)
+            {
+                return;
+            }
+
+            _options.RejectionLog.RecordExcess(osd, "data connections");
+            DataConnection oldest = open.MaxBy(static connection => connection.ConnectedMs)!;
+            oldest.Close(new IOException($"{osd} has more than {MaxConnectionsPerOsd} connections"));
         }
     }
 
@@ -397,9 +428,7 @@ public sealed class DataListener : IAsyncDisposable
         {
             HandshakeResult handshake = await handshaker.AcceptAsync(timeout.Token).ConfigureAwait(false);
 
-            // Now that the peer is known, its requests are subject to its memory budget and its capabilities.
-            handshake.Reader.Budget = _getBudget(handshake.Peer.Name)?.GetClientBudget(handshake.Peer);
-            handshake.Reader.HasCapabilities = () => _options.HasCapabilities(handshake.Peer);
+            ApplyLimits(handshake.Reader, handshake.Peer);
             return new DataConnection(handshake, _options, remote, isAccepted: true);
         }
         catch
@@ -413,6 +442,18 @@ public sealed class DataListener : IAsyncDisposable
 
             handshaker.Abort();
             throw;
+        }
+    }
+
+    /// <summary>Subjects the frames of an authenticated peer to its memory budget and its capabilities.</summary>
+    private void ApplyLimits(FrameReader reader, Credential peer)
+    {
+        reader.Budget = _getBudget(peer.Name)?.GetClientBudget(peer);
+        reader.HasCapabilities = () => _options.HasCapabilities(peer);
+        if (peer.Name.IsOsd)
+        {
+            reader.HeartbeatBudget = _heartbeatBudget.GetClientBudget(peer);
+            reader.MaxHeader = MaxOsdHeaderBytes;
         }
     }
 

@@ -293,7 +293,8 @@ public static partial class KnownOptions
                 OptionKind.Bytes,
                 "128MiB",
                 "Maximum amount of client request data that an OSD holds in memory. At this limit, "
-                    + "or at a quarter of osd_memory_target if that is lower, the OSD stops reading requests."
+                    + "or at a quarter of osd_memory_target if that is lower, the OSD stops reading requests. "
+                    + "Messages from other OSDs have a separate limit of the same size."
             )
             {
                 Min = MiB,

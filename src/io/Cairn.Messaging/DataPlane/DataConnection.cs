@@ -127,7 +127,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     internal Exception? CloseReason => _closeReason;
 
     /// <summary>The age of the connection.</summary>
-    private long ConnectedMs => (long)_options.Time.GetElapsedTime(_startTimestamp).TotalMilliseconds;
+    internal long ConnectedMs => (long)_options.Time.GetElapsedTime(_startTimestamp).TotalMilliseconds;
 
     /// <summary>Arbitrary state that the owner associates with the connection.</summary>
     public object? Tag { get; set; }

@@ -14,7 +14,7 @@ public sealed class PooledBuffer : IDisposable
 {
     private readonly byte[] _array;
     private readonly int _start;
-    private readonly ClientReceiveBudget? _share;
+    private ClientReceiveBudget? _share;
     private ChecksummedMemory? _checksummed;
     private long _reservedBytes;
 
@@ -107,6 +107,15 @@ public sealed class PooledBuffer : IDisposable
             _share.Adjust(reservedBytes - _reservedBytes);
             _reservedBytes = reservedBytes;
         }
+    }
+
+    /// <summary>
+    /// Releases the buffer's reservation early, because another limit now covers it. The caller must be its only owner.
+    /// </summary>
+    public void ReleaseReservation()
+    {
+        _share?.Release(_reservedBytes, _pendingBytes);
+        _share = null;
     }
 
     /// <summary>Adds a reference for an additional owner, which must dispose it.</summary>

@@ -30,6 +30,12 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
     private long _chargedBytes;
     private int _count;
 
+    /// <summary>
+    /// Whether bytes count against all senders as soon as they are announced. Otherwise each sender can begin one
+    /// message of any size at the same moment, and a single client could cause that through many OSDs.
+    /// </summary>
+    public bool ChargesAnnouncedBytes { get; init; }
+
     /// <summary>The bytes received plus the bytes reserved for replies.</summary>
     public long Bytes => Interlocked.Read(ref _bytes);
 
@@ -288,6 +294,11 @@ public sealed class ReceiveBudget(long maxBytes, int maxCount, TimeProvider time
 
     private void UpdateUsage(ClientReceiveBudget share, long bytes, long pendingBytes)
     {
+        if (ChargesAnnouncedBytes)
+        {
+            pendingBytes = 0;
+        }
+
         long chargedBefore = GetChargedBytes(share);
         share.Bytes += bytes;
         share.PendingBytes += pendingBytes;

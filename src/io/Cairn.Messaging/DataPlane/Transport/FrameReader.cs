@@ -54,9 +54,15 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     public int MaxPayload { get; set; } = FramePreamble.MaxPayloadBytes;
 
     /// <summary>
-    /// The memory budget for requests and their replies, or null if the sender enforces its own limit.
+    /// The memory budget for the peer's frames and their replies, or null if this side has opened the connection.
     /// </summary>
     public ClientReceiveBudget? Budget { get; set; }
+
+    /// <summary>
+    /// The budget for an OSD's frames without a payload, or null if the peer is not an OSD. These are heartbeats, which
+    /// must not wait for memory that PG messages hold, because this OSD would be reported as down.
+    /// </summary>
+    public ClientReceiveBudget? HeartbeatBudget { get; set; }
 
     /// <summary>
     /// Whether the peer has any capabilities. Checked before the payload of a large request is received.
@@ -70,6 +76,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     public long PendingChunk => Budget is { HasWaiters: true } ? Volatile.Read(ref _currentChunk) : 0;
 
     private int BufferedBytes => _end - _start;
+
+    private bool IsPeerOsd => HeartbeatBudget is not null;
 
     /// <summary>
     /// Reads the next frame: a fixed-size preamble with the lengths, then the header, then the payload. Returns null if
@@ -100,8 +108,8 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
         VerifyHeader(preamble);
 
-        // Only clients have a memory budget. If a client's request is too large or unauthorized, its payload is
-        // skipped, and a placeholder is returned for the handler to reject.
+        // If a client's request is too large or unauthorized, its payload is skipped, and a placeholder is returned for
+        // the handler to reject.
         if (Budget is not null && MustDiscardPayload(preamble))
         {
             Frame request = await DiscardPayloadAsync(preamble, cancellationToken).ConfigureAwait(false);
@@ -137,12 +145,13 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
 
         VerifyHeader(preamble);
-        if (Budget is not null && !Budget.TryAcquire(preamble.PayloadLength))
+        ClientReceiveBudget? budget = GetBudget(preamble);
+        if (budget is not null && !budget.TryAcquire(preamble.PayloadLength))
         {
             return false;
         }
 
-        payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget);
+        payload = BufferPool.Shared.Rent(preamble.PayloadLength, budget);
         MoveBufferedPayload(preamble, payload);
         frame = DecodeOrDisposePayload(preamble, payload);
         return true;
@@ -191,10 +200,13 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
     private void VerifyHeader(FramePreamble preamble) =>
         preamble.VerifyHeader(_buffer.AsSpan(_start), GetHeader(preamble));
 
+    private ClientReceiveBudget? GetBudget(FramePreamble preamble) =>
+        IsPeerOsd && preamble.PayloadLength == 0 ? HeartbeatBudget : Budget;
+
     /// <summary>Whether a client's request is rejected without reserving memory for its payload.</summary>
     private bool MustDiscardPayload(FramePreamble preamble)
     {
-        if (!HasLargePayload(preamble))
+        if (IsPeerOsd || !HasLargePayload(preamble))
         {
             return false;
         }
@@ -282,7 +294,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         // The whole payload is reserved from the budget. A small one is already in the receive buffer, whereas a large
         // one has yet to arrive, so it also counts as pending.
         int pendingBytes = HasLargePayload(preamble) ? preamble.PayloadLength : 0;
-        ClientReceiveBudget? budget = Budget;
+        ClientReceiveBudget? budget = GetBudget(preamble);
         if (budget is not null && !budget.TryAcquire(preamble.PayloadLength, pendingBytes))
         {
             await budget.AcquireAsync(preamble.PayloadLength, pendingBytes, cancellationToken).ConfigureAwait(false);
@@ -296,7 +308,7 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
         }
 
         // The buffer takes over the reservation, and releases it when it is disposed.
-        PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, Budget, pendingBytes);
+        PooledBuffer payload = BufferPool.Shared.Rent(preamble.PayloadLength, budget, pendingBytes);
         try
         {
             int filledBytes = MoveBufferedPayload(preamble, payload);
