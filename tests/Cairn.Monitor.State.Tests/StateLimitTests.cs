@@ -76,6 +76,25 @@ public sealed class StateLimitTests
     }
 
     [Fact]
+    public void A_CRUSH_text_is_refused_before_it_takes_many_times_its_size()
+    {
+        ResultAssert.Is(ErrorCode.CrushMapTooComplex, SetCrushText(new string('{', 1 << 20)), "too many words");
+
+        string shadows = CreateCrushText(hosts: 500, classes: 500);
+        ResultAssert.Is(ErrorCode.CrushMapTooComplex, SetCrushText(shadows), "too many for 500 device classes");
+    }
+
+    [Fact]
+    public void The_CRUSH_text_of_the_largest_cluster_is_accepted()
+    {
+        string text = CrushText.Write(CrushText.Read(CreateCrushText(hosts: 10_000, classes: 3)));
+
+        Assert.InRange(text.Length, 1 << 20, 4 << 20);
+        ChangeResult result = SetCrushText(text);
+        Assert.True(result.Status == CommandStatus.Ok, result.Message);
+    }
+
+    [Fact]
     public void A_full_configuration_accepts_only_values_that_take_no_more_space()
     {
         Assert.Equal(CommandStatus.Ok, SetLogLevel("osd.0", length: 3 << 20).Status);
@@ -114,6 +133,28 @@ public sealed class StateLimitTests
             });
         return map with { Buckets = map.Buckets.AddRange(buckets.Select(static b => KeyValuePair.Create(b.Id, b))) };
     }
+
+    /// <summary>Creates the text of a map in which each host has one OSD.</summary>
+    private static string CreateCrushText(int hosts, int classes)
+    {
+        IEnumerable<int> ids = Enumerable.Range(0, hosts);
+        IEnumerable<string> lines =
+        [
+            .. ids.Select(id => $"device {id} osd.{id} class c{id % classes}"),
+            "type 0 osd",
+            "type 1 host",
+            .. ids.Select(static id => $"host host{id} {{ id {-1 - id} alg straw2 item osd.{id} weight 1 }}"),
+        ];
+        return string.Join('\n', lines);
+    }
+
+    private ChangeResult SetCrushText(string text) =>
+        _world.Command(
+            new Command
+            {
+                CrushSetMap = new() { Text = text, Force = true },
+            }
+        );
 
     private ChangeResult SetLogLevel(string section, int length)
     {

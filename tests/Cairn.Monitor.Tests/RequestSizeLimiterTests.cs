@@ -1,8 +1,13 @@
+using System.Buffers;
 using System.Buffers.Binary;
+using System.IO.Pipelines;
 using Cairn.Common;
 using Cairn.Daemons;
+using Cairn.Maps.Stats;
 using Cairn.Messaging.DataPlane;
+using Cairn.Messaging.Wire;
 using Cairn.Security;
+using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -29,6 +34,80 @@ public sealed class RequestSizeLimiterTests
         _finished.SetResult();
         await Task.WhenAll(first, second);
         Assert.True(await IsServedAsync("client.a", 64 * MiB));
+    }
+
+    [Fact]
+    public async Task A_measured_request_is_charged_for_its_fields_until_it_has_been_served()
+    {
+        // This takes 100 KB, and 37 MB once it is parsed.
+        byte[] report = CreateEmptyPgStats(50_000);
+        Task first = ServeMeasuredAsync(CreateCall(report), _ => _finished.Task);
+
+        Assert.False(await IsMeasuredCallServedAsync(report));
+        Assert.True(await IsMeasuredCallServedAsync(CreateEmptyPgStats(100)));
+
+        _finished.SetResult();
+        await first;
+        Assert.True(await IsMeasuredCallServedAsync(report));
+    }
+
+    [Theory]
+    [InlineData("known elements")]
+    [InlineData("unknown fields")]
+    [InlineData("truncated element")]
+    public void The_estimate_covers_what_the_parser_allocates(string shape)
+    {
+        using MemoryStream unknownFields = new();
+        using CodedOutputStream output = new(unknownFields);
+        for (int number = 1000; number < 11_000; number++)
+        {
+            output.WriteTag(number, WireFormat.WireType.Varint);
+            output.WriteInt32(0);
+        }
+
+        output.Flush();
+        byte[] message = shape switch
+        {
+            "known elements" => CreateEmptyPgStats(10_000),
+            "unknown fields" => unknownFields.ToArray(),
+            _ => [0x0a, 0xff, 0xff, 0x7f, .. unknownFields.ToArray()],
+        };
+
+        // The first run initializes the types.
+        MeasureParser(message);
+        Assert.InRange(MeasureParser(message), 0, 1.5 * MessageCostEstimator.Estimate(message, long.MaxValue));
+    }
+
+    private static long MeasureParser(byte[] message)
+    {
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        try
+        {
+            ReportStatsRequest.Parser.ParseFrom(message);
+        }
+        catch (InvalidProtocolBufferException)
+        {
+            // The memory has been allocated nevertheless.
+        }
+
+        return GC.GetAllocatedBytesForCurrentThread() - before;
+    }
+
+    private static byte[] CreateEmptyPgStats(int count) =>
+        new ReportStatsRequest { Pgs = { Enumerable.Repeat(new PgStat(), count) } }.ToByteArray();
+
+    private Task ServeMeasuredAsync(HttpContext call, RequestDelegate serve) =>
+        _limiter.ServeMeasuredAsync(new Credential(EntityName.Osd(0)), call, serve, maxBytes: 2 << 20);
+
+    private async Task<bool> IsMeasuredCallServedAsync(byte[] message)
+    {
+        bool isServed = false;
+        await ServeMeasuredAsync(CreateCall(message), _ =>
+        {
+            isServed = true;
+            return Task.CompletedTask;
+        });
+        return isServed;
     }
 
     /// <summary>Starts a call, and waits until it is being served.</summary>
@@ -65,17 +144,26 @@ public sealed class RequestSizeLimiterTests
     private Task CallAsync(string client, HttpContext call, RequestDelegate serve) =>
         _limiter.ServeLargeAsync(new Credential(EntityName.Parse(client)), call, serve);
 
-    /// <summary>Creates a call whose body has only the prefix of a gRPC message.</summary>
-    private static DefaultHttpContext CreateCall(uint length)
+    private static DefaultHttpContext CreateCall(byte[] message) => CreateCall((uint)message.Length, message);
+
+    /// <summary>Creates a call whose body has the prefix of a gRPC message, and any part of its content.</summary>
+    private static DefaultHttpContext CreateCall(uint length, byte[]? content = null)
     {
         byte[] prefix = new byte[5];
         BinaryPrimitives.WriteUInt32BigEndian(prefix.AsSpan(1), length);
 
         DefaultHttpContext call = new();
-        call.Request.Body = new MemoryStream(prefix);
+        byte[] body = [.. prefix, .. content ?? []];
+
+        // As in Kestrel, the stream and the reader share one buffer.
+        PipeReader reader = PipeReader.Create(new ReadOnlySequence<byte>(body));
+        call.Request.Body = reader.AsStream();
+        call.Features.Set<IRequestBodyPipeFeature>(new BodyPipeFeature(reader));
         call.Features.Set<IHttpMaxRequestBodySizeFeature>(new BodySizeFeature());
         return call;
     }
+
+    private sealed record BodyPipeFeature(PipeReader Reader) : IRequestBodyPipeFeature;
 
     private sealed class BodySizeFeature : IHttpMaxRequestBodySizeFeature
     {

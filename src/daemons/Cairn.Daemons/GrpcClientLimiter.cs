@@ -19,6 +19,9 @@ namespace Cairn.Daemons;
 /// </remarks>
 public sealed class GrpcClientLimiter
 {
+    /// <summary>The size limit for the requests of a peer that needs no large ones.</summary>
+    public const int DefaultMaxRequestBytes = RequestSizeLimiter.MaxSmallBytes;
+
     /// <summary>Each call can hold a partially received request of up to 256 KiB.</summary>
     private const int MaxCalls = 256;
 
@@ -29,9 +32,6 @@ public sealed class GrpcClientLimiter
 
     /// <summary>A stream keeps its request in memory for as long as it lasts.</summary>
     private const int MaxStreamRequestBytes = 4 << 10;
-
-    /// <summary>This reduces the largest request from 64 MiB to 2 MiB.</summary>
-    private const int ReducedSizeDivisor = 32;
 
     /// <summary>
     /// After an expensive call, the client's next one waits this many times as long as the call took.
@@ -79,8 +79,11 @@ public sealed class GrpcClientLimiter
     /// </summary>
     public Func<Credential, bool> AllowsLargeRequests { get; set; } = static _ => false;
 
-    /// <summary>Whether a peer's large requests are limited to 2 MiB. A parsed request can be many times larger.</summary>
-    public Func<Credential, bool> HasReducedRequestSize { get; set; } = static _ => false;
+    /// <summary>
+    /// The size of a peer's largest request, at most 8 MiB. If this is set, it replaces
+    /// <see cref="AllowsLargeRequests"/>, applies to OSDs too, and each request is measured before it is parsed.
+    /// </summary>
+    public Func<Credential, int>? GetMaxRequestBytes { get; set; }
 
     /// <summary>Whether calls share the CPU with latency-sensitive work, such as Raft heartbeats.</summary>
     public bool IsThrottled { get; init; }
@@ -107,10 +110,10 @@ public sealed class GrpcClientLimiter
         {
             await ServeClientAsync(peer.Credential, call, serve);
         }
-        else if (IsThrottled && peer.Credential.Name.IsOsd)
+        else if (GetMaxRequestBytes is not null && peer.Credential.Name.IsOsd)
         {
             // An OSD needs no slot, but a stolen key must not be able to fill a monitor's memory.
-            await _sizeLimiter.ServeLargeAsync(peer.Credential, call, serve);
+            await _sizeLimiter.ServeMeasuredAsync(peer.Credential, call, serve, GetMaxRequestBytes(peer.Credential));
         }
         else
         {
@@ -193,13 +196,12 @@ public sealed class GrpcClientLimiter
             return ServeExpensiveAsync(client, call, serve);
         }
 
-        if (!AllowsLargeRequests(client))
+        if (GetMaxRequestBytes is not null)
         {
-            return serve(call);
+            return _sizeLimiter.ServeMeasuredAsync(client, call, serve, GetMaxRequestBytes(client));
         }
 
-        int divisor = HasReducedRequestSize(client) ? ReducedSizeDivisor : 1;
-        return _sizeLimiter.ServeLargeAsync(client, call, serve, divisor);
+        return AllowsLargeRequests(client) ? _sizeLimiter.ServeLargeAsync(client, call, serve) : serve(call);
     }
 
     /// <summary>

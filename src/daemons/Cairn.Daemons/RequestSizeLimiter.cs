@@ -1,11 +1,13 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Collections.Concurrent;
+using System.Globalization;
 using System.IO.Pipelines;
 using System.Threading.RateLimiting;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.DataPlane;
 using Cairn.Security;
+using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -23,13 +25,28 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
     public const int MaxSmallBytes = 256 << 10;
 
     /// <summary>The maximum message size, plus framing.</summary>
-    public const int MaxLargeBytes = GrpcChannelFactory.MaxMessageBytes + 64;
+    public const int MaxLargeBytes = GrpcChannelFactory.MaxMessageBytes + FramingBytes;
+
+    private const int FramingBytes = 64;
 
     /// <summary>The maximum total size of one client's large requests.</summary>
     private const int MaxBytesPerClient = 2 * GrpcChannelFactory.MaxMessageBytes;
 
+    /// <summary>
+    /// A measured request counts twice, so one client's take 64 MiB. The leader also holds those that the other
+    /// monitors forward.
+    /// </summary>
+    private const int MeasuredWeight = 2;
+
+    private const int MaxMeasuredBytes = MaxBytesPerClient / MeasuredWeight;
+
+    /// <summary>A request is in memory as received, as UTF-16 strings, and again as a log entry.</summary>
+    private const int CopiesOfRequest = 6;
+
     /// <summary>A gRPC message begins with a flag byte and a big-endian length.</summary>
     private const int PrefixBytes = 5;
+
+    private const string Resource = "memory for gRPC requests";
 
     /// <summary>
     /// The limiter of each client that has sent a large request, with one permit for each byte. A partitioned limiter
@@ -45,10 +62,9 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
     /// A call that exceeds the limit is rejected. If it waited instead, its data would fill the connection's
     /// flow-control window, and the calls it is waiting for could not be read completely.
     /// </remarks>
-    /// <param name="divisor">The factor by which the client's limits are lower than the highest ones.</param>
-    public async Task ServeLargeAsync(Credential client, HttpContext call, RequestDelegate serve, int divisor = 1)
+    public async Task ServeLargeAsync(Credential client, HttpContext call, RequestDelegate serve)
     {
-        SetRequestSizeLimit(call, MaxLargeBytes / divisor);
+        SetRequestSizeLimit(call, MaxLargeBytes);
 
         // Small requests do not count toward the client's limit, and are never rejected.
         long announcedBytes = await PeekLengthAsync(call.Request.BodyReader);
@@ -58,19 +74,108 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
             return;
         }
 
-        int countedBytes = (int)Math.Min(announcedBytes * divisor, GrpcChannelFactory.MaxMessageBytes);
-        ConcurrencyLimiter limiter = _limiters.GetOrAdd(client, static _ => CreateLimiter());
-        using RateLimitLease lease = limiter.AttemptAcquire(countedBytes);
-        if (!lease.IsAcquired)
+        using RateLimitLease? lease = TryReserve(client, Math.Min(announcedBytes, GrpcChannelFactory.MaxMessageBytes));
+        if (lease is null)
         {
-            int limitMiB = (MaxBytesPerClient / divisor) >> 20;
-            rejectionLog.Record($"{client.Name} has reached the limit of {limitMiB} MiB of gRPC requests in flight");
-            rejectionLog.RecordExcess(client.Name, "memory for gRPC requests");
             GrpcClientLimiter.Reject(call);
             return;
         }
 
         await serve(call);
+    }
+
+    /// <summary>
+    /// Serves a call if the memory that its request will take once it is parsed is within its client's limit.
+    /// </summary>
+    /// <param name="maxBytes">The size of the largest message that the client may send.</param>
+    /// <inheritdoc cref="ServeLargeAsync" path="/remarks"/>
+    public async Task ServeMeasuredAsync(Credential client, HttpContext call, RequestDelegate serve, int maxBytes)
+    {
+        SetRequestSizeLimit(call, maxBytes + FramingBytes);
+        long length = await PeekLengthAsync(call.Request.BodyReader);
+        if (length > maxBytes)
+        {
+            Refuse(client, call, $"the request has {length} bytes, but {client.Name} may send at most {maxBytes}");
+            return;
+        }
+
+        long copyBytes = CopiesOfRequest * length;
+        using RateLimitLease? copies = TryReserve(client, GetMeasuredCharge(copyBytes));
+        ArraySegment<byte>? request = copies is null ? null : await TryReadAsync(call.Request.Body, (int)length);
+        if (request is not ArraySegment<byte> body)
+        {
+            GrpcClientLimiter.Reject(call);
+            return;
+        }
+
+        ReadOnlySpan<byte> message = body.AsSpan(Math.Min(PrefixBytes, body.Count));
+        long objectBytes = MessageCostEstimator.Estimate(message, MaxMeasuredBytes);
+        if (copyBytes + objectBytes > MaxMeasuredBytes)
+        {
+            Refuse(client, call, $"the request has too many fields to be parsed in {MaxMeasuredBytes >> 20} MiB");
+            return;
+        }
+
+        using RateLimitLease? objects = TryReserve(client, GetMeasuredCharge(objectBytes));
+        if (objects is null)
+        {
+            GrpcClientLimiter.Reject(call);
+            return;
+        }
+
+        call.Request.Body = new MemoryStream(body.Array!, body.Offset, body.Count);
+        await serve(call);
+    }
+
+    /// <summary>Small amounts do not count toward the client's limit, so that its heartbeats always pass.</summary>
+    private static long GetMeasuredCharge(long bytes) => bytes <= MaxSmallBytes ? 0 : MeasuredWeight * bytes;
+
+    /// <summary>
+    /// Reads a request up to one byte beyond its announced end, so that gRPC can detect if it has another length.
+    /// </summary>
+    /// <returns>Null if the caller has disconnected.</returns>
+    private static async Task<ArraySegment<byte>?> TryReadAsync(Stream body, int announcedBytes)
+    {
+        try
+        {
+            byte[] buffer = new byte[PrefixBytes + announcedBytes + 1];
+            int count = await body.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false);
+            return new ArraySegment<byte>(buffer, 0, count);
+        }
+        catch (Exception e) when (e is IOException or OperationCanceledException)
+        {
+            return null;
+        }
+    }
+
+    /// <returns>Null if the client has reached its limit.</returns>
+    private RateLimitLease? TryReserve(Credential client, long bytes)
+    {
+        if (bytes == 0)
+        {
+            return FreeLease.Instance;
+        }
+
+        ConcurrencyLimiter limiter = _limiters.GetOrAdd(client, static _ => CreateLimiter());
+        RateLimitLease lease = limiter.AttemptAcquire((int)bytes);
+        if (lease.IsAcquired)
+        {
+            return lease;
+        }
+
+        lease.Dispose();
+        rejectionLog.Record($"{client.Name} has reached the limit on the memory of its gRPC requests in flight");
+        rejectionLog.RecordExcess(client.Name, Resource);
+        return null;
+    }
+
+    /// <summary>Answers a call with an error that a retry would get too.</summary>
+    private void Refuse(Credential client, HttpContext call, string reason)
+    {
+        rejectionLog.RecordExcess(client.Name, Resource);
+        call.Response.ContentType = "application/grpc";
+        call.Response.Headers.GrpcStatus = ((int)StatusCode.ResourceExhausted).ToString(CultureInfo.InvariantCulture);
+        call.Response.Headers.GrpcMessage = reason;
     }
 
     private static ConcurrencyLimiter CreateLimiter() =>
@@ -99,6 +204,21 @@ internal sealed class RequestSizeLimiter(RejectionLog rejectionLog)
         catch (Exception e) when (e is IOException or OperationCanceledException)
         {
             return 0;
+        }
+    }
+
+    private sealed class FreeLease : RateLimitLease
+    {
+        public static FreeLease Instance { get; } = new();
+
+        public override bool IsAcquired => true;
+
+        public override IEnumerable<string> MetadataNames => [];
+
+        public override bool TryGetMetadata(string metadataName, out object? metadata)
+        {
+            metadata = null;
+            return false;
         }
     }
 }

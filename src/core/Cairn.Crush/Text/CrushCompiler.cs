@@ -26,14 +26,34 @@ internal sealed partial class CrushCompiler
             dialect == CrushTextDialect.Pacific ? CrushText.MaxPacificDeviceWeight : CrushText.MaxDeviceWeight;
     }
 
-    public static CrushMap Compile(CrushSyntax syntax, CrushTextDialect dialect)
+    public static CrushMap Compile(CrushSyntax syntax, CrushTextDialect dialect, long maxBytes)
     {
         var compiler = new CrushCompiler(syntax, dialect);
         compiler.SetTunables();
         compiler.AddDevices();
         compiler.AddTypes();
         compiler.AddBuckets();
+        compiler.RequireShadowsWithin(maxBytes);
         return compiler.BuildMap();
+    }
+
+    /// <summary>Each class gets a shadow of each bucket, so a short text can describe a huge map.</summary>
+    private void RequireShadowsWithin(long maxBytes)
+    {
+        const long BucketBytes = 256;
+        const long ItemBytes = 16;
+
+        // A shadow has the names of its bucket and its class, and links to the shadows of that bucket's child buckets.
+        long bytesPerClass = _buckets.Values.Sum(static bucket =>
+            BucketBytes + (sizeof(char) * bucket.Name.Length) + (ItemBytes * bucket.Items.Count(static i => i.Id < 0))
+        );
+        long classNameBytes = _classIds.Keys.Sum(static name => (long)sizeof(char) * name.Length);
+        long bytes = (bytesPerClass * _classIds.Count) + (classNameBytes * _buckets.Count);
+        if (bytes > maxBytes)
+        {
+            string problem = $"{_buckets.Count} buckets are too many for {_classIds.Count} device classes";
+            throw _syntax.Buckets[^1].Name.CreateError(problem, ErrorCode.CrushMapTooComplex);
+        }
     }
 
     /// <summary>

@@ -5,10 +5,13 @@ namespace Cairn.Crush.Text;
 /// </summary>
 internal static class CrushLexer
 {
+    /// <summary>The memory of a token, with its text and its share of the syntax tree.</summary>
+    private const int TokenBytes = 64;
+
     /// <summary>
     /// Splits text into words and brackets, each with its line and column. Skips white space and comments.
     /// </summary>
-    public static List<Token> Tokenize(string text)
+    public static List<Token> Tokenize(string text, long maxBytes)
     {
         var tokens = new List<Token>();
         int line = 1;
@@ -36,6 +39,10 @@ internal static class CrushLexer
                 int end = IsBracket(current) ? position + 1 : FindEndOfWord(text, position);
                 tokens.Add(new Token(text[position..end], line, Column: position - lineStart + 1));
                 position = end;
+                if (tokens.Count > maxBytes / TokenBytes)
+                {
+                    throw tokens[^1].CreateError("the map has too many words", ErrorCode.CrushMapTooComplex);
+                }
             }
         }
 

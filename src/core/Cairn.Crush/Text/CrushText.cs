@@ -29,14 +29,21 @@ public static class CrushText
     /// </summary>
     public const uint MaxPacificDeviceWeight = 100;
 
+    /// <param name="maxBytes">
+    /// The approximate limit on the memory for the words of the text, and on that for the map's shadow buckets.
+    /// </param>
     /// <exception cref="CrushTextException">
     /// The text is not valid. The message gives the line, the column and the problem.
     /// </exception>
-    public static CrushMap Read(string text, CrushTextDialect dialect = CrushTextDialect.Any)
+    public static CrushMap Read(
+        string text,
+        CrushTextDialect dialect = CrushTextDialect.Any,
+        long maxBytes = long.MaxValue
+    )
     {
-        List<Token> tokens = CrushLexer.Tokenize(text);
+        List<Token> tokens = CrushLexer.Tokenize(text, maxBytes);
         CrushSyntax syntax = new CrushParser(tokens, dialect).Parse();
-        return CrushCompiler.Compile(syntax, dialect);
+        return CrushCompiler.Compile(syntax, dialect, maxBytes);
     }
 
     public static string Write(CrushMap map, CrushTextDialect dialect = CrushTextDialect.Any) =>

@@ -16,6 +16,9 @@ internal static class CrushSetMapHandler
     private const int TrialReplicas = 3;
     private const int MaxTextLength = 16 << 20;
 
+    /// <summary>A map with 10,000 OSDs, each on a host of its own, needs half of this.</summary>
+    private const long MaxParserBytes = 48 << 20;
+
     /// <summary>The maximum number of steps in a rule. Real rules have three to ten.</summary>
     private const int MaxSteps = 100;
 
@@ -36,7 +39,8 @@ internal static class CrushSetMapHandler
         CrushMap crush;
         try
         {
-            crush = CrushText.Read(command.Text);
+            long maxBytes = draft.IsFromRelease01 ? long.MaxValue : MaxParserBytes;
+            crush = CrushText.Read(command.Text, maxBytes: maxBytes);
             crush.Validate();
         }
         catch (CrushTextException exception)

@@ -24,6 +24,12 @@ namespace Cairn.Monitor.Hosting;
 /// <summary>Assembles a monitor and runs it until it is asked to stop.</summary>
 internal static class MonitorHost
 {
+    /// <summary>The text of a CRUSH map with 10,000 OSDs, each on a host of its own, has less than half of this.</summary>
+    private const int MaxCrushRequestBytes = 8 << 20;
+
+    /// <summary>This holds the statistics of 10,000 PGs, or a plan that moves 50,000.</summary>
+    private const int MaxBulkRequestBytes = 2 << 20;
+
     // systemd and `cairn dev down` wait 10 s before they kill the process.
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(8);
 
@@ -103,8 +109,7 @@ internal static class MonitorHost
         StateFeed feed = app.Services.GetRequiredService<StateFeed>();
         app.RestrictAnonymousAccess("cairn.certificates.CertificateService");
         clientLimiter.HasCapabilities = peer => CanReadMaps(peer, feed.State.Map);
-        clientLimiter.AllowsLargeRequests = peer => CanSendLargeRequests(peer, feed.State.Map);
-        clientLimiter.HasReducedRequestSize = peer => !CanReplaceCrushMap(peer, feed.State.Map);
+        clientLimiter.GetMaxRequestBytes = peer => GetMaxRequestBytes(peer, feed.State.Map);
 
         TimeProvider time = app.Services.GetRequiredService<TimeProvider>();
         ClientThrottle throttle = new(feed, clientLimiter.HasCapabilities, clientLimiter.RejectionLog, time);
@@ -113,13 +118,6 @@ internal static class MonitorHost
         app.Use(LargeReplyLimiter.ServeAsync);
         app.MapGrpcService<MonitorRpcService>();
         app.MapGrpcService<CertificateIssuer>();
-    }
-
-    /// <summary>A CRUSH map is the only request of a client that can exceed the reduced size.</summary>
-    private static bool CanReplaceCrushMap(Credential client, OsdMap? map)
-    {
-        string caps = map is null ? "" : ClientCaps.Get(map, client.Name.ToString()).Mon;
-        return MonCaps.Parse(caps).Allows(Access.Read | Access.Write);
     }
 
     private static void AddServices(
@@ -153,16 +151,27 @@ internal static class MonitorHost
     private static bool CanReadMaps(Credential peer, OsdMap? map) =>
         RpcAuthorizer.GetDenialReason(new RpcCaller(peer), map, Right.ReadMaps) is null;
 
-    /// <summary>Whether a client may send large requests, which CRUSH maps need.</summary>
-    private static bool CanSendLargeRequests(Credential peer, OsdMap? map)
+    /// <summary>Returns the size of the largest request that a key needs.</summary>
+    private static int GetMaxRequestBytes(Credential peer, OsdMap? map)
     {
         if (!CanReadMaps(peer, map))
         {
-            return false;
+            return GrpcClientLimiter.DefaultMaxRequestBytes;
+        }
+
+        if (peer.Name.IsOsd)
+        {
+            return MaxBulkRequestBytes;
         }
 
         Principal client = Principal.Find(map, peer.Name);
-        return client.HasAny(Right.Write | Right.Operator) || client.MonCaps.Has(Role.Gateway);
+        if (client.HasAny(Right.Write))
+        {
+            return MaxCrushRequestBytes;
+        }
+
+        bool sendsBulkRequests = client.HasAny(Right.Operator) || client.MonCaps.Has(Role.Gateway);
+        return sendsBulkRequests ? MaxBulkRequestBytes : GrpcClientLimiter.DefaultMaxRequestBytes;
     }
 
     /// <summary>
