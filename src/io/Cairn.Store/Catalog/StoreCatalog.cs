@@ -65,6 +65,9 @@ internal sealed class StoreCatalog
 
     public SnapshotCloneManager Clones { get; }
 
+    /// <summary>The chunks that the latest transaction has changed and that have too many extents, or null.</summary>
+    public HashSet<FragmentedChunk>? FragmentedChunks { get; set; }
+
     public GarbageQueue Garbage { get; }
 
     public UsageTable Usage { get; }
@@ -330,6 +333,7 @@ internal sealed class StoreCatalog
         long before = DataBytes;
         PutExtent(chunk, extent);
         UpdateOwnedBytes(onode, before);
+        NoteIfFragmented(onode, chunk);
         return chunk;
     }
 
@@ -354,6 +358,7 @@ internal sealed class StoreCatalog
         long before = DataBytes;
         chunk.PunchHole(from, to, _accounting);
         UpdateOwnedBytes(onode, before);
+        NoteIfFragmented(onode, chunk);
 
         if (chunk.IsEmpty)
         {
@@ -537,6 +542,18 @@ internal sealed class StoreCatalog
         changed.OwnedBytes += addedBytes;
         changed.Collection.CloneBytes += addedBytes;
         changed.Collection.IsDirty = true;
+    }
+
+    private void NoteIfFragmented(Onode onode, Chunk chunk)
+    {
+        // Pending data is about to be moved into its object, whose chunk is then checked.
+        if (chunk.Extents.Length <= Chunk.MaxExtents || onode.Id.IsPending)
+        {
+            return;
+        }
+
+        FragmentedChunks ??= [];
+        FragmentedChunks.Add(new FragmentedChunk(onode.Id, chunk.Id.Number));
     }
 
     /// <summary>The result of looking up an object. The onode is null if the object did not exist.</summary>

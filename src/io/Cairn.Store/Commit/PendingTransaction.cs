@@ -71,6 +71,9 @@ internal sealed class PendingTransaction
     /// <summary>Whether clients read this data from this store, in which case it should be cached.</summary>
     public bool ShouldCache { get; private set; }
 
+    /// <summary>Whether the store itself rewrites data with the same content, which even a clone allows.</summary>
+    public bool IsRewrite { get; set; }
+
     public void Initialize(PgId pg, ICommitSink sink, ulong token, bool shouldCache)
     {
         ShouldCache = shouldCache;

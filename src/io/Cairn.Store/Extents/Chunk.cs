@@ -7,6 +7,12 @@ namespace Cairn.Store.Extents;
 /// <summary>The extents of one chunk of an object, sorted by offset and without overlap. Gaps read as zeroes.</summary>
 internal sealed class Chunk(ChunkId id) : CachedRecord
 {
+    /// <summary>
+    /// A chunk with more extents is coalesced. Writes that are aligned to sectors of 512 bytes never give it more than
+    /// half of this.
+    /// </summary>
+    public const int MaxExtents = 512;
+
     private const int ExtentsPerWeight = 8;
     private const int MinArrayLength = 4;
 

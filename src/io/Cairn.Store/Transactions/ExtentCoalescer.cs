@@ -8,9 +8,6 @@ using Cairn.Store.Reading;
 
 namespace Cairn.Store.Transactions;
 
-/// <summary>A chunk of a head that has more than <see cref="ExtentCoalescer.MaxExtents"/> extents.</summary>
-internal readonly record struct FragmentedChunk(ObjectId Object, uint Number);
-
 /// <summary>
 /// Bounds the size of a chunk's record. Each tiny write or hole adds an extent, so a chunk that has too many gets its
 /// fragmented blocks rewritten whole, with the content that they have.
@@ -19,12 +16,13 @@ internal readonly record struct FragmentedChunk(ObjectId Object, uint Number);
 /// The rewrite is an ordinary transaction, which the submitter of the last write submits before it returns. Only that
 /// thread changes the PG's objects, so the content cannot change in between. If a crash loses the rewrite, the next
 /// write to the chunk causes it again.
+/// <para>
+/// A clone inherits the extents that its newer versions lose, so it is rewritten in the same way. It then owns whole
+/// blocks, including the bytes that it has shared until then, and inherits nothing more in them.
+/// </para>
 /// </remarks>
 internal sealed class ExtentCoalescer(EngineContext engine)
 {
-    /// <summary>Writes that are aligned to sectors of 512 bytes never give a chunk more than half of this.</summary>
-    public const int MaxExtents = 512;
-
     /// <summary>A block with more extents is rewritten, so that a chunk keeps at most a quarter of the limit.</summary>
     private const int MaxExtentsPerBlock = 4;
 
@@ -75,13 +73,19 @@ internal sealed class ExtentCoalescer(EngineContext engine)
     }
 
     /// <summary>Copies the part of a chunk that is in memory, and pins the segments that have the rest.</summary>
-    /// <returns>Null if the object does not exist, or the chunk has lost data.</returns>
+    /// <returns>Null if the object does not exist, or the chunk has no fragmented blocks or has lost data.</returns>
     private ChunkContent? CopyFromMemory(PgId pg, FragmentedChunk fragmented)
     {
         using (engine.StoreLock.Enter())
         {
             Onode? onode = engine.IndexReader.Query(fragmented, wanted => FindWithChunk(pg, wanted));
             if (onode is null)
+            {
+                return null;
+            }
+
+            List<int> blocks = FindFragmentedBlocks(engine.Catalog.FindChunk(onode, fragmented.Number));
+            if (blocks.Count == 0)
             {
                 return null;
             }
@@ -93,20 +97,19 @@ internal sealed class ExtentCoalescer(EngineContext engine)
                 return null;
             }
 
-            List<int> blocks = FindFragmentedBlocks(engine.Catalog.FindChunk(onode, fragmented.Number));
             ChunkContent content = new(data, onDisk ?? [], blocks);
             DiskReadTracker.PinSegments(content.OnDisk);
             return content;
         }
     }
 
-    /// <summary>Looks up an object, and loads one of its chunks into the cache.</summary>
+    /// <summary>Looks up an object, and loads the records that a read of one of its chunks needs.</summary>
     private Onode? FindWithChunk(PgId pg, FragmentedChunk fragmented)
     {
         Onode? onode = engine.Catalog.Find(pg, fragmented.Object);
         if (onode is not null)
         {
-            engine.Catalog.FindChunk(onode, fragmented.Number);
+            TransactionPrefetcher.PrefetchRead(engine.Catalog, onode, GetStart(fragmented), ExtentLayout.ChunkBytes);
         }
 
         return onode;

@@ -22,14 +22,11 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     /// </summary>
     private const int DefragmentationFactor = 32;
 
-    /// <summary>The chunks that the latest transaction has changed and that have too many extents, or null.</summary>
-    public HashSet<FragmentedChunk>? FragmentedChunks { get; private set; }
-
     /// <summary>Applies the operations of a validated transaction in order to the PG's collection.</summary>
     /// <param name="placements">The location of the data of each non-empty write, in order.</param>
     public void Apply(PgId pg, StoreTransaction transaction, IReadOnlyList<WriteDataLocation> placements)
     {
-        FragmentedChunks = null;
+        catalog.FragmentedChunks = null;
         int nextPlacement = 0;
 
         // The collection is null while it does not exist. The transaction itself may create or remove it.
@@ -348,26 +345,13 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
     /// </summary>
     private Chunk PutExtent(Onode onode, uint chunk, in Extent extent)
     {
-        if (onode.OlderSnapshot != 0)
+        // A clone is only ever rewritten with the content that it has, so an older one can keep sharing the range.
+        if (onode.OlderSnapshot != 0 && !onode.IsClone)
         {
             catalog.Clones.PreserveRangeForClone(onode, chunk, extent.Offset, extent.End, isWritten: true);
         }
 
-        Chunk changed = catalog.PutExtent(onode, chunk, extent);
-        NoteIfFragmented(onode, changed);
-        return changed;
-    }
-
-    private void NoteIfFragmented(Onode onode, Chunk? chunk)
-    {
-        // Pending data is about to be moved into its object, whose chunk is then checked.
-        if (chunk is null || chunk.Extents.Length <= ExtentCoalescer.MaxExtents || onode.Id.IsPending)
-        {
-            return;
-        }
-
-        FragmentedChunks ??= [];
-        FragmentedChunks.Add(new FragmentedChunk(onode.Id, chunk.Id.Number));
+        return catalog.PutExtent(onode, chunk, extent);
     }
 
     private void PunchHole(Onode onode, ulong from, ulong to)
@@ -394,7 +378,6 @@ internal sealed class TransactionApplier(StoreCatalog catalog, IndexStore index)
         }
 
         catalog.PunchHole(onode, number, begin, end);
-        NoteIfFragmented(onode, catalog.FindChunk(onode, number));
     }
 
     /// <summary>Makes the target a clone of the source. If the source does not exist, the target is removed.</summary>

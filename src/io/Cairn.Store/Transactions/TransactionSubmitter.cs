@@ -63,7 +63,20 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         bool more
     )
     {
-        HashSet<FragmentedChunk>? fragmented = SubmitOne(pg, transaction, sink, token, shouldCache, more);
+        HashSet<FragmentedChunk>? fragmented = SubmitOne(
+            pg,
+            transaction,
+            sink,
+            token,
+            shouldCache,
+            more,
+            isRewrite: false
+        );
+        CoalesceAll(pg, fragmented, more);
+    }
+
+    private void CoalesceAll(PgId pg, HashSet<FragmentedChunk>? fragmented, bool more)
+    {
         if (fragmented is null)
         {
             return;
@@ -86,7 +99,17 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
 
         try
         {
-            SubmitOne(pg, rewrite, IgnoringCommitSink.Instance, token: 0, shouldCache: false, more);
+            // The rewrite of a head passes its extents to the newest clone. That of a clone passes on nothing.
+            HashSet<FragmentedChunk>? fragmented = SubmitOne(
+                pg,
+                rewrite,
+                IgnoringCommitSink.Instance,
+                token: 0,
+                shouldCache: false,
+                more,
+                isRewrite: true
+            );
+            CoalesceAll(pg, fragmented, more);
         }
         catch (StoreFullException)
         {
@@ -101,7 +124,8 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         ICommitSink sink,
         ulong token,
         bool shouldCache,
-        bool more
+        bool more,
+        bool isRewrite
     )
     {
         engine.ThrowIfFailed();
@@ -111,6 +135,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
         {
             // Encoding and copying need no lock.
             pending.Initialize(pg, sink, token, shouldCache);
+            pending.IsRewrite = isRewrite;
             _preparer.Prepare(transaction, pending);
             using (engine.StoreLock.Enter())
             {
@@ -134,7 +159,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     /// store's lock. <paramref name="isAdmitted"/> is passed by reference so that the caller sees it after an
     /// exception.
     /// </summary>
-    /// <returns>See <see cref="TransactionApplier.FragmentedChunks"/>.</returns>
+    /// <returns>See <see cref="Catalog.StoreCatalog.FragmentedChunks"/>.</returns>
     private HashSet<FragmentedChunk>? AdmitAndEnqueue(
         StoreTransaction transaction,
         PendingTransaction pending,
@@ -149,7 +174,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
             isAdmitted = true;
 
             Apply(transaction, pending);
-            HashSet<FragmentedChunk>? fragmented = engine.Applier.FragmentedChunks;
+            HashSet<FragmentedChunk>? fragmented = engine.Catalog.FragmentedChunks;
             commits.Enqueue(pending, hasMoreToSubmit);
 
             // Each submitter also gives a few earlier writes their permanent location, so that no backlog builds up.
@@ -252,7 +277,7 @@ internal sealed class TransactionSubmitter(EngineContext engine, CommitQueue com
     private bool TryAdmit(StoreTransaction transaction, PendingTransaction pending)
     {
         engine.ThrowIfFailed();
-        TransactionValidator.Validate(pending.Pg, transaction, engine.Catalog);
+        TransactionValidator.Validate(pending.Pg, transaction, engine.Catalog, pending.IsRewrite);
         ThrowIfHeaderTooLarge(pending);
         ThrowIfInsufficientSpace(transaction);
 

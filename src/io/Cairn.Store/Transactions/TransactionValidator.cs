@@ -32,11 +32,12 @@ internal static class TransactionValidator
     /// Checks that all operations can be applied in order. It changes nothing, and so tracks the effects of earlier
     /// operations itself: whether the collection exists, and the size of xattrs.
     /// </summary>
+    /// <param name="isRewrite">Whether the transaction comes from the <see cref="ExtentCoalescer"/>.</param>
     /// <exception cref="ArgumentException">The transaction exceeds a limit of the store.</exception>
     /// <exception cref="InvariantException">
     /// The transaction refers to a missing collection or an object in another pool, which is a bug in the caller.
     /// </exception>
-    public static void Validate(PgId pg, StoreTransaction transaction, StoreCatalog catalog)
+    public static void Validate(PgId pg, StoreTransaction transaction, StoreCatalog catalog, bool isRewrite)
     {
         Collection? collection = catalog.Find(pg);
         bool collectionExists = collection is not null;
@@ -56,7 +57,7 @@ internal static class TransactionValidator
                 collectionExists,
                 $"cannot apply {op.GetType().Name}: the collection of pg {pg} does not exist"
             );
-            ValidateNames(pg, op);
+            ValidateNames(pg, op, isRewrite);
             switch (op)
             {
                 case RemoveCollection:
@@ -232,7 +233,7 @@ internal static class TransactionValidator
     /// <summary>
     /// Checks that the operation may be applied to its object, and that its key and the object's name are not too long.
     /// </summary>
-    private static void ValidateNames(PgId pg, StoreOp op)
+    private static void ValidateNames(PgId pg, StoreOp op, bool isRewrite)
     {
         int longestName = op switch
         {
@@ -245,7 +246,7 @@ internal static class TransactionValidator
         if (op is PerObjectStoreOp objectOp)
         {
             ObjectId id = objectOp.Object;
-            ValidateTarget(pg, op, id);
+            ValidateTarget(pg, op, id, isRewrite);
 
             // The namespace and the name are stored in one key, so they share the limit.
             longestName = Math.Max(longestName, id.Namespace.Length + id.Name.Length);
@@ -258,14 +259,15 @@ internal static class TransactionValidator
     }
 
     /// <summary>Checks that an object is in the pool of the PG, and accepts the operation.</summary>
-    private static void ValidateTarget(PgId pg, StoreOp op, ObjectId id)
+    private static void ValidateTarget(PgId pg, StoreOp op, ObjectId id, bool isRewrite)
     {
         Invariant.Require(id.Pool == pg.Pool, $"{id} does not belong to the pool of pg {pg}");
 
         // Only the head of an object accepts every operation. Any version can be removed, and a pending one can
-        // also be written.
+        // also be written. A clone can only be rewritten.
+        bool isWritable = id.IsPending || isRewrite;
         Invariant.Require(
-            id.Snapshot == ObjectId.Head || op is RemoveObject || (id.IsPending && op is WriteData),
+            id.Snapshot == ObjectId.Head || op is RemoveObject || (isWritable && op is WriteData),
             $"{id} is a snapshot clone and cannot be modified"
         );
     }
