@@ -542,7 +542,8 @@ internal sealed class EntryApplier
 
     private static ChangeResult RunHandler(Draft draft, Command command, string entity, Sender? sender)
     {
-        ChangeResult? refusal = IdentityGuard.Check(draft.Map, command);
+        ChangeResult? refusal = IdentityGuard.Check(draft.Map, command)
+            ?? MapHistoryLimit.Check(draft, command, entity);
         if (refusal is not null)
         {
             return refusal;
@@ -568,8 +569,16 @@ internal sealed class EntryApplier
         return ChangeResult.Ok();
     }
 
-    private static MapHistory TrimHistory(Draft draft, MapHistory history) =>
-        draft.TrimBefore > Epoch.None ? history.TrimTo(draft.TrimBefore) : history.TrimToLimit();
+    private static MapHistory TrimHistory(Draft draft, MapHistory history)
+    {
+        if (draft.TrimBefore == Epoch.None)
+        {
+            return history.TrimToLimit();
+        }
+
+        bool keepsMinimum = !history.IsLarge || draft.IsFromRelease01;
+        return history.TrimTo(draft.TrimBefore, keep: keepsMinimum ? MapHistory.MinEpochs : 0u);
+    }
 
     private static ClusterLog TrimLog(Draft draft)
     {

@@ -13,13 +13,22 @@ namespace Cairn.Monitor.State.History;
 /// </remarks>
 public sealed record MapHistory
 {
-    /// <summary>The number of epochs that are always retained.</summary>
+    /// <summary>The number of epochs that are retained even if no PG needs them, unless they are large.</summary>
     public const int MinEpochs = 500;
 
     /// <summary>
     /// The maximum number of epochs retained, no matter how long PGs stay unclean. Each takes about 200 bytes.
     /// </summary>
     public const int MaxEpochs = 20_000;
+
+    /// <summary>
+    /// The size at which only administrators can add large incrementals. No epoch that a PG needs is trimmed for it.
+    /// </summary>
+    public const long MaxBytes = 64 << 20;
+
+    // The leader trims in batches. Each trimmed epoch costs one application of its incremental, and nothing else is
+    // applied in the meantime. After weeks of recovery there are thousands.
+    private const int LeaderBatchEpochs = 200;
 
     // Trimming rebuilds the oldest full map by applying each trimmed incremental, so it is done in batches.
     private const int TrimBatchEpochs = 100;
@@ -37,6 +46,12 @@ public sealed record MapHistory
 
     public IEnumerable<ReadOnlyMemory<byte>> AllDeltas => Deltas;
 
+    /// <summary>The total size of the incrementals. One that changes the CRUSH map contains all of that map.</summary>
+    public long Bytes { get; private init; }
+
+    /// <summary>Whether the epochs that no PG needs are trimmed early, so that the history does not become full.</summary>
+    public bool IsLarge => Bytes > MaxBytes / 2;
+
     public static MapHistory Create(OsdMap map) => new() { Oldest = map.Epoch, OldestFull = map.Encode() };
 
     /// <summary>Restores a history from its encoded maps, and rebuilds the map of its newest epoch.</summary>
@@ -46,11 +61,13 @@ public sealed record MapHistory
     )
     {
         OsdMap map = OsdMap.Decode(oldestFull.Span);
+        ImmutableList<ReadOnlyMemory<byte>> restored = [.. deltas];
         MapHistory history = new()
         {
             Oldest = map.Epoch,
             OldestFull = oldestFull,
-            Deltas = [.. deltas],
+            Deltas = restored,
+            Bytes = SumBytes(restored),
         };
         return (history, history.Replay(map, history.Newest));
     }
@@ -63,8 +80,8 @@ public sealed record MapHistory
             $"epoch {after.Epoch} must directly follow epoch {Newest} in the map history"
         );
 
-        OsdMapIncremental delta = OsdMapIncremental.FromDiff(before, after);
-        return this with { Deltas = Deltas.Add(delta.Encode()) };
+        ReadOnlyMemory<byte> delta = OsdMapIncremental.FromDiff(before, after).Encode();
+        return this with { Deltas = Deltas.Add(delta), Bytes = Bytes + delta.Length };
     }
 
     /// <summary>
@@ -96,11 +113,24 @@ public sealed record MapHistory
     }
 
     /// <summary>
-    /// Trims the epochs before <paramref name="oldest"/>, but never the latest <see cref="MinEpochs"/>.
+    /// Returns the epoch before which the leader should trim next if no PG needs that, or null if it is too early.
     /// </summary>
-    public MapHistory TrimTo(Epoch oldest)
+    public Epoch? FindNextTrim()
     {
-        uint limit = Newest.Value > MinEpochs ? Newest.Value - MinEpochs : 0;
+        if (IsLarge)
+        {
+            // Most epochs are kept, because a running OSD may not have received the latest ones yet.
+            int batch = Math.Clamp(Deltas.Count / 4, 1, LeaderBatchEpochs);
+            return new Epoch(Oldest.Value + (uint)batch);
+        }
+
+        return Deltas.Count < MinEpochs + LeaderBatchEpochs ? null : new Epoch(Oldest.Value + LeaderBatchEpochs);
+    }
+
+    /// <summary>Trims the epochs before <paramref name="oldest"/>, but never the latest <paramref name="keep"/>.</summary>
+    public MapHistory TrimTo(Epoch oldest, uint keep)
+    {
+        uint limit = Newest.Value > keep ? Newest.Value - keep : 0;
         Epoch newOldest = new(Math.Min(oldest.Value, limit));
         return newOldest > Oldest ? Truncate(newOldest) : this;
     }
@@ -115,7 +145,11 @@ public sealed record MapHistory
             Oldest = newOldest,
             OldestFull = RebuildMap(newOldest)!.Encode(),
             Deltas = Deltas.RemoveRange(0, CountEpochsAfterOldest(newOldest)),
+            Bytes = Bytes - SumBytes(Deltas.Take(CountEpochsAfterOldest(newOldest))),
         };
+
+    private static long SumBytes(IEnumerable<ReadOnlyMemory<byte>> deltas) =>
+        deltas.Sum(static delta => (long)delta.Length);
 
     private OsdMap Replay(OsdMap oldest, Epoch target)
     {

@@ -10,7 +10,6 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Autoscaling;
-using Cairn.Monitor.State.History;
 using Cairn.Monitor.State.Liveness;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Quotas;
@@ -52,10 +51,6 @@ internal sealed class LeaderTaskRunner(
     // The first iterations are short, because clients are waiting for a new leader to start, or for the first leader to
     // create the cluster.
     private static readonly TimeSpan InitialInterval = TimeSpan.FromMilliseconds(20);
-
-    // Maps are trimmed in batches. Each trimmed epoch costs one application of its incremental, and nothing else is
-    // applied in the meantime. After weeks of recovery there are thousands.
-    private const uint TrimBatchEpochs = 200;
 
     private const long ClockUpdateIntervalMs = 60_000;
 
@@ -302,17 +297,15 @@ internal sealed class LeaderTaskRunner(
     /// <summary>Adds a change that trims the oldest batch of maps, if enough maps remain and no PG needs it.</summary>
     private void AddMapTrim(List<Change> changes, MonitorState state, OsdMap map)
     {
-        uint keptEpochs = state.History.Newest.Value - state.History.Oldest.Value;
-        if (keptEpochs < MapHistory.MinEpochs + TrimBatchEpochs)
+        if (state.History.FindNextTrim() is not Epoch oldestAfterTrim)
         {
             return;
         }
 
         uint oldestNeeded = GetPgViews(map).Select(GetOldestNeededEpoch).DefaultIfEmpty(map.Epoch.Value).Min();
-        uint oldestAfterTrim = state.History.Oldest.Value + TrimBatchEpochs;
-        if (oldestNeeded >= oldestAfterTrim)
+        if (oldestNeeded >= oldestAfterTrim.Value)
         {
-            TrimMaps trim = new() { OldestEpoch = oldestAfterTrim };
+            TrimMaps trim = new() { OldestEpoch = oldestAfterTrim.Value };
             changes.Add(new Change { TrimMaps = trim });
         }
     }
