@@ -153,6 +153,36 @@ public sealed class StolenServiceKeyTests : IAsyncLifetime
         Assert.Empty(Directory.GetDirectories(Loot));
     }
 
+    [Fact]
+    public async Task The_lockout_leaves_a_working_configuration_if_the_thief_has_made_it_unreadable()
+    {
+        await Cluster.CairnAsync("backup", "policy", "add", "mine", "local", "daily=1", "--from", "vms");
+        await _catalogPool.WriteFullAsync(ConfigObject, new byte[] { 0xff });
+        CliResult listing = await Cluster.TryCairnAsync("backup", "target", "ls");
+
+        await Cluster.CairnAsync("backup", "revoke", "--yes-i-really-mean-it");
+
+        await Cluster.CairnAsync("backup", "target", "add", "local", Location, "--key-file", KeyFile);
+        await Cluster.CairnAsync("backup", "policy", "add", "mine", "local", "daily=1", "--from", "vms");
+        await Cluster.CairnAsync("secret", "check");
+        await Cluster.CairnAsync("backup", "create", "local", "vms/db");
+        ErrorAssert.Printed(ErrorCode.DataCorrupt, listing.Error, "cairn backup revoke");
+    }
+
+    [Fact]
+    public async Task The_lockout_removes_the_records_that_no_command_line_can_name()
+    {
+        BackupConfig config = await ReadConfigAsync();
+        config.Targets["a\0"] = new TargetRecord();
+        config.Policies["b\0"] = new PolicyRecord { Target = "local" };
+        await WriteConfigAsync(config);
+
+        await Cluster.CairnAsync("backup", "revoke", "--yes-i-really-mean-it");
+
+        await Cluster.CairnAsync("backup", "target", "add", "local", Location, "--key-file", KeyFile, "--replace");
+        await Cluster.CairnAsync("secret", "check");
+    }
+
     /// <summary>Adds the thief's own target, and a policy that backs up the pool to it.</summary>
     private async Task<PolicyRecord> PlantAsync(BackupConfig config)
     {

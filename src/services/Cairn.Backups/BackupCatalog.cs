@@ -252,6 +252,40 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         return [.. descriptions.Select(PrintableText.Sanitize)];
     }
 
+    /// <summary>
+    /// Removes what a thief has written and no other command can remove: a configuration that is unreadable, or records
+    /// with invalid names.
+    /// </summary>
+    /// <returns>Whether the whole configuration was removed.</returns>
+    public async Task<bool> RemoveUnreadableAsync(CancellationToken token = default)
+    {
+        try
+        {
+            BackupConfig config = await ReadAsync(token);
+            if (!config.Targets.Keys.Concat(config.Policies.Keys).All(IsValidName))
+            {
+                await ChangeAsync(RemoveInvalidNames, token);
+            }
+
+            return false;
+        }
+        catch (BackupException e) when (e.InnerException is InvalidProtocolBufferException)
+        {
+            await pool.RemoveAsync(ConfigObject, token);
+            return true;
+        }
+
+        static void RemoveInvalidNames(BackupConfig config)
+        {
+            string[] names = [.. config.Targets.Keys, .. config.Policies.Keys];
+            foreach (string name in names.Where(static name => !IsValidName(name)))
+            {
+                config.Targets.Remove(name);
+                config.Policies.Remove(name);
+            }
+        }
+    }
+
     /// <summary>Withdraws the approvals of records that do not exist, so that nobody can put those back.</summary>
     public async Task WithdrawUnusedApprovalsAsync(CancellationToken token = default)
     {
@@ -616,6 +650,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         catch (ObjectNotFoundException)
         {
             return new BackupConfig();
+        }
+        catch (InvalidProtocolBufferException e)
+        {
+            throw new BackupException(
+                ErrorCode.DataCorrupt,
+                $"the backup configuration is unreadable, because a client has overwritten the object '{ConfigObject}' "
+                    + $"in the pool {PoolName}; run 'cairn backup revoke --yes-i-really-mean-it', "
+                    + "and add the targets and policies again",
+                e
+            );
         }
     }
 

@@ -121,6 +121,27 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
         await Hang.UntilAsync(() => PutAsync(gateway, _alice), static status => status == HttpStatusCode.Forbidden);
     }
 
+    [Fact]
+    public async Task The_lockout_leaves_a_working_catalog_if_the_thief_has_made_records_unreadable()
+    {
+        await PlantAsync();
+        byte[] garbage = [0xff];
+        string[] names = [S3Catalog.Settings, "user/bob", "key/BAD", "bucket/bad", "owned/alice/bad", "orphan/bad"];
+        foreach (string name in names)
+        {
+            await _store.Pool.SetOmapAsync("catalog", [new(name, garbage)]);
+        }
+
+        await _cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
+
+        await _cluster.CairnAsync("s3", "setup", "--data-pool", "s3");
+        ErrorAssert.Mentions(await _cluster.CairnAsync("s3", "review"), "owned by alice");
+        await _cluster.CairnAsync("s3", "approve", "photos", "--reset");
+        await _cluster.CairnAsync("s3", "key", "create", "alice");
+        await _cluster.CairnAsync("secret", "check");
+        Assert.False(await IsLockoutReportedAsync());
+    }
+
     private static async Task<HttpStatusCode> PutAsync(InProcessGateway gateway, AWSCredentials credentials)
     {
         using AmazonS3Client client = gateway.Connect(credentials);

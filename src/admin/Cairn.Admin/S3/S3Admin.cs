@@ -117,18 +117,22 @@ public sealed class S3Admin
             cancellationToken
         );
 
-        int keyCount = await RunWithLatestMapAsync(CleanUpAsync, cancellationToken);
+        string removed = await RunWithLatestMapAsync(CleanUpAsync, cancellationToken);
         return outcome with
         {
             Message =
-                $"{outcome.Message}; removed {keyCount} access key(s); "
+                $"{outcome.Message}; removed {removed}; "
                 + "run 'cairn s3 review' for the suspended buckets, and 'cairn s3 key create USER' for each user",
         };
 
-        async Task<int> CleanUpAsync(BucketStore store)
+        async Task<string> CleanUpAsync(BucketStore store)
         {
+            int unreadableCount = await store.Catalog.RemoveUnreadableAsync(cancellationToken);
             await store.Catalog.ConfigureAsync(static settings => settings.MasterKey = "", cancellationToken);
-            return await store.Users.RemoveRevokedKeysAsync(cancellationToken);
+            int keyCount = await store.Users.RemoveRevokedKeysAsync(cancellationToken);
+
+            string keys = $"{keyCount} access key(s)";
+            return unreadableCount == 0 ? keys : $"{keys} and {unreadableCount} unreadable record(s) of the catalog";
         }
     }
 

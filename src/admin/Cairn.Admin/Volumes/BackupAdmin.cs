@@ -239,12 +239,12 @@ public sealed class BackupAdmin
             Consequence,
             cancellationToken
         );
-        return outcome with
-        {
-            Message =
-                $"{outcome.Message}; replace the credentials of the targets, and run 'cairn secret check', "
-                + "which shows how to add them again",
-        };
+
+        bool hasRemovedConfiguration = await RemoveUnreadableAsync(cancellationToken);
+        string nextStep = hasRemovedConfiguration
+            ? "add all targets and policies again, because the configuration was unreadable and has been removed"
+            : "run 'cairn secret check', which shows how to add them again";
+        return outcome with { Message = $"{outcome.Message}; replace the credentials of the targets, and {nextStep}" };
     }
 
     /// <summary>
@@ -445,6 +445,19 @@ public sealed class BackupAdmin
 
             return await new PoolAdmin(_monitors).OpenOrCreateAsync(BackupCatalog.PoolName, token);
         }
+    }
+
+    /// <inheritdoc cref="BackupCatalog.RemoveUnreadableAsync"/>
+    private async Task<bool> RemoveUnreadableAsync(CancellationToken token)
+    {
+        OsdMap map = await _monitors.GetMapAsync(token);
+        if (map.FindPool(BackupCatalog.PoolName) is null)
+        {
+            return false;
+        }
+
+        BackupCatalog catalog = await OpenAsync(create: false, token);
+        return await catalog.RemoveUnreadableAsync(token);
     }
 
     /// <summary>

@@ -129,6 +129,25 @@ public sealed class S3Catalog
         }
     }
 
+    /// <summary>
+    /// Removes the entries that a thief has made unreadable. One of them would make every listing of its kind fail.
+    /// </summary>
+    /// <returns>The number of entries that were removed.</returns>
+    public async Task<int> RemoveUnreadableAsync(CancellationToken token)
+    {
+        int count = 0;
+        await foreach ((string name, byte[] raw) in _pool.EnumerateOmapAsync(ObjectName, new OmapQuery(), token))
+        {
+            if (!IsReadable(name, raw))
+            {
+                await _pool.RemoveOmapKeysAsync(ObjectName, [name], token);
+                count++;
+            }
+        }
+
+        return count;
+    }
+
     public IAsyncEnumerable<UserRecord> ListUsersAsync(CancellationToken token) =>
         ListAsync<UserRecord>(Users, after: "", token);
 
@@ -228,6 +247,30 @@ public sealed class S3Catalog
             {
                 // Another transaction has changed an entry that this one has read, so this one starts again.
             }
+        }
+    }
+
+    /// <summary>Whether an entry can be parsed as the kind of record that its name stands for.</summary>
+    private static bool IsReadable(string name, byte[] raw)
+    {
+        string prefix = name[..(name.IndexOf('/', StringComparison.Ordinal) + 1)];
+        IMessage? record = prefix switch
+        {
+            Users => new UserRecord(),
+            Keys => new AccessKeyRecord(),
+            Buckets => new BucketRecord(),
+            Orphans => new OrphanRecord(),
+            RemovedUsers or Emails or Owned => new ReferenceRecord(),
+            _ => name == Settings ? new SettingsRecord() : null,
+        };
+        try
+        {
+            record?.MergeFrom(raw);
+            return true;
+        }
+        catch (InvalidProtocolBufferException)
+        {
+            return false;
         }
     }
 
