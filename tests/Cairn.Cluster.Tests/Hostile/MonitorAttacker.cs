@@ -1,8 +1,10 @@
+using System.Globalization;
 using System.Security.Cryptography;
 using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Records;
+using Cairn.Maps.Stats;
 using Cairn.Maps.Volumes;
 using Cairn.Maps.Wire;
 using Cairn.Messaging.ControlPlane;
@@ -26,10 +28,17 @@ internal sealed class MonitorAttacker : IDisposable
     private static readonly string Padding = new('x', 240 << 10);
     private static readonly string HugePadding = new('x', 2000 << 10);
 
+    /// <summary>The largest request of a key with <c>allow rw</c>, with more words than a monitor parses.</summary>
+    private static readonly string LongestCrushText = "nonsense".PadRight(8000 << 10, '{');
+
+    /// <summary>A text of 150 KB that describes four million shadow buckets.</summary>
+    private static readonly string WidestCrushText = CreateCrushText(hostsAndClasses: 2000);
+
     private readonly GrpcChannel _channel;
     private readonly MonitorService.MonitorServiceClient _monitor;
     private readonly string? _user;
     private readonly long _pool;
+    private readonly int _osd;
     private SessionStamp? _stamp;
 
     public MonitorAttacker(HostPort monitor, EntityIdentity identity, KeyKind kind, long pool)
@@ -38,6 +47,7 @@ internal sealed class MonitorAttacker : IDisposable
         _monitor = new MonitorService.MonitorServiceClient(_channel);
         _user = kind.User;
         _pool = pool;
+        _osd = identity.Name.IsOsd ? int.Parse(kind.Entity["osd.".Length..], CultureInfo.InvariantCulture) : 0;
     }
 
     public void Dispose() => _channel.Dispose();
@@ -52,6 +62,11 @@ internal sealed class MonitorAttacker : IDisposable
         {
             ConfigRemove = new() { Section = HugePadding, Name = "log_level" },
         };
+
+        // The first two have many fields, but are small enough for any key. The last is the largest that an OSD may send.
+        ReportStatsRequest manyPgs = CreateReport(new PgStat(), count: 80_000);
+        CrushAddBucket manyLevels = new() { Location = { Enumerable.Repeat(new CrushLocation(), 120_000) } };
+        ReportStatsRequest largePgs = CreateReport(new PgStat { State = new string('o', 8000) }, count: 250);
         Func<Task>[] calls =
         [
             () => _monitor.GetMapsAsync(new GetMapsRequest { FirstEpoch = 1 }, options).ResponseAsync,
@@ -64,6 +79,11 @@ internal sealed class MonitorAttacker : IDisposable
             () => ReadAllAsync(_monitor.ReadLog(new RecordFilter(), options), stop),
             () => SubmitAsync(large.Clone(), stop),
             () => SubmitAsync(huge.Clone(), stop),
+            () => SubmitAsync(new Command { CrushSetMap = new() { Text = LongestCrushText } }, stop),
+            () => SubmitAsync(new Command { CrushSetMap = new() { Text = WidestCrushText } }, stop),
+            () => SubmitAsync(new Command { CrushAddBucket = manyLevels }, stop),
+            () => _monitor.ReportStatsAsync(manyPgs, options).ResponseAsync,
+            () => _monitor.ReportStatsAsync(largePgs, options).ResponseAsync,
             () => IgnoreDenialAsync(_monitor.DfAsync(new DfRequest(), options).ResponseAsync),
         ];
         return Task.WhenAll(calls.Select(call => AttackLoop.FloodAsync(CallsPerAttack, (_, _) => call(), stop)));
@@ -125,6 +145,18 @@ internal sealed class MonitorAttacker : IDisposable
         };
     }
 
+    private static string CreateCrushText(int hostsAndClasses)
+    {
+        IEnumerable<int> ids = Enumerable.Range(0, hostsAndClasses);
+        IEnumerable<string> lines =
+        [
+            .. ids.Select(static id => $"device {id} osd.{id} class c{id}"),
+            "type 1 host",
+            .. ids.Select(static id => $"host h{id} {{ id {-1 - id} alg straw2 }}"),
+        ];
+        return string.Join('\n', lines);
+    }
+
     private static ByteString CreateRandomBytes(int count) =>
         ByteString.CopyFrom(RandomNumberGenerator.GetBytes(count));
 
@@ -148,6 +180,13 @@ internal sealed class MonitorAttacker : IDisposable
             // The call is repeated at once.
         }
     }
+
+    private ReportStatsRequest CreateReport(PgStat pg, int count) =>
+        new()
+        {
+            Osd = new OsdStat { Osd = _osd },
+            Pgs = { Enumerable.Repeat(pg, count) },
+        };
 
     private Command CreateVolume(long number) =>
         CreateVolumeCommand(
