@@ -261,6 +261,13 @@ groups:
         annotations:
           summary: "Too few monitors have the CA key; hosts cannot join while one is down"
           command: "cairn health detail"
+      - alert: CairnMonitorKeyRevoked
+        expr: (ceph_health_detail{name="MON_KEY_REVOKED"} == 1) unless on (cluster, name) cairn_health_muted
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A monitor runs with a key that has been revoked or replaced"
+          command: "cairn health detail"
       - alert: CairnDiskKeyMissing
         expr: (ceph_health_detail{name="OSD_KEY_MISSING"} == 1) unless on (cluster, name) cairn_health_muted
         for: 1m

@@ -57,7 +57,10 @@ public sealed class KeyTests
 
         ProcessResult preview = await cluster.TryCairnAsync("auth", "issue", "client.admin", "--since", theft);
         ErrorAssert.Printed(ErrorCode.ConfirmationRequired, preview.Error, "client.first, client.second");
-        await cluster.CairnAsync("auth", "issue", "client.admin", "--since", theft, "--yes-i-really-mean-it");
+        string[] command = ["auth", "issue", "client.admin", "--since", theft, "--yes-i-really-mean-it"];
+        ProcessResult lockout = await cluster.TryCairnAsync(command);
+        Assert.Equal(0, lockout.ExitCode);
+        Assert.Contains("client.first, client.second", lockout.Error);
 
         ProcessResult ofThief = await cluster.TryCairnAsync("auth", "ls", "--id", "second", "--conf", thiefConf);
         ErrorAssert.Printed(ErrorCode.CertificateRejected, ofThief.Error, "client.second");

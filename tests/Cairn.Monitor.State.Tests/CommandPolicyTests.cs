@@ -346,6 +346,31 @@ public sealed class CommandPolicyTests
         Assert.True(forAdministrator.HasNoAccess(map with { Monitors = MonitorMap.None }));
     }
 
+    [Theory]
+    [InlineData("osd_trace_endpoint", true)]
+    [InlineData(" osd-trace endpoint\t", true)]
+    [InlineData("mon_cluster_log_size", true)]
+    [InlineData("mon_cluster_log_age", true)]
+    [InlineData("metrics", true)]
+    [InlineData("metrics_addr", true)]
+    [InlineData("cluster_network", true)]
+    [InlineData("osd_max_backfills", false)]
+    public void Only_an_administrator_changes_an_option_that_exposes_data_or_erases_the_log(
+        string name,
+        bool isReserved
+    )
+    {
+        Principal gateway = Principal.Find(_world.Map, EntityName.Client("admin"), gateway: EntityName.Client("gw"));
+        Command set = new() { ConfigSet = new() { Name = name } };
+        Command remove = new() { ConfigRemove = new() { Name = name } };
+        foreach (Command command in (Command[])[set, remove])
+        {
+            Assert.True(Allows("allow *", command));
+            Assert.Equal(isReserved, !Allows("allow rw", command));
+            Assert.Equal(isReserved, CommandPolicy.GetDenial(_world.State, gateway, command) is not null);
+        }
+    }
+
     private bool Allows(string caps, Command command)
     {
         Principal caller = new(EntityName.Client("test"), new ClientCaps(caps, ""));

@@ -362,6 +362,26 @@ public sealed class HealthTests
     }
 
     [Theory]
+    [InlineData(7ul, true)]
+    [InlineData(8ul, false)]
+    public void A_monitor_that_runs_with_a_revoked_key_is_reported(ulong keyId, bool isReported)
+    {
+        World world = CreateHealthyCluster();
+        AuthRevokeOne revoke = new()
+        {
+            Entity = "mon.a",
+            KeyId = 7,
+            Confirm = true,
+        };
+        world.Command(new Command { AuthRevokeOne = revoke });
+        Dictionary<string, MonitorStat> stats = new() { ["a"] = new MonitorStat { KeyId = keyId } };
+
+        HealthReport report = HealthEvaluator.Evaluate(Input(world) with { MonitorStats = stats });
+
+        Assert.Equal(isReported, Codes(report).Contains("MON_KEY_REVOKED"));
+    }
+
+    [Theory]
     [InlineData("next", "", "1 of 3")]
     [InlineData("", "former", "2 of 3")]
     [InlineData("", "", null)]

@@ -4,6 +4,8 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Monitors;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Tests.Operations;
 using Cairn.Monitor.State.Wire;
 using Google.Protobuf;
 using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
@@ -346,18 +348,173 @@ public sealed class LineageTests
     public void A_lockout_keeps_the_quorum_and_further_monitor_keys_do_not_prevent_it()
     {
         string[] names = ["a", "b", "c"];
-        MonitorEntry[] entries = [.. names.Select(static n => new MonitorEntry(n, $"{n}:1", $"{n}:2"))];
-        _world.Apply(new Change { MonitorMapInit = new() { Monitors = MonitorMap.Create(entries, 1).ToWire() } });
+        SetMonitors(names);
         SenderCertificate b = Redeem(CreateToken(_admin, "mon.b", keepsExisting: false));
         SenderCertificate c = Redeem(CreateToken(_admin, "mon.c", keepsExisting: false));
         long theft = Tick();
         SenderCertificate[] ofThief = [.. names.Select(name => Obtain(_admin, $"mon.{name}"))];
 
-        ResultAssert.Is(ErrorCode.QuorumAtRisk, Revoke(Admin, stolenSince: 0), "mon.b, mon.c");
-
         Assert.Null(Revoke(Admin, theft).Code);
         AssertRevoked(ofThief);
         AssertValid(b, c);
+
+        ErrorAssert.Mentions(Revoke(Admin, stolenSince: 0).Message, "mon.b, mon.c", "still valid");
+        AssertValid(b, c);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Replacing_the_key_of_the_last_monitor_does_not_prevent_the_lockout(bool hasCaKey)
+    {
+        SetMonitors("a");
+        long theft = Tick();
+        SenderCertificate backDoor = AddAdministrator(_admin, "client.back");
+        SenderCertificate monitor = Redeem(CreateToken(_admin, "mon.a", keepsExisting: false));
+
+        Replace(hasCaKey ? CaKey : _admin, theft);
+
+        AssertRevoked(_admin, backDoor);
+        AssertValid(monitor);
+    }
+
+    [Fact]
+    public void A_lockout_revokes_the_key_of_a_monitor_that_the_quorum_does_not_need()
+    {
+        SetMonitors("a", "b", "c");
+        long theft = Tick();
+        SenderCertificate monitor = Redeem(CreateToken(_admin, "mon.c", keepsExisting: false));
+
+        Assert.Null(Revoke(Admin, theft).Code);
+
+        AssertRevoked(monitor);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Redeeming_the_token_of_another_with_a_monitor_key_hides_nothing(bool removesMonitor)
+    {
+        SetMonitors("a", "b", "c");
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        JoinTokenEntry ofColleague = CreateToken(_admin, Admin);
+        long theft = Tick();
+        SenderCertificate monitor = Obtain(alice, "mon.c");
+        SenderCertificate laundered = Redeem(ofColleague, monitor);
+        Command cover = removesMonitor
+            ? new Command
+            {
+                MonRemove = new() { Name = "c", Version = _world.Map.Monitors.Version },
+            }
+            : CreateRevocation(monitor);
+        Assert.Null(_world.Command(cover).Code);
+        AssertRevoked(monitor);
+
+        ChangeResult result = Revoke("client.alice", theft);
+
+        AssertRevoked(laundered);
+        AssertValid(_admin);
+        ErrorAssert.Mentions(result.Message, "mon.c");
+    }
+
+    [Fact]
+    public void What_a_monitor_has_redeemed_is_revoked_only_with_the_time_of_a_theft()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        SenderCertificate monitor = Obtain(alice, "mon.x");
+        SenderCertificate before = Redeem(CreateToken(_admin, "client.before"), monitor);
+        long theft = Tick();
+        SenderCertificate after = Redeem(CreateToken(_admin, "client.after"), monitor);
+
+        Redeem(CreateToken(_admin, "mon.x", keepsExisting: false));
+        Assert.Null(Revoke("mon.x").Code);
+        ResultAssert.Is(ErrorCode.ConfirmationRequired, Revoke("client.alice"), "--since");
+        Assert.Null(Revoke("client.alice", theft).Code);
+        AssertValid(before, after);
+
+        Assert.Null(Revoke("mon.x", theft).Code);
+        AssertValid(before);
+        AssertRevoked(after);
+    }
+
+    [Fact]
+    public void A_revoked_monitor_key_redeems_nothing()
+    {
+        SenderCertificate monitor = Obtain(_admin, "mon.x");
+        JoinTokenEntry token = CreateToken(_admin, "client.web");
+        Assert.Null(Revoke("mon.x").Code);
+
+        ResultAssert.Is(ErrorCode.CertificateRejected, TryRedeem(token, monitor));
+    }
+
+    [Theory]
+    [InlineData("client.alice")]
+    [InlineData("client.derived")]
+    public void A_lockout_halts_an_operation_on_OSDs_until_its_command_is_repeated(string owner)
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        SenderCertificate derived = AddAdministrator(alice, "client.derived");
+        ulong id = Retire(owner == alice.Entity ? alice : derived).Operation;
+
+        ChangeResult result = Revoke("client.alice");
+
+        OperationRecord halted = _world.State.Operations.Records[id];
+        Assert.Equal(OperationPhase.Failed, halted.Phase);
+        ErrorAssert.Mentions(result.Message, "cairn operation ls");
+        ErrorAssert.Mentions(OperationAdvice.GetRemedy(halted), $"cairn operation cancel {id}");
+        Assert.Null(OsdOperationPolicy.Plan(_world.State, halted, new([], [], []), static _ => false).Step);
+        OperationStep delayed = new() { Id = id, Phase = OperationPhase.Stopping };
+        Assert.NotNull(_world.Apply(new Change { OperationStep = delayed })[0].Code);
+
+        ulong repeated = Retire(_admin).Operation;
+        Assert.Equal(OperationPhase.Running, _world.State.Operations.Records[repeated].Phase);
+        Assert.Null(_world.Command(new Command { OperationCancel = new() { Id = repeated } }).Code);
+        Assert.True(_world.Osd(2).In);
+    }
+
+    [Fact]
+    public void Replacing_or_retiring_a_key_halts_no_operation()
+    {
+        ulong id = Retire(_admin).Operation;
+
+        SenderCertificate second = Replace(CaKey, stolenSince: null);
+        Command retireKey = CreateRevocation(second);
+        retireKey.AuthRevokeOne.StolenSinceUnixMs = Tick();
+        Assert.Null(_world.Command(retireKey).Code);
+
+        Assert.Equal(OperationPhase.Running, _world.State.Operations.Records[id].Phase);
+    }
+
+    [Fact]
+    public void An_operation_that_is_committed_after_the_revocation_does_not_start()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        Assert.Null(Revoke("client.alice").Code);
+
+        ResultAssert.Is(ErrorCode.CertificateRejected, Retire(alice));
+    }
+
+    [Fact]
+    public void A_lockout_halts_the_workers_of_a_client_that_keeps_other_keys()
+    {
+        SenderCertificate alice = AddAdministrator(_admin, "client.alice");
+        Obtain(alice, Admin);
+        OperationRecord copy = new()
+        {
+            Id = 1,
+            Kind = OperationKind.Copy,
+            Phase = OperationPhase.Queued,
+            Owner = Admin,
+            OwnerIdentity = ResourceIdentity.Find(_world.Map, ResourceKind.Entity, Admin),
+            Request = new() { Kind = OperationKind.Copy, Successor = OperationSuccessor.Worker },
+        };
+        _world.State = _world.State with { Operations = _world.State.Operations.With(copy) };
+        Assert.Single(WorkerPolicy.Select(_world.State, working: []));
+
+        Assert.Null(Revoke("client.alice").Code);
+
+        Assert.Equal(OperationPhase.Failed, _world.State.Operations.Records[copy.Id].Phase);
+        Assert.Empty(WorkerPolicy.Select(_world.State, working: []));
     }
 
     [Fact]
@@ -483,6 +640,26 @@ public sealed class LineageTests
         return _world.NowMs;
     }
 
+    private void SetMonitors(params string[] names)
+    {
+        MonitorEntry[] entries = [.. names.Select(static n => new MonitorEntry(n, $"{n}:1", $"{n}:2"))];
+        _world.Apply(new Change { MonitorMapInit = new() { Monitors = MonitorMap.Create(entries, 1).ToWire() } });
+    }
+
+    private ChangeResult Retire(SenderCertificate caller) =>
+        Send(new Sender { Certificate = caller }, OperationWorld.Start(OperationKind.Retire, osd: 2));
+
+    private static Command CreateRevocation(SenderCertificate key)
+    {
+        AuthRevokeOne revoke = new()
+        {
+            Entity = key.Entity,
+            KeyId = key.KeyId,
+            Confirm = true,
+        };
+        return new Command { AuthRevokeOne = revoke };
+    }
+
     private void Advance(ulong operation, OperationPhase phase)
     {
         OperationStep step = new() { Id = operation, Phase = phase };
@@ -587,9 +764,9 @@ public sealed class LineageTests
         return _world.Apply(change)[0];
     }
 
-    private SenderCertificate Redeem(JoinTokenEntry token)
+    private SenderCertificate Redeem(JoinTokenEntry token, SenderCertificate? monitor = null)
     {
-        ChangeResult result = TryRedeem(token);
+        ChangeResult result = TryRedeem(token, monitor);
         Assert.Null(result.Code);
         return new SenderCertificate
         {
@@ -599,7 +776,7 @@ public sealed class LineageTests
         };
     }
 
-    private ChangeResult TryRedeem(JoinTokenEntry token)
+    private ChangeResult TryRedeem(JoinTokenEntry token, SenderCertificate? monitor = null)
     {
         _lastId++;
         AuthRedeemToken redeem = new()
@@ -608,7 +785,8 @@ public sealed class LineageTests
             Entity = token.Entity,
             Certificate = new CertificateRecord { KeyId = _lastId },
         };
-        return _world.Command(new Command { AuthRedeemToken = redeem });
+        Command command = new() { AuthRedeemToken = redeem };
+        return monitor is null ? _world.Command(command) : Send(new Sender { Certificate = monitor }, command);
     }
 
     private ChangeResult Revoke(string entity, long? stolenSince = null)

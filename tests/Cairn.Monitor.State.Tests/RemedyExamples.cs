@@ -225,7 +225,7 @@ internal static class RemedyExamples
         code switch
         {
             "PG_DAMAGED" or "OBJECT_UNFOUND" or "PG_NOT_SCRUBBED" or "PG_NOT_DEEP_SCRUBBED" => [Pg],
-            "MON_DOWN" or "MON_DISK_LOW" or "MON_DISK_CRIT" or "MON_NOT_JOINED" => [Monitor],
+            "MON_DOWN" or "MON_DISK_LOW" or "MON_DISK_CRIT" or "MON_NOT_JOINED" or "MON_KEY_REVOKED" => [Monitor],
             "OSD_HOST_DOWN" or "HOST_IN_MAINTENANCE" => [Host],
             "POOL_NO_REDUNDANCY" or "POOL_WEAK_REDUNDANCY" or "POOL_NOT_FAULT_TOLERANT" => [Pool],
             "POOL_FULL" or "POOL_NEAR_FULL" => [Subject(HealthSubjectKind.ByteQuota, "data")],

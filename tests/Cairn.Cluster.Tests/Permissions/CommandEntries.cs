@@ -98,6 +98,14 @@ internal static class CommandEntries
             return [command, new Command { PoolRename = new PoolRename() }];
         }
 
+        if (command.ConfigSet is not null || command.ConfigRemove is not null)
+        {
+            Command reserved = command.Clone();
+            reserved.ConfigSet?.Name = "osd_trace_endpoint";
+            reserved.ConfigRemove?.Name = "osd_trace_endpoint";
+            return [command, reserved];
+        }
+
         return [command];
     }
 

@@ -20,6 +20,29 @@ public sealed class VolumePublicationTests
     private ulong Version => _world["v"].Record.Version;
 
     [Fact]
+    public void A_client_cannot_publish_a_volume_that_its_OSD_capabilities_do_not_cover()
+    {
+        Caller thief = _world.AddClient("thief", "allow rw, profile volume-host", osdCaps: "profile volume-host");
+        ChangeResult PublishForReading(Caller host, Caller by)
+        {
+            VolumePublish publish = new()
+            {
+                Entity = host.Entity,
+                Version = Version,
+                ReadOnly = true,
+                Shared = true,
+            };
+            return _world.Run("v", new() { Publish = publish }, by);
+        }
+
+        Assert.Equal(ErrorCode.PermissionDenied, PublishForReading(thief, by: thief).Code);
+        Assert.Equal(ErrorCode.PermissionDenied, PublishForReading(_node, by: thief).Code);
+
+        Ok(PublishForReading(thief, by: Caller.Admin));
+        Assert.Equal(ErrorCode.PermissionDenied, PublishForReading(_node, by: thief).Code);
+    }
+
+    [Fact]
     public void A_delayed_command_cannot_undo_a_later_one()
     {
         ulong beforeUnpublish = Version;

@@ -147,9 +147,19 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
             token,
             key,
             monitors.Time,
-            cancellationToken
+            cancellationToken,
+            ReportLockout
         );
         return certificate;
+    }
+
+    /// <summary>Shows the result of a lockout, which names what it has revoked and what it has had to keep.</summary>
+    private void ReportLockout(string result)
+    {
+        if (request.StolenSince is not null)
+        {
+            monitors.Notify(result);
+        }
     }
 
     private Task<Token> CreateTokenAsync(IssuanceRequest tokenRequest, CancellationToken cancellationToken) =>
@@ -342,6 +352,7 @@ internal sealed class CertificateIssuance(MonitorConnection monitors, IssuanceRe
         // could make it fail by raising the generation repeatedly.
         Command command = new() { AuthIssue = CreateIssueCommand(signer) };
         CommandResult result = await adminConnection.ExecuteCommandAsync(command, cancellationToken);
+        ReportLockout(result.Message);
         return signer.Sign(result.Generation);
     }
 

@@ -189,7 +189,9 @@ public sealed record OperationInfo(
             IsStalled = status.Stalled,
             Remedies = HealthRemedy.From(status.Remedies),
             ErrorCode = ErrorCodes.FromNumber(record.ErrorNumber)?.GetName(),
-            HasSuccessor = record.IsRunByLeader || record.Request.Successor != OperationSuccessor.None,
+            HasSuccessor = record.IsRunByLeader
+                ? !record.IsHalted
+                : record.Request.Successor != OperationSuccessor.None,
         };
     }
 }

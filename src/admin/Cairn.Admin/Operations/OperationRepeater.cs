@@ -15,7 +15,7 @@ internal sealed class OperationRepeater(MonitorConnection monitors)
     /// <summary>Only the owner repeats an operation, and not through a gateway, whose files are not its users'.</summary>
     public bool CanRepeat(OperationRecord operation)
     {
-        if (!operation.IsHalted || operation.Request.Successor != OperationSuccessor.None)
+        if (!operation.IsHalted || operation.IsRunByLeader || operation.Request.Successor != OperationSuccessor.None)
         {
             return false;
         }

@@ -390,8 +390,8 @@ internal static class AuthCommands
             + $"join token from 'cairn auth token {entity} --keep-old'";
         string obtained = stolenSince is null
             ? "any keys that were obtained with them stay valid; after a theft, run this again with --since TIME"
-            : $"revoked the keys that were obtained with them since {Timestamp.Format(stolenSince.Value)}; "
-                + "see 'cairn auth ls'";
+            : $"revoked the keys that were obtained with them since {Timestamp.Format(stolenSince.Value)}, "
+                + "except any that the quorum needs; see 'cairn auth ls'";
         return [issued, revoked, obtained];
     }
 

@@ -32,6 +32,20 @@ public static class AuthorizationTable
     private const Right AnyVolumes = Right.ReadVolumes | Right.VolumeHost;
     private const Right InspectOsds = Right.ReadAllObjects | Right.Viewer;
 
+    /// <summary>
+    /// The options that decide where the daemons send or expose what they know, and how long the cluster log remembers a
+    /// command. Their effects outlast the lockout of whoever has set them.
+    /// </summary>
+    private static readonly string[] AdministratorOptions =
+    [
+        "cluster_network",
+        "metrics",
+        "metrics_addr",
+        "mon_cluster_log_age",
+        "mon_cluster_log_size",
+        "osd_trace_endpoint",
+    ];
+
     /// <summary>The entry for renaming a pool to a name that a capability refers to, which then applies to it.</summary>
     public static CommandRule PoolRenameThatGrantsAccess { get; } = new(Right.Administer, GrantsAccess: true);
 
@@ -143,8 +157,6 @@ public static class AuthorizationTable
             or Action.HealthUnmute
             or Action.CrashArchive
             or Action.ServiceRemove
-            or Action.ConfigSet
-            or Action.ConfigRemove
             or Action.CrushAdd
             or Action.CrushCreateOrMove
             or Action.CrushMove
@@ -169,6 +181,9 @@ public static class AuthorizationTable
             or Action.UpmapItemsSet
             or Action.UpmapItemsRemove
             or Action.UpmapPlan => new(Right.Write, Limited: Right.Operator),
+
+            Action.ConfigSet => GetOptionRule(command.ConfigSet.Name),
+            Action.ConfigRemove => GetOptionRule(command.ConfigRemove.Name),
 
             Action.PoolSet => new(Right.Write, Limited: Right.PoolOwner),
             Action.NamespaceAcquire or Action.NamespaceRelease => new(
@@ -231,6 +246,20 @@ public static class AuthorizationTable
             Action.Volume => GetRule(command.Volume),
             Action.Operation => GetRule(command.Operation),
         };
+
+    private static CommandRule GetOptionRule(string name)
+    {
+        // A command is authorized before its name is normalized, so every spelling must match.
+        string letters = GetLetters(name);
+        if (AdministratorOptions.Any(option => GetLetters(option) == letters))
+        {
+            return new(Right.Administer, GrantsAccess: true);
+        }
+
+        return new(Right.Write, Limited: Right.Operator);
+    }
+
+    private static string GetLetters(string name) => string.Concat(name.Where(char.IsAsciiLetter)).ToLowerInvariant();
 
     private static CommandRule GetRule(EncryptionSet command) =>
         command.ChangeCase switch

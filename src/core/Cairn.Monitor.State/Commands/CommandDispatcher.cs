@@ -38,7 +38,12 @@ internal static class CommandDispatcher
         command.ActionCase switch
         {
             Command.ActionOneofCase.Operation => OperationCommandHandler.Apply(draft, command.Operation, entity),
-            Command.ActionOneofCase.OperationStart => OsdOperationHandler.Start(draft, command.OperationStart, entity),
+            Command.ActionOneofCase.OperationStart => OsdOperationHandler.Start(
+                draft,
+                command.OperationStart,
+                entity,
+                sender
+            ),
             Command.ActionOneofCase.OperationCancel => OsdOperationHandler.Cancel(
                 draft,
                 command.OperationCancel,
@@ -107,7 +112,7 @@ internal static class CommandDispatcher
             Command.ActionOneofCase.AuthIssue => CertificateHandler.Issue(draft, command.AuthIssue, sender),
             Command.ActionOneofCase.AuthRenew => CertificateHandler.Renew(draft, command.AuthRenew),
             Command.ActionOneofCase.AuthCreateToken => JoinTokenHandler.Create(draft, command.AuthCreateToken, sender),
-            Command.ActionOneofCase.AuthRedeemToken => JoinTokenHandler.Redeem(draft, command.AuthRedeemToken),
+            Command.ActionOneofCase.AuthRedeemToken => JoinTokenHandler.Redeem(draft, command.AuthRedeemToken, sender),
             Command.ActionOneofCase.AuthSetTrustedCas => CaRotationHandler.SetTrustedCas(
                 draft,
                 command.AuthSetTrustedCas

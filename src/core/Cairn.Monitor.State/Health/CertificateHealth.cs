@@ -102,6 +102,32 @@ internal static class CertificateHealth
         );
     }
 
+    /// <summary>Reports the monitors that run with a revoked key. A cluster's only monitor continues to serve with one.</summary>
+    public static void CheckMonitorKeys(HealthInput input, HealthCheckCollector checks)
+    {
+        List<Finding> findings = [];
+        foreach (string name in input.Monitors)
+        {
+            string monitor = $"mon.{name}";
+            MonitorStat? stat = input.MonitorStats.GetValueOrDefault(name);
+            if (stat is null || stat.KeyId == 0)
+            {
+                continue;
+            }
+
+            if (input.Map.Revocations.IsRevoked(monitor, stat.CertificateGeneration, stat.KeyId))
+            {
+                findings.Add(
+                    Finding.ForEntity(monitor, $"{monitor} runs with a key that has been revoked or replaced")
+                );
+            }
+        }
+
+        checks.AddIfAny("MON_KEY_REVOKED", HealthSeverity.HealthWarn, findings, static count =>
+            $"{count} mon(s) run with a revoked key"
+        );
+    }
+
     private static bool LacksCaKey(HealthInput input, string monitor) =>
         input.MonitorStats.GetValueOrDefault(monitor) is { LacksCaKey: true };
 

@@ -81,6 +81,7 @@ public static class HealthCodes
         "VOLUME_DAMAGED",
         "VOLUME_IO_BLOCKED",
         "MON_CA_KEY_MISSING",
+        "MON_KEY_REVOKED",
         "NETWORK_UNENCRYPTED",
         "OSD_KEY_ROTATION_PENDING",
         "OSD_UNENCRYPTED",

@@ -26,6 +26,7 @@ public static class HealthEvaluator
         CertificateHealth.Check(input, checks);
         CertificateHealth.CheckCaRotation(input, checks);
         CertificateHealth.CheckCaKeys(input, checks);
+        CertificateHealth.CheckMonitorKeys(input, checks);
         CertificateHealth.CheckClientCertificate(input, checks);
         EncryptionHealth.Check(input, checks);
         CapabilityHealth.Check(input, checks);

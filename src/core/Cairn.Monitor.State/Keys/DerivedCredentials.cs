@@ -4,6 +4,8 @@ using Cairn.Maps;
 using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
+using Cairn.Monitor.State.Operations;
+using Cairn.Monitor.State.Wire;
 using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
 using KeyUse = Cairn.Maps.Wire.KeyUse;
 
@@ -11,7 +13,7 @@ namespace Cairn.Monitor.State.Keys;
 
 /// <summary>
 /// The certificates and join tokens that stolen keys have obtained, directly or through other keys. They are revoked
-/// in the same log entry as those keys.
+/// in the same log entry as those keys, which also halts the operations that any of them may have started.
 /// </summary>
 /// <remarks>Finding them takes one pass over all certificates, because each has its whole <see cref="Lineage"/>.</remarks>
 internal sealed class DerivedCredentials
@@ -20,13 +22,24 @@ internal sealed class DerivedCredentials
     private const int MaxNamedEntities = 20;
 
     private readonly Draft _draft;
+    private readonly StolenKeys[] _stolen;
     private readonly List<CertificateRecord> _certificates = [];
     private readonly List<JoinTokenEntry> _tokens = [];
 
     /// <summary>The OSDs that the keys have created, and that may have a certificate without a lineage.</summary>
     private readonly List<string> _untracedOsds = [];
 
-    private DerivedCredentials(Draft draft) => _draft = draft;
+    /// <summary>The monitors whose derived keys stay valid, because the quorum needs them.</summary>
+    private readonly List<string> _sparedMonitors = [];
+
+    /// <summary>The monitors that have had a derived key, which is revoked already.</summary>
+    private readonly SortedSet<string> _formerMonitors = new(StringComparer.Ordinal);
+
+    private DerivedCredentials(Draft draft, StolenKeys[] stolen)
+    {
+        _draft = draft;
+        _stolen = stolen;
+    }
 
     /// <summary>The entities that have a derived certificate, in the order of their names.</summary>
     public string[] Entities
@@ -39,20 +52,21 @@ internal sealed class DerivedCredentials
     }
 
     /// <summary>Returns an empty set, for a command that replaces a key that has not been stolen.</summary>
-    public static DerivedCredentials None(Draft draft) => new(draft);
+    public static DerivedCredentials None(Draft draft) => new(draft, stolen: []);
 
     /// <summary>Finds the valid credentials that derive from the keys. The keys themselves are not included.</summary>
     public static DerivedCredentials Find(Draft draft, params StolenKeys[] stolen)
     {
-        DerivedCredentials derived = new(draft);
         if (draft.IsFromRelease01)
         {
-            return derived;
+            return None(draft);
         }
 
+        DerivedCredentials derived = new(draft, stolen);
         derived.FindCertificates(stolen);
         derived.FindTokens(stolen);
         derived.FindUntracedOsds(stolen);
+        derived.SpareQuorum(stolen);
         return derived;
     }
 
@@ -61,20 +75,22 @@ internal sealed class DerivedCredentials
     /// </summary>
     public string[] RestrictToOsdsWithoutLocation()
     {
-        string[] others = [.. Entities.Where(entity => !IsOsdWithoutLocation(entity))];
+        string[] others = [.. Entities.Where(entity => !IsOsdWithoutLocation(entity)).Union(_sparedMonitors)];
+        _sparedMonitors.Clear();
         _certificates.RemoveAll(certificate => others.Contains(certificate.Entity));
         _untracedOsds.RemoveAll(others.Contains);
         return others;
     }
 
-    /// <summary>Checks that the sender knows what will be revoked, and that the monitors keep their quorum.</summary>
+    /// <summary>Checks that the sender knows what will be revoked.</summary>
     /// <param name="stolen">The keys that the command names.</param>
     /// <param name="otherRefusal">What the command would be refused with if nothing were derived, or null.</param>
     /// <returns>The refusal, or null.</returns>
     public ChangeResult? Check(StolenKeys stolen, bool isConfirmed, ChangeResult? otherRefusal)
     {
         bool isOtherRefusalFinal = otherRefusal is not null && otherRefusal.Code != ErrorCode.ConfirmationRequired;
-        if (isOtherRefusalFinal || Entities.Length == 0)
+        string[] obtained = [.. Entities.Union(_sparedMonitors).Order(StringComparer.Ordinal)];
+        if (isOtherRefusalFinal || obtained.Length == 0)
         {
             return otherRefusal;
         }
@@ -85,47 +101,29 @@ internal sealed class DerivedCredentials
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,
-                $"{stolen.Entity} has obtained the keys of {FormatEntities()}, and those may well be in use; "
+                $"{stolen.Entity} has obtained the keys of {Format(obtained)}, and those may well be in use; "
                     + "pass --since TIME to revoke only what it has obtained since the theft, "
                     + "or --since now if it has not been stolen"
             );
         }
 
-        ChangeResult? quorumRefusal = CheckQuorum();
-        if (quorumRefusal is not null || isConfirmed)
-        {
-            return quorumRefusal;
-        }
-
-        string advice = otherRefusal?.Message ?? "pass --yes-i-really-mean-it to confirm";
-        return ChangeResult.Refused(
-            ErrorCode.ConfirmationRequired,
-            $"this would also revoke the keys that {stolen.Entity} may have obtained for {FormatEntities()}; {advice}"
-        );
-    }
-
-    /// <summary>Refuses if the monitors whose current keys are not derived would not be a majority.</summary>
-    /// <param name="alsoRevoked">Further monitors that the command revokes.</param>
-    public ChangeResult? CheckQuorum(params string[] alsoRevoked)
-    {
-        string[] members = [.. _draft.Map.Monitors.Members.Select(static member => $"mon.{member.Name}")];
-        string[] derived = [.. members.Where(UsesDerivedKey)];
-        int remainingCount = members.Except(derived).Except(alsoRevoked).Count();
-        if (derived.Length == 0 || remainingCount > members.Length / 2)
+        if (isConfirmed)
         {
             return null;
         }
 
+        string advice = otherRefusal?.Message ?? "pass --yes-i-really-mean-it to confirm";
+        string exception =
+            _sparedMonitors.Count == 0 ? "" : $", except those that the quorum needs ({Format(_sparedMonitors)})";
         return ChangeResult.Refused(
-            ErrorCode.QuorumAtRisk,
-            $"this would also revoke the keys of {string.Join(", ", derived)}, which the quorum needs; "
-                + "if you have issued them yourself, pass a later time with --since, "
-                + "and otherwise remove those monitors first"
+            ErrorCode.ConfirmationRequired,
+            $"this would also revoke the keys that {stolen.Entity} may have obtained for {Format(obtained)}{exception}; "
+                + advice
         );
     }
 
-    /// <summary>Revokes the credentials.</summary>
-    /// <returns>The suffix for the command's result, which is empty if there were no credentials.</returns>
+    /// <summary>Revokes the credentials, and halts the operations.</summary>
+    /// <returns>The suffix for the command's result, which is empty if there is nothing to report.</returns>
     public string Revoke()
     {
         foreach (string osd in _untracedOsds)
@@ -145,7 +143,74 @@ internal sealed class DerivedCredentials
             _draft.Map = _draft.Map with { Revocations = revocations with { JoinTokens = remaining } };
         }
 
-        return DescribeRevokedKeys() + DescribeRevokedTokens();
+        string halted = HaltOperations();
+        return DescribeRevokedKeys() + DescribeRevokedTokens() + halted + DescribeMonitors();
+    }
+
+    /// <summary>
+    /// Keeps the current keys of the monitors if too few others would remain. A refusal instead would let a thief prevent
+    /// the lockout, by replacing those keys or by adding monitors.
+    /// </summary>
+    private void SpareQuorum(StolenKeys[] stolen)
+    {
+        string[] members = [.. _draft.Map.Monitors.Members.Select(static member => $"mon.{member.Name}")];
+        CertificateRecord[] current = [.. _certificates.Where(c => members.Contains(c.Entity) && IsCurrentKey(c))];
+        string[] derived = [.. current.Select(static certificate => certificate.Entity)];
+        IEnumerable<string> alsoRevoked = stolen.Where(static s => s.KeyId is null).Select(static s => s.Entity);
+        int remainingCount = members.Except(derived).Except(alsoRevoked).Count();
+        if (remainingCount > members.Length / 2)
+        {
+            return;
+        }
+
+        _sparedMonitors.AddRange(derived);
+        _certificates.RemoveAll(current.Contains);
+    }
+
+    /// <summary>
+    /// Halts what the monitors do for the holders of the revoked keys. An operation does not record its key, so this
+    /// includes those that were started with other keys of the same client.
+    /// </summary>
+    /// <returns>The suffix for the command's result.</returns>
+    private string HaltOperations()
+    {
+        HashSet<string> holders = [.. Entities];
+        int haltedCount = 0;
+        foreach (OperationRecord operation in _draft.Operations.Active.Where(IsRunByMonitors))
+        {
+            if (holders.Contains(operation.Owner) || _stolen.Any(keys => keys.MayHaveStarted(operation)))
+            {
+                Halt(operation);
+                haltedCount++;
+            }
+        }
+
+        return haltedCount == 0 ? "" : $"; halted {haltedCount} operation(s), see 'cairn operation ls'";
+    }
+
+    /// <summary>Whether an operation advances without any key of its owner.</summary>
+    private static bool IsRunByMonitors(OperationRecord operation)
+    {
+        // Each step of a CA rotation is a command.
+        if (operation.IsHalted || operation.Kind == OperationKind.RotateCa)
+        {
+            return false;
+        }
+
+        return operation.IsRunByLeader || operation.Request.Successor == OperationSuccessor.Worker;
+    }
+
+    private void Halt(OperationRecord operation)
+    {
+        string reason = $"a key of {operation.Owner}, which may have started it, has been revoked";
+        if (operation.IsRunByLeader)
+        {
+            OsdOperationHandler.Halt(_draft, operation, reason);
+            return;
+        }
+
+        Change failure = OperationTracker.CreateStep(operation, OperationPhase.Failed, reason);
+        OperationCommandHandler.Observe(_draft, failure.OperationStep);
     }
 
     private void RevokeKeys(string entity, CertificateRecord[] certificates)
@@ -167,7 +232,29 @@ internal sealed class DerivedCredentials
     }
 
     private string DescribeRevokedKeys() =>
-        Entities.Length == 0 ? "" : $"; also revoked the keys that it had obtained for {FormatEntities()}";
+        Entities.Length == 0 ? "" : $"; also revoked the keys that it had obtained for {Format(Entities)}";
+
+    /// <summary>Names the monitors' keys that this command does not revoke, because they need further steps.</summary>
+    private string DescribeMonitors()
+    {
+        string message = "";
+        if (_formerMonitors.Count > 0)
+        {
+            message += $"; it had also obtained keys for {Format(_formerMonitors)}, which were already revoked";
+        }
+
+        if (_sparedMonitors.Count > 0)
+        {
+            message +=
+                $"; WARNING: the keys that it had obtained for {Format(_sparedMonitors)} are still valid, "
+                + "because the quorum needs them. Unless you have issued them, run 'cairn mon rm NAME' for each monitor "
+                + "that is not yours. For the others, one at a time, run "
+                + "'cairn auth issue mon.NAME --yes-i-really-mean-it' with the CA key, "
+                + "and restart the monitor with the new key. Then repeat this command";
+        }
+
+        return message;
+    }
 
     private string DescribeRevokedTokens()
     {
@@ -182,13 +269,20 @@ internal sealed class DerivedCredentials
     {
         foreach (CertificateRecord certificate in _draft.Certificates.All)
         {
-            bool isStolen = stolen.Any(keys => keys.Includes(certificate));
-
             // No certificate that can be revoked has the ID 0. It stands for those with which the CA key connects.
-            bool canBeRevoked = certificate.KeyId != 0 && IsValid(certificate);
-            if (!isStolen && canBeRevoked && IsDerived(certificate.Lineage, stolen))
+            bool isStolen = stolen.Any(keys => keys.Includes(certificate));
+            if (isStolen || certificate.KeyId == 0 || !IsDerived(certificate.Lineage, stolen))
+            {
+                continue;
+            }
+
+            if (IsValid(certificate))
             {
                 _certificates.Add(certificate);
+            }
+            else if (certificate.Entity.StartsWith("mon.", StringComparison.Ordinal))
+            {
+                _formerMonitors.Add(certificate.Entity);
             }
         }
     }
@@ -245,18 +339,21 @@ internal sealed class DerivedCredentials
         !CertificateRegistry.IsRevoked(certificate, _draft.Map.Revocations);
 
     /// <summary>
-    /// Whether a monitor runs with a derived key, which is the one that has replaced all its earlier keys. Further keys
-    /// do not count, or a thief could prevent the lockout by obtaining one for each monitor.
+    /// Whether a key is the one that has replaced all earlier keys of its entity. Further keys of a monitor do not count,
+    /// or a thief could keep one by obtaining one for each monitor.
     /// </summary>
-    private bool UsesDerivedKey(string monitor)
-    {
-        ulong currentKeyId = _draft.Map.Revocations.SparedKeys.GetValueOrDefault(monitor);
-        return _certificates.Any(certificate => certificate.Entity == monitor && certificate.KeyId == currentKeyId);
-    }
+    private bool IsCurrentKey(CertificateRecord certificate) =>
+        certificate.KeyId == _draft.Map.Revocations.SparedKeys.GetValueOrDefault(certificate.Entity);
 
     /// <summary>Whether this set has the key of a monitor, or those of running OSDs on more than one host.</summary>
     private bool EndangersCluster()
     {
+        // Everything that a former key of a monitor has ever redeemed or forwarded is in this set.
+        if (_sparedMonitors.Count > 0 || _formerMonitors.Count > 0)
+        {
+            return true;
+        }
+
         HashSet<string?> hosts = [];
         foreach (string entity in Entities)
         {
@@ -287,12 +384,10 @@ internal sealed class DerivedCredentials
         return osd is not null && _draft.Map.IsUp(osd.Value) ? osd : null;
     }
 
-    private string FormatEntities() => Format(Entities);
-
-    private static string Format(string[] entities)
+    private static string Format(IReadOnlyCollection<string> entities)
     {
         string named = string.Join(", ", entities.Take(MaxNamedEntities));
-        int omittedCount = entities.Length - MaxNamedEntities;
+        int omittedCount = entities.Count - MaxNamedEntities;
         return omittedCount > 0 ? $"{named} and {omittedCount} more (see 'cairn auth ls')" : named;
     }
 }

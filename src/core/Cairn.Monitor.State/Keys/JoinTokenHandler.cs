@@ -90,8 +90,14 @@ internal static class JoinTokenHandler
     /// Uses up a join token, and records the certificate that is issued for it. The result has the generation of that
     /// certificate.
     /// </summary>
-    public static ChangeResult Redeem(Draft draft, AuthRedeemToken command)
+    public static ChangeResult Redeem(Draft draft, AuthRedeemToken command, Sender? sender)
     {
+        ChangeResult? refusal = Lineage.CheckNotRevoked(draft, sender);
+        if (refusal is not null)
+        {
+            return refusal;
+        }
+
         // An orphan is a daemon's token whose parent, the token of its host, no longer exists.
         JoinTokenEntry? token = FindUnexpiredToken(draft, command);
         if (token is null || !IsCreatorAuthorized(draft, token) || IsOrphan(draft.Map, token))
@@ -120,15 +126,14 @@ internal static class JoinTokenHandler
             token.Entity,
             GetTimeOfTheft(token)
         );
-        ChangeResult? refusal = CertificateHandler.CheckRoom(draft, token.Entity, keepsExisting: !leadsToRevocation);
-        refusal ??= derived.CheckQuorum();
+        refusal = CertificateHandler.CheckRoom(draft, token.Entity, keepsExisting: !leadsToRevocation);
         if (refusal is not null)
         {
             return refusal;
         }
 
         StoreTokens(draft, draft.Map.Revocations.JoinTokens.Remove(token));
-        List<KeyUse> lineage = Lineage.Extend(token.Lineage, token.CreatorKeys, draft.StampUnixMs);
+        List<KeyUse> lineage = Lineage.CreateForToken(draft, token, sender);
         uint generation = CertificateHandler.Register(
             draft,
             token.Entity,

@@ -94,12 +94,6 @@ internal static partial class KeyRevocationHandler
         // The daemons that the host's client has created leave with the host, however old they are.
         StolenKeys ToStolenKeys(string entity) => new(entity, KeyId: null, entity == monitor ? since : null);
         DerivedCredentials derived = DerivedCredentials.Find(draft, [.. entities.Select(ToStolenKeys)]);
-        ChangeResult? refusal = derived.CheckQuorum(alsoRevoked: monitor);
-        if (refusal is not null)
-        {
-            return refusal;
-        }
-
         string names = string.Join(", ", entities.Concat(derived.Entities));
         if (!command.Confirm)
         {
@@ -115,9 +109,11 @@ internal static partial class KeyRevocationHandler
             RevokeCertificates(draft, entity);
         }
 
-        derived.Revoke();
+        string alsoRevoked = derived.Revoke();
 
-        string message = $"revoked {names}; if the host had other keys, such as that of client.admin, revoke those too";
+        string message =
+            $"revoked {string.Join(", ", entities)}{alsoRevoked}; "
+            + "if the host had other keys, such as that of client.admin, revoke those too";
         if (hasMonitor && since is null && !draft.IsFromRelease01)
         {
             message += $"; {monitor} could act for any client, so if it was stolen, run this again with --since TIME";
@@ -207,7 +203,13 @@ internal static partial class KeyRevocationHandler
     /// <summary>Revokes the certificates of an entity that leaves the cluster, and destroys its secrets.</summary>
     public static void RevokeOnRemoval(Draft draft, string entity)
     {
-        draft.Certificates = draft.Certificates.Without(entity);
+        // A monitor's keys stay listed, so that a lockout can name those that its thief has obtained.
+        bool isMonitor = entity.StartsWith("mon.", StringComparison.Ordinal);
+        if (!isMonitor || draft.IsFromRelease01)
+        {
+            draft.Certificates = draft.Certificates.Without(entity);
+        }
+
         SecretHandler.RemoveAll(draft, entity);
 
         // Release 0.1 had no lineage, and revoked the OSDs that a client had created but never started instead.

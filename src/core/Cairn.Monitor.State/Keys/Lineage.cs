@@ -2,6 +2,7 @@ using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Wire;
+using JoinTokenEntry = Cairn.Maps.Wire.JoinTokenEntry;
 using KeyUse = Cairn.Maps.Wire.KeyUse;
 
 namespace Cairn.Monitor.State.Keys;
@@ -24,19 +25,10 @@ internal static class Lineage
     /// <returns>The refusal, or null.</returns>
     public static ChangeResult? CheckSender(Draft draft, Sender? sender)
     {
-        if (sender is null || draft.IsFromRelease01)
+        ChangeResult? refusal = CheckNotRevoked(draft, sender);
+        if (refusal is not null || sender is null)
         {
-            return null;
-        }
-
-        // The command was authorized before it was committed, and a revocation may have been committed in between.
-        string? revoked = FindRevokedKey(draft.Map.Revocations, sender);
-        if (revoked is not null)
-        {
-            return ChangeResult.Refused(
-                ErrorCode.CertificateRejected,
-                $"the certificate of {revoked} has been revoked"
-            );
+            return refusal;
         }
 
         List<KeyUse> keys = GetKeys(draft, sender);
@@ -51,6 +43,38 @@ internal static class Lineage
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// Checks the keys that a command has passed through. It was authorized before it was committed, and a revocation
+    /// may have been committed in between.
+    /// </summary>
+    /// <returns>The refusal, or null.</returns>
+    public static ChangeResult? CheckNotRevoked(Draft draft, Sender? sender)
+    {
+        if (sender is null || draft.IsFromRelease01)
+        {
+            return null;
+        }
+
+        string? revoked = FindRevokedKey(draft.Map.Revocations, sender);
+        if (revoked is null)
+        {
+            return null;
+        }
+
+        return ChangeResult.Refused(ErrorCode.CertificateRejected, $"the certificate of {revoked} has been revoked");
+    }
+
+    /// <summary>
+    /// Returns the lineage of the certificate for a token. It includes the monitor that redeems the token, because that
+    /// needs only the token's hash, which is in the map.
+    /// </summary>
+    public static List<KeyUse> CreateForToken(Draft draft, JoinTokenEntry token, Sender? redeemer)
+    {
+        List<KeyUse> redeemerKeys = GetKeys(draft, redeemer);
+        List<KeyUse> inherited = [.. GetInherited(draft, redeemerKeys), .. token.Lineage];
+        return Extend(inherited, [.. redeemerKeys, .. token.CreatorKeys], draft.StampUnixMs);
     }
 
     /// <summary>Returns the lineage of a certificate that the sender of a command obtains now.</summary>

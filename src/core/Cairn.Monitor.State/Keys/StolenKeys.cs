@@ -12,6 +12,14 @@ internal sealed record StolenKeys(string Entity, ulong? KeyId, long? SinceUnixMs
     public bool Includes(CertificateRecord certificate) =>
         certificate.Entity == Entity && (KeyId is null || certificate.KeyId == KeyId);
 
+    /// <summary>Whether the thief may have started an operation.</summary>
+    public bool MayHaveStarted(OperationRecord operation)
+    {
+        // If all keys are revoked, the time is ignored. A thief could otherwise hide an operation by removing its owner.
+        bool wasStartedBeforeTheft = KeyId is not null && operation.StartedUnixMs < SinceUnixMs;
+        return operation.Owner == Entity && !wasStartedBeforeTheft;
+    }
+
     /// <summary>Whether the thief may be responsible for an entry in a lineage.</summary>
     public bool MayHaveCaused(KeyUse use)
     {
@@ -26,7 +34,7 @@ internal sealed record StolenKeys(string Entity, ulong? KeyId, long? SinceUnixMs
             return true;
         }
 
-        // A monitor forwards the commands of all clients, so only the time of a theft makes those suspect.
+        // A monitor forwards commands and redeems tokens for all clients, so only the time of a theft makes those suspect.
         if (Entity.StartsWith("mon.", StringComparison.Ordinal) && SinceUnixMs is null)
         {
             return false;

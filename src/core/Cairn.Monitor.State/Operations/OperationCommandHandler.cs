@@ -283,8 +283,12 @@ internal static class OperationCommandHandler
             return $"operation {id} is already in progress";
         }
 
-        RequireCanControl(editor, "resume", operation);
-        if (operation.Request.Successor == OperationSuccessor.None)
+        if (!operation.IsRunByLeader)
+        {
+            RequireCanControl(editor, "resume", operation);
+        }
+
+        if (operation.IsRunByLeader || operation.Request.Successor == OperationSuccessor.None)
         {
             throw new VolumeRefusedException(
                 ErrorCode.Refused,

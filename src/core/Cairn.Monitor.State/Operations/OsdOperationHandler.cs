@@ -23,11 +23,12 @@ internal static class OsdOperationHandler
     /// Starts a long operation, unless it conflicts with one that is in progress. Repeating a request returns the
     /// existing operation.
     /// </summary>
-    public static ChangeResult Start(Draft draft, OperationStart start, string owner)
+    public static ChangeResult Start(Draft draft, OperationStart start, string owner, Sender? sender)
     {
         OsdMap map = draft.Map;
         OsdId[] osds = SelectOsds(map, start);
-        ChangeResult? refusal = Validate(draft, start, osds);
+        ChangeResult? refusal = Lineage.CheckNotRevoked(draft, sender);
+        refusal ??= Validate(draft, start, osds);
         if (refusal is not null)
         {
             return refusal;
@@ -74,7 +75,7 @@ internal static class OsdOperationHandler
     public static ChangeResult Advance(Draft draft, OperationStep step)
     {
         OperationRecord? operation = draft.Operations.Active.FirstOrDefault(record => record.Id == step.Id);
-        if (operation is null)
+        if (operation is null || operation.IsHalted)
         {
             return ChangeResult.NotFound(ErrorCode.NotFound, $"operation {step.Id} is not in progress");
         }
@@ -117,6 +118,18 @@ internal static class OsdOperationHandler
 
         Complete(draft, operation, osds);
         return ChangeResult.Ok();
+    }
+
+    /// <summary>Stops an operation without undoing it, until it is canceled or its command is repeated.</summary>
+    public static void Halt(Draft draft, OperationRecord operation, string reason)
+    {
+        OperationRecord halted = new(operation)
+        {
+            Phase = OperationPhase.Failed,
+            ErrorNumber = (uint)ErrorCode.PermissionDenied,
+            Outcome = reason,
+        };
+        draft.Operations = draft.Operations.With(halted);
     }
 
     /// <summary>Refuses an operation that removes a host, if that would revoke a key with open volumes.</summary>
@@ -376,7 +389,11 @@ internal static class OsdOperationHandler
     /// <summary>Whether an existing operation already does what the request asks for.</summary>
     private static bool IsSameRequest(OsdMap map, OperationRecord existing, OperationStart start, OsdId[] osds)
     {
-        if (existing.Kind != start.Kind || !OperationTable.GetOsds(map, existing).SequenceEqual(osds))
+        if (
+            existing.IsHalted
+            || existing.Kind != start.Kind
+            || !OperationTable.GetOsds(map, existing).SequenceEqual(osds)
+        )
         {
             return false;
         }
@@ -386,13 +403,13 @@ internal static class OsdOperationHandler
     }
 
     /// <summary>
-    /// Whether a request can supersede an existing operation. It may take over a drain, and a replacement may stop
-    /// waiting for its own drain. In both cases, the request must include all OSDs of the existing operation.
+    /// Whether a request can supersede an existing operation. It may take over a drain or repeat a halted operation,
+    /// and a replacement may stop waiting for its own drain. The request must include all OSDs of the existing operation.
     /// </summary>
     private static bool CanTakeOver(OsdMap map, OperationRecord existing, OperationStart start, OsdId[] osds)
     {
-        bool skipsOwnDrain = existing.Kind == start.Kind && start.SkipDrain;
-        if (existing.Kind != OperationKind.Drain && !skipsOwnDrain)
+        bool continuesIt = existing.Kind == start.Kind && (start.SkipDrain || existing.IsHalted);
+        if (existing.Kind != OperationKind.Drain && !continuesIt)
         {
             return false;
         }
@@ -586,6 +603,7 @@ internal static class OsdOperationHandler
             Phase = phase,
             EndedUnixMs = Math.Max(1, draft.StampUnixMs),
             Outcome = outcome,
+            ErrorNumber = 0,
         };
         draft.Operations = draft.Operations.With(ended);
     }

@@ -33,6 +33,10 @@ public static class OsdOperationPolicy
 
         OsdId[] osds = OperationTable.GetOsds(map, operation);
         int pgsLeft = CountPgs(osds, seen);
+        if (operation.IsHalted)
+        {
+            return new OperationPlan(GetProgress(operation, pgsLeft), operation.Outcome);
+        }
 
         string? hostBlocker = FindHostRemovalBlocker(map, operation, osds, seen);
         if (hostBlocker is not null)

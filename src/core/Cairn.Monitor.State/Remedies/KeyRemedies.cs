@@ -43,6 +43,19 @@ internal sealed class KeyRemedies(HealthInput input, OsdRemedies osds)
         return [RestoreCaKey(), issue];
     }
 
+    public static IEnumerable<Remedy> ForRevokedMonitorKey(HealthSubject monitor)
+    {
+        string name = monitor.Name;
+        Remedy replace = Risky(
+            RemedyRisk.ReducesRedundancy,
+            $"Give {name} a new key, and revoke its other keys",
+            Run("auth issue", name, Flag("--yes-i-really-mean-it")).Noting(WithCaKey),
+            Manually($"Copy {name}.crt and {name}.key to the TLS directory of its host"),
+            Perform(HostAction.RestartDaemon, $"Let {name} read the key, and restart it", daemon: name)
+        );
+        return [replace];
+    }
+
     public static IEnumerable<Remedy> ForExpiringCa() =>
         [
             Risky(

@@ -119,6 +119,12 @@ internal sealed class OperationRemedies(HealthInput input)
 
     private static RemedyStep GetResumeStep(OperationRecord operation)
     {
+        // The repetition of an operation on OSDs passes the safety checks again.
+        if (operation.IsRunByLeader)
+        {
+            return Manually("Repeat its command");
+        }
+
         string id = $"{operation.Id}";
         if (operation.Undoing || operation.Request.Successor != OperationSuccessor.None)
         {

@@ -49,7 +49,7 @@ public sealed class RemedyCatalog
     {
         OperationRecord operation = status.Record;
         bool concernsOsds = operation.IsRunByLeader && operation.Kind != OperationKind.RotateCa;
-        return concernsOsds && !operation.HasEnded && status.Message.Length > 0;
+        return concernsOsds && !operation.HasEnded && !operation.IsHalted && status.Message.Length > 0;
     }
 
     /// <summary>Returns the remedies of a command that was refused, safest first.</summary>
@@ -136,6 +136,7 @@ public sealed class RemedyCatalog
             "CA_CERTIFICATE_EXPIRING" => KeyRemedies.ForExpiringCa(),
             "CA_ROTATION_INCOMPLETE" => KeyRemedies.ForCaRotation(),
             "MON_CA_KEY_MISSING" => [KeyRemedies.RestoreCaKey()],
+            "MON_KEY_REVOKED" => ForEach(check.Subjects, KeyRemedies.ForRevokedMonitorKey),
             "NETWORK_UNENCRYPTED" => KeyRemedies.ForUnencryptedNetwork(),
             "RECOVERY_KEY_UNCONFIRMED" => KeyRemedies.ForUnconfirmedRecoveryKey(),
             "OSD_KEY_MISSING" => ForEach(names, _keys.ForMissingDiskKey),

@@ -243,6 +243,13 @@ internal static class VolumePublishHandler
 
         editor.RequireConsistent(volume);
         editor.RequireReadable(volume, snapshot: 0, isWrite: !publish.ReadOnly);
+
+        // That check accepts the caller's own publication, which it must not be able to pass on or to widen.
+        if (!editor.Draft.IsFromRelease01)
+        {
+            editor.RequireObjectAccess(volume, publish.ReadOnly ? Access.Read : Access.Read | Access.Write);
+        }
+
         if (editor.GetPublications(volume).Count() >= MaxHosts)
         {
             throw new VolumeRefusedException(

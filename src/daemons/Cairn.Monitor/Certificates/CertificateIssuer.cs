@@ -126,7 +126,9 @@ internal sealed class CertificateIssuer(
 
             Credential holder = RequireRedeemed(result, claim, record.KeyId);
             X509Certificate2 certificate = ca.Sign(holder, key, claim.Hosts, time);
-            return CreateReply(certificate, trustedCas);
+            CertificateReply reply = CreateReply(certificate, trustedCas);
+            reply.Message = result.Message;
+            return reply;
         }
     }
 

@@ -30,6 +30,8 @@ internal sealed class MonitorStatCollector(
             DataAvailableMinBytes = (ulong)settings.MinAvailableBytes,
             CertificateExpiryUnixMs = identity.ExpiresUnixMs,
             CaExpiryUnixMs = identity.CaExpiresUnixMs,
+            KeyId = identity.Credential.KeyId,
+            CertificateGeneration = identity.Credential.Generation,
             LacksCaKey = issuer.LacksCaKey,
             RejectionReasons = { rejectionLog.Reasons },
             ClientExcesses = { rejectionLog.Excesses },

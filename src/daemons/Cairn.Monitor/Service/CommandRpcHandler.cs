@@ -79,8 +79,14 @@ internal sealed class CommandRpcHandler(
             Address = address,
         };
 
-        // Only these commands yield credentials, whose lineage needs the certificates.
-        if (command.ActionCase is Command.ActionOneofCase.AuthCreateToken or Command.ActionOneofCase.AuthIssue)
+        // These commands yield credentials or operations, which a lockout of the sender must not miss.
+        bool needsCertificates =
+            command.ActionCase
+            is Command.ActionOneofCase.AuthCreateToken
+                or Command.ActionOneofCase.AuthRedeemToken
+                or Command.ActionOneofCase.AuthIssue
+                or Command.ActionOneofCase.OperationStart;
+        if (needsCertificates)
         {
             sender.Certificate = Describe(caller.Credential);
             sender.Forwarder = caller.Forwarder is null ? null : Describe(caller.Forwarder.Value);

@@ -36,6 +36,7 @@ public static class CertificateClient
             RenewalTimeout,
             identity.Time,
             call: (client, options) => client.RenewAsync(request, options),
+            report: null,
             cancellationToken
         );
         (X509Certificate2 renewed, TrustedCas trustedCas) = await renewal.ConfigureAwait(false);
@@ -51,6 +52,7 @@ public static class CertificateClient
     }
 
     /// <summary>Exchanges a join token for a certificate. The private key never leaves this process.</summary>
+    /// <param name="report">Receives the monitors' description of what the token has revoked.</param>
     /// <exception cref="MonitorException">
     /// The monitors rejected the request, or none of them could process it.
     /// </exception>
@@ -58,11 +60,12 @@ public static class CertificateClient
         Token token,
         ECDsa key,
         TimeProvider time,
-        CancellationToken cancellationToken
+        CancellationToken cancellationToken,
+        Action<string>? report = null
     )
     {
         ByteString signature = ByteString.CopyFrom(key.SignData(token.Claim.Span, HashAlgorithmName.SHA256));
-        return RedeemAsync(token, new PublicKey(key), signature, time, cancellationToken);
+        return RedeemAsync(token, new PublicKey(key), signature, time, report, cancellationToken);
     }
 
     /// <summary>Exchanges the join token of a volume host for a certificate for a key that only that host has.</summary>
@@ -72,13 +75,14 @@ public static class CertificateClient
         PublicKey key,
         TimeProvider time,
         CancellationToken cancellationToken
-    ) => RedeemAsync(token, key, signature: ByteString.Empty, time, cancellationToken);
+    ) => RedeemAsync(token, key, signature: ByteString.Empty, time, report: null, cancellationToken);
 
     private static Task<(X509Certificate2 Certificate, TrustedCas TrustedCas)> RedeemAsync(
         Token token,
         PublicKey key,
         ByteString signature,
         TimeProvider time,
+        Action<string>? report,
         CancellationToken cancellationToken
     )
     {
@@ -96,6 +100,7 @@ public static class CertificateClient
             RedeemTimeout,
             time,
             call: (client, options) => client.RedeemAsync(request, options),
+            report,
             cancellationToken
         );
     }
@@ -107,6 +112,7 @@ public static class CertificateClient
         TimeSpan timeout,
         TimeProvider time,
         Func<CertificateService.CertificateServiceClient, CallOptions, AsyncUnaryCall<CertificateReply>> call,
+        Action<string>? report,
         CancellationToken cancellationToken
     )
     {
@@ -123,6 +129,7 @@ public static class CertificateClient
                 CertificateService.CertificateServiceClient client = new(channel);
                 CallOptions options = new(deadline: time.GetDeadline(timeout), cancellationToken: cancellationToken);
                 CertificateReply reply = await call(client, options).ConfigureAwait(false);
+                report?.Invoke(reply.Message);
 
                 X509Certificate2 certificate = X509CertificateLoader.LoadCertificate(reply.Certificate.Span);
                 TrustedCas trustedCas = TrustedCas.From(reply.TrustedCasVersion, reply.TrustedCas);
