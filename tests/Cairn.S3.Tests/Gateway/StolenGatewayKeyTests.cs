@@ -142,6 +142,57 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
         Assert.False(await IsLockoutReportedAsync());
     }
 
+    [Fact]
+    public async Task A_public_bucket_with_the_ID_of_a_private_one_is_not_served_again()
+    {
+        BucketRecord photos = await PlantAsync();
+        BucketRecord payroll = await _store.CreateAsync(
+            new BucketRecord { Name = "payroll", Owner = "alice" },
+            default
+        );
+        await _store.Catalog.UpdateBucketAsync(photos, record => record.Id = payroll.Id, default);
+        await _cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
+
+        ErrorAssert.Mentions(await _cluster.CairnAsync("s3", "review"), "same objects as bucket payroll");
+        CliResult refused = await _cluster.TryCairnAsync("s3", "approve", "photos");
+        ErrorAssert.Printed(ErrorCode.ConfirmationRequired, refused.Error, "payroll");
+
+        await _cluster.CairnAsync("s3", "approve", "payroll", "--yes-i-really-mean-it");
+        await _cluster.CairnAsync("secret", "check");
+        Assert.False(await IsLockoutReportedAsync());
+        Assert.Equal(["bucket/payroll"], await ListEntriesAsync(S3Catalog.Buckets));
+    }
+
+    [Fact]
+    public async Task The_lockout_removes_the_records_that_would_act_on_the_objects_of_another_bucket()
+    {
+        BucketRecord photos = await PlantAsync();
+        OrphanRecord orphan = new() { Bucket = photos };
+        BucketRecord renamed = new(photos) { Id = "other" };
+        BucketRecord nested = new(photos) { Name = "nested", Id = $"{photos.Id}.1" };
+        await _store.Pool.SetOmapAsync(
+            "catalog",
+            [
+                new(S3Catalog.Orphans + photos.Id, orphan.ToByteArray()),
+                new(S3Catalog.Buckets + "renamed", renamed.ToByteArray()),
+                new(S3Catalog.Buckets + nested.Name, nested.ToByteArray()),
+            ]
+        );
+
+        await _cluster.CairnAsync("s3", "revoke", "--yes-i-really-mean-it");
+
+        Assert.Empty(await ListEntriesAsync(S3Catalog.Orphans));
+        Assert.Equal(["bucket/photos"], await ListEntriesAsync(S3Catalog.Buckets));
+    }
+
+    private async Task<List<string>> ListEntriesAsync(string prefix)
+    {
+        await using CairnClient client = await _cluster.ConnectAsync();
+        PoolContext pool = await client.OpenPoolAsync("s3");
+        var entries = pool.EnumerateOmapAsync("catalog", new OmapQuery { Prefix = prefix });
+        return await entries.Select(static entry => entry.Key).ToListAsync();
+    }
+
     private static async Task<HttpStatusCode> PutAsync(InProcessGateway gateway, AWSCredentials credentials)
     {
         using AmazonS3Client client = gateway.Connect(credentials);

@@ -127,12 +127,12 @@ public sealed class S3Admin
 
         async Task<string> CleanUpAsync(BucketStore store)
         {
-            int unreadableCount = await store.Catalog.RemoveUnreadableAsync(cancellationToken);
+            int invalidCount = await store.Catalog.RemoveInvalidAsync(cancellationToken);
             await store.Catalog.ConfigureAsync(static settings => settings.MasterKey = "", cancellationToken);
             int keyCount = await store.Users.RemoveRevokedKeysAsync(cancellationToken);
 
             string keys = $"{keyCount} access key(s)";
-            return unreadableCount == 0 ? keys : $"{keys} and {unreadableCount} unreadable record(s) of the catalog";
+            return invalidCount == 0 ? keys : $"{keys} and {invalidCount} invalid record(s) of the catalog";
         }
     }
 
@@ -145,8 +145,17 @@ public sealed class S3Admin
 
         async Task<List<S3BucketSettings>> ListAsync(BucketStore store)
         {
-            var suspended = store.Catalog.ListBucketsAsync(cancellationToken).Where(store.Catalog.IsSuspended);
-            return await suspended.Select(DescribeSettings).ToListAsync(cancellationToken);
+            List<BucketRecord> all = await store
+                .Catalog.ListBucketsAsync(cancellationToken)
+                .ToListAsync(cancellationToken);
+            ILookup<string, string> namesById = all.ToLookup(static bucket => bucket.Id, static bucket => bucket.Name);
+            return [.. all.Where(store.Catalog.IsSuspended).Select(Describe)];
+
+            S3BucketSettings Describe(BucketRecord bucket) =>
+                DescribeSettings(bucket) with
+                {
+                    Aliases = [.. namesById[bucket.Id].Where(name => name != bucket.Name)],
+                };
         }
     }
 
@@ -155,10 +164,14 @@ public sealed class S3Admin
     /// Whether to leave access only to the owner: to remove the policy and the lifecycle and CORS rules, and to disable
     /// the ACLs of the bucket and of all its objects.
     /// </param>
-    /// <exception cref="AdminException">The bucket does not exist, or is not suspended.</exception>
+    /// <param name="confirm">Confirms that its <see cref="S3BucketSettings.Aliases"/> are removed.</param>
+    /// <exception cref="AdminException">
+    /// The bucket does not exist, is not suspended, or has aliases and <paramref name="confirm"/> is false.
+    /// </exception>
     public Task<S3BucketSettings> ApproveBucketAsync(
         string bucket,
         bool reset = false,
+        bool confirm = false,
         CancellationToken cancellationToken = default
     )
     {
@@ -172,6 +185,7 @@ public sealed class S3Admin
                 throw new AdminException(ErrorCode.Refused, $"bucket '{bucket}' is not suspended");
             }
 
+            await RemoveAliasesAsync(store, current, confirm, cancellationToken);
             ulong lockoutId = store.Catalog.LockoutId;
             BucketRecord approved = await store.Catalog.UpdateBucketAsync(current, Approve, cancellationToken);
             return DescribeSettings(approved);
@@ -184,6 +198,36 @@ public sealed class S3Admin
                     ResetAccess(record);
                 }
             }
+        }
+    }
+
+    /// <summary>
+    /// Removes the other names of a bucket's objects. Through a public one, the thief could read all future objects.
+    /// </summary>
+    private static async Task RemoveAliasesAsync(
+        BucketStore store,
+        BucketRecord bucket,
+        bool confirm,
+        CancellationToken token
+    )
+    {
+        List<BucketRecord> aliases = await store
+            .Catalog.ListBucketsAsync(token)
+            .Where(other => other.Id == bucket.Id && other.Name != bucket.Name)
+            .ToListAsync(token);
+        if (aliases.Count > 0 && !confirm)
+        {
+            string names = PrintableText.Sanitize(string.Join(", ", aliases.Select(static alias => alias.Name)));
+            throw new AdminException(
+                ErrorCode.ConfirmationRequired,
+                $"bucket '{bucket.Name}' has been tampered with: it has the same objects as {names}; approve only the "
+                    + "bucket to which they belong, and pass --yes-i-really-mean-it to remove the other names"
+            );
+        }
+
+        foreach (BucketRecord alias in aliases)
+        {
+            await store.Catalog.RemoveAliasAsync(alias, token);
         }
     }
 

@@ -76,4 +76,8 @@ public sealed record S3BucketSettings(
     string Owner,
     IReadOnlyList<string> Grants,
     IReadOnlyDictionary<string, string> Documents
-);
+)
+{
+    /// <summary>The other buckets that refer to the same objects. There are none unless a thief has arranged that.</summary>
+    public IReadOnlyList<string> Aliases { get; init; } = [];
+}

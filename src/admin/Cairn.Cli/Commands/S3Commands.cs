@@ -238,8 +238,9 @@ internal static class S3Commands
             "Serve a suspended bucket again.",
             Text("bucket", "Name of the bucket."),
             Flag("--reset", "Remove its policy and its lifecycle and CORS rules, and disable all its ACLs."),
-            (cli, bucket, reset) =>
-                cli.ShowAsync(cli.Admin.S3.ApproveBucketAsync(bucket, reset, cli.Token), FormatBucketSettings)
+            Confirm("Confirm that other buckets which refer to the same objects are removed."),
+            (cli, bucket, reset, confirm) =>
+                cli.ShowAsync(cli.Admin.S3.ApproveBucketAsync(bucket, reset, confirm, cli.Token), FormatBucketSettings)
         );
 
     private static IEnumerable<string> FormatSuspendedBuckets(IReadOnlyList<S3BucketSettings> buckets) =>
@@ -251,6 +252,7 @@ internal static class S3Commands
         string[] lines =
         [
             $"bucket {bucket.Name}, owned by {bucket.Owner}",
+            .. bucket.Aliases.Select(static alias => $"  WARNING: it has the same objects as bucket {alias}"),
             .. bucket.Grants.Select(static grant => $"  acl: {grant}"),
             .. bucket.Documents.Select(static document => $"  {document.Key}: {document.Value}"),
         ];

@@ -130,22 +130,53 @@ public sealed class S3Catalog
     }
 
     /// <summary>
-    /// Removes the entries that a thief has made unreadable. One of them would make every listing of its kind fail.
+    /// Removes the entries that no gateway would have written. An unreadable one would make every listing of its kind
+    /// fail, and the others would let one name act on the data of another.
     /// </summary>
     /// <returns>The number of entries that were removed.</returns>
-    public async Task<int> RemoveUnreadableAsync(CancellationToken token)
+    public async Task<int> RemoveInvalidAsync(CancellationToken token)
     {
+        // The entries are listed by name, so all buckets come before the orphans.
+        HashSet<string> bucketIds = [];
         int count = 0;
         await foreach ((string name, byte[] raw) in _pool.EnumerateOmapAsync(ObjectName, new OmapQuery(), token))
         {
-            if (!IsReadable(name, raw))
+            IMessage? record = TryParseEntry(name, raw);
+            if (record is null || !IsConsistent(name, record, bucketIds))
             {
                 await _pool.RemoveOmapKeysAsync(ObjectName, [name], token);
                 count++;
             }
+            else if (record is BucketRecord bucket)
+            {
+                bucketIds.Add(bucket.Id);
+            }
         }
 
         return count;
+    }
+
+    /// <summary>
+    /// Removes the record of a bucket whose objects belong to another bucket with the same ID. The objects are kept.
+    /// </summary>
+    public Task RemoveAliasAsync(BucketRecord alias, CancellationToken token)
+    {
+        return UpdateAsync(ApplyAsync, token);
+
+        async Task<BucketRecord> ApplyAsync(CatalogTransaction transaction)
+        {
+            BucketRecord current = await transaction.GetBucketAsync(alias);
+            UserRecord? owner = await transaction.GetAsync<UserRecord>(Users + current.Owner);
+            if (owner is { Buckets: > 0 })
+            {
+                owner.Buckets--;
+                transaction.Set(Users + current.Owner, owner);
+            }
+
+            transaction.Remove(Buckets + current.Name);
+            transaction.Remove(GetOwnedPrefix(current.Owner) + current.Name);
+            return current;
+        }
     }
 
     public IAsyncEnumerable<UserRecord> ListUsersAsync(CancellationToken token) =>
@@ -250,29 +281,54 @@ public sealed class S3Catalog
         }
     }
 
-    /// <summary>Whether an entry can be parsed as the kind of record that its name stands for.</summary>
-    private static bool IsReadable(string name, byte[] raw)
+    /// <summary>Parses an entry as the kind of record that its name stands for, or returns null if that fails.</summary>
+    private static IMessage? TryParseEntry(string name, byte[] raw)
     {
         string prefix = name[..(name.IndexOf('/', StringComparison.Ordinal) + 1)];
-        IMessage? record = prefix switch
+        IMessage record = prefix switch
         {
             Users => new UserRecord(),
             Keys => new AccessKeyRecord(),
             Buckets => new BucketRecord(),
             Orphans => new OrphanRecord(),
             RemovedUsers or Emails or Owned => new ReferenceRecord(),
-            _ => name == Settings ? new SettingsRecord() : null,
+            _ => name == Settings ? new SettingsRecord() : new Google.Protobuf.WellKnownTypes.Empty(),
         };
         try
         {
-            record?.MergeFrom(raw);
-            return true;
+            record.MergeFrom(raw);
+            return record;
         }
         catch (InvalidProtocolBufferException)
         {
-            return false;
+            return null;
         }
     }
+
+    /// <summary>Whether a record describes what its entry is named after.</summary>
+    /// <param name="bucketIds">The IDs of the existing buckets.</param>
+    private static bool IsConsistent(string name, IMessage record, HashSet<string> bucketIds)
+    {
+        switch (record)
+        {
+            case UserRecord user:
+                return name == Users + user.Name;
+
+            case BucketRecord bucket:
+                return name == Buckets + bucket.Name && IsValidBucketId(bucket.Id);
+
+            case OrphanRecord orphan:
+                // Maintenance removes the index of an orphan, so that must not be the index of a bucket.
+                string id = orphan.Bucket?.Id ?? "";
+                return name == Orphans + id && IsValidBucketId(id) && !bucketIds.Contains(id);
+
+            default:
+                return true;
+        }
+    }
+
+    /// <summary>An ID is part of object names. With other characters, it could name the objects of another bucket.</summary>
+    private static bool IsValidBucketId(string id) => id.Length > 0 && id.All(char.IsAsciiLetterOrDigit);
 
     private async IAsyncEnumerable<T> ListAsync<T>(
         string prefix,
