@@ -42,6 +42,39 @@ internal static class DataAttacker
             await volume.WriteAsync(number * 2 % ObjectBytes, OneByte, token);
     }
 
+    /// <summary>Writes and reads whole objects, as any bulk job does, until the disks or the CPUs are saturated.</summary>
+    public static async Task TransferObjectsAsync(CairnClientOptions options, CancellationToken stop)
+    {
+        await using CairnClient client = await CairnClient.ConnectAsync(options, stop);
+        PoolContext pool = await client.OpenPoolAsync(KeyKind.Pool, stop);
+        byte[] data = new byte[ObjectBytes];
+
+        await AttackLoop.FloodAsync(RequestsPerAttack, TransferAsync, stop);
+
+        async Task TransferAsync(long number, CancellationToken token)
+        {
+            string name = $"bulk{number % RequestsPerAttack}";
+            await pool.WriteFullAsync(name, data, token);
+            await pool.ReadAsync(name, cancellationToken: token);
+        }
+    }
+
+    /// <inheritdoc cref="TransferObjectsAsync"/>
+    public static async Task TransferVolumeAsync(CairnClientOptions options, CancellationToken stop)
+    {
+        const int RequestBytes = ObjectBytes / 4;
+        await using CairnClient client = await CairnClient.ConnectAsync(options, stop);
+        VolumePool pool = await VolumePool.OpenAsync(client, KeyKind.Pool, cancellationToken: stop);
+        await using Volume volume = await pool.OpenAsync(KeyKind.Volume, cancellationToken: stop);
+        byte[] data = new byte[RequestBytes];
+        Array.Fill<byte>(data, 1);
+
+        await AttackLoop.FloodAsync(RequestsPerAttack, WriteAsync, stop);
+
+        async Task WriteAsync(long number, CancellationToken token) =>
+            await volume.WriteAsync(number * RequestBytes % ObjectBytes, data, token);
+    }
+
     private static ObjectOperation SetManyKeys(long number)
     {
         var entries = Enumerable

@@ -60,15 +60,20 @@ public sealed class StolenKeyLoadTests
         using MonitorAttacker forwarded = new(follower, identity, kind, large.Pool);
         using Attacker raw = new(config, admin.Map, large, leader, Connections);
 
-        (string Name, Func<CancellationToken, Task> Run)[] phases =
+        List<(string Name, Func<CancellationToken, Task> Run)> phases =
         [
             ("held resources", raw.HoldResourcesAsync),
             ("OSD work", stop => AttackOsdsAsync(cluster, kind, raw, stop)),
             ("monitor queries", stop => Task.WhenAll(direct.QueryAsync(stop), forwarded.QueryAsync(stop))),
             ("monitor state", stop => Task.WhenAll(direct.GrowStateAsync(stop), forwarded.GrowStateAsync(stop))),
         ];
+        if (UsesClientLibrary(kind))
+        {
+            phases.Add(("bulk data", stop => TransferDataAsync(cluster, kind, stop)));
+        }
+
         TimeSpan phaseTime =
-            TimeSpan.FromSeconds(double.Parse(SoakSeconds ?? "40", CultureInfo.InvariantCulture)) / phases.Length;
+            TimeSpan.FromSeconds(double.Parse(SoakSeconds ?? "40", CultureInfo.InvariantCulture)) / phases.Count;
 
         // The first measurement only warms up the daemons.
         await tenant.MeasureAsync(phaseTime / 2);
@@ -161,11 +166,21 @@ public sealed class StolenKeyLoadTests
         await cluster.CairnAsync("auth", "issue", entity);
     }
 
+    /// <summary>Whether the key can access data through the client library, which does not accept that of an OSD.</summary>
+    private static bool UsesClientLibrary(KeyKind kind) =>
+        kind.Data != DataAccess.None && kind.Entity.StartsWith("client.", StringComparison.Ordinal);
+
+    private static Task TransferDataAsync(TestCluster cluster, KeyKind kind, CancellationToken stop)
+    {
+        CairnClientOptions options = CairnClientOptions.FromFile(cluster.ConfPath, kind.Entity);
+        Func<CairnClientOptions, CancellationToken, Task> transfer =
+            kind.Data == DataAccess.Volume ? DataAttacker.TransferVolumeAsync : DataAttacker.TransferObjectsAsync;
+        return AttackLoop.RunConcurrentlyAsync(1, token => transfer(options, token), stop);
+    }
+
     private static Task AttackOsdsAsync(TestCluster cluster, KeyKind kind, Attacker raw, CancellationToken stop)
     {
-        // The client library does not accept the key of an OSD.
-        bool isClient = kind.Entity.StartsWith("client.", StringComparison.Ordinal);
-        if (kind.Data == DataAccess.None || !isClient)
+        if (!UsesClientLibrary(kind))
         {
             return raw.SendSmallReadsAsync(stop);
         }

@@ -46,6 +46,52 @@ public sealed class FairClientQueueTests
         Assert.Equal(Enumerable.Range(0, 1000), admitted);
     }
 
+    /// <summary>Each large request takes 10 ms, so the greedy client could complete 100 per second.</summary>
+    /// <param name="modestLatencyUs">The time for which the other client waits in each 10 ms.</param>
+    [Theory]
+    [InlineData(100, 95, 100)]
+    [InlineData(10_000, 8, 20)]
+    public void A_dominant_client_leaves_the_disk_idle_only_for_a_client_that_keeps_waiting(
+        long modestLatencyUs,
+        int minPerSecond,
+        int maxPerSecond
+    )
+    {
+        RunLargeRequests(fromSecond: 0, modestLatencyUs);
+        Assert.InRange(RunLargeRequests(fromSecond: 1, modestLatencyUs), minPerSecond, maxPerSecond);
+
+        RunLargeRequests(fromSecond: 2, modestLatencyUs: 100);
+        Assert.InRange(RunLargeRequests(fromSecond: 3, modestLatencyUs: 100), 95, 100);
+    }
+
+    [Fact]
+    public void Only_a_dominant_client_has_its_window_reduced()
+    {
+        const long StepUs = 10_000;
+        const long EndUs = 100 * StepUs;
+        for (long nowUs = 0; nowUs < EndUs; nowUs += StepUs)
+        {
+            _queue.OnCompleted(Greedy, bytes: 64 << 10, nowUs, nowUs + StepUs);
+            _queue.OnCompleted(Modest, bytes: 0, nowUs, nowUs + StepUs);
+        }
+
+        _queue.TryAdmit(Greedy, 0, EndUs);
+        Assert.Equal(20, CountStarted(Modest));
+        Assert.Equal(4, CountStarted(Greedy));
+
+        int CountStarted(Credential client)
+        {
+            int count = 0;
+            while (count < 20 && _queue.TryAdmit(client, 4096, EndUs))
+            {
+                _queue.AddToWindow(client, 4096, EndUs);
+                count++;
+            }
+
+            return count;
+        }
+    }
+
     [Fact]
     public void Only_the_client_with_an_expensive_request_is_paused()
     {
@@ -108,5 +154,31 @@ public sealed class FairClientQueueTests
         Assert.True(_queue.TryAdmit(Greedy, 4096, nowUs: 20_000));
         Assert.Equal(!isPaused, _queue.TryAdmit(Greedy, Oversized, nowUs: 20_000));
         Assert.Equal(isPaused, _queue.ListPausedClients(nowUs: 500_000).Contains(Greedy));
+    }
+
+    /// <summary>Runs both clients for a second, and returns the number of the greedy one's requests that start.</summary>
+    private int RunLargeRequests(int fromSecond, long modestLatencyUs)
+    {
+        const int LargeBytes = 4 << 20;
+        const long StepUs = 10_000;
+        int started = 0;
+        for (int step = 0; step < 100; step++)
+        {
+            long nowUs = (fromSecond * 1_000_000L) + (step * StepUs);
+            _queue.BeginRound();
+            Assert.True(_queue.TryAdmit(Modest, 0, nowUs));
+
+            bool hasStarted = _queue.HasWaiting
+                ? _queue.TryDequeue(nowUs, out _)
+                : _queue.TryAdmit(Greedy, LargeBytes, nowUs);
+            _queue.OnCompleted(Modest, bytes: 0, nowUs, nowUs + modestLatencyUs);
+            if (hasStarted)
+            {
+                _queue.OnCompleted(Greedy, LargeBytes, nowUs, nowUs + StepUs);
+                started++;
+            }
+        }
+
+        return started;
     }
 }

@@ -13,6 +13,9 @@ internal sealed class ClientWindow
 
     public const long MaxBytes = 8 << 20;
 
+    /// <summary>This many small requests can still share their commits.</summary>
+    private const int MinRequests = 4;
+
     private const long PeriodUs = 250_000;
 
     /// <summary>The running requests that started in the current period and in the one before it.</summary>
@@ -20,10 +23,14 @@ internal sealed class ClientWindow
     private Period _previous = new(number: 0);
 
     /// <summary>Whether the client may start another request, of any size.</summary>
-    public bool HasRoom(long nowUs)
+    /// <param name="halvings">How many times the limits are halved.</param>
+    /// <param name="nowUs">The current time.</param>
+    public bool HasRoom(int halvings, long nowUs)
     {
         Advance(nowUs);
-        return _current.Requests + _previous.Requests < MaxRequests && _current.Bytes + _previous.Bytes < MaxBytes;
+        int maxRequests = Math.Max(MaxRequests >> halvings, MinRequests);
+        long maxBytes = MaxBytes >> halvings;
+        return _current.Requests + _previous.Requests < maxRequests && _current.Bytes + _previous.Bytes < maxBytes;
     }
 
     /// <summary>Counts a request until its entry is removed.</summary>

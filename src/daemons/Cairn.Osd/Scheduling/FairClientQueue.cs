@@ -6,11 +6,12 @@ namespace Cairn.Osd.Scheduling;
 /// <summary>
 /// Shares a shard fairly among its clients. A client is a key, with any number of connections, so that a stolen key
 /// cannot hold up the other keys of its name. Each client's requests stay in order, and the clients take turns. While
-/// other clients are active, three limits apply:
+/// other clients are active, four limits apply:
 /// <list type="bullet">
 /// <item>A round admits only a few requests per client, so that a single request does not queue behind many.</item>
 /// <item>A <see cref="ClientWindow"/> limits the requests that a client has running.</item>
 /// <item>A client is paused after CPU-intensive requests, and between oversized ones.</item>
+/// <item>A <see cref="DominanceThrottle"/> restricts the client that causes most of the load.</item>
 /// </list>
 /// </summary>
 /// <remarks>This class does no I/O; callers pass in the time, in microseconds of one monotonic clock.</remarks>
@@ -62,6 +63,19 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     /// <summary>The interval at which a request that lacks room is checked, unless the shard runs anyway.</summary>
     private const long RetryIntervalUs = 4_000;
 
+    /// <summary>The load of a request apart from its data.</summary>
+    private const long RequestOverheadBytes = 4 << 10;
+
+    /// <summary>A client is dominant if its load exceeds that of all others together by this factor.</summary>
+    private const int DominanceFactor = 2;
+
+    /// <summary>
+    /// A dominant client's pauses are deferred until they add up to this much. A sequential stream has then usually moved
+    /// on to another object, and so to another shard.
+    /// </summary>
+    private const long DominanceBurstUs = 200_000;
+
+    private readonly DominanceThrottle _throttle = new();
     private readonly Dictionary<Credential, ClientState> _clients = [];
 
     /// <summary>The clients that have queued requests, in the order of their turns.</summary>
@@ -75,6 +89,9 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
 
     /// <summary>The sum of <see cref="ClientState.RecentRequests"/> over all clients.</summary>
     private long _recentRequests;
+
+    /// <summary>The sum of <see cref="ClientState.RecentLoad"/> over all clients.</summary>
+    private long _recentLoad;
 
     private long _round;
 
@@ -95,7 +112,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
 
     /// <summary>
     /// Whether another client is active. If so, the caller must report the client's requests to
-    /// <see cref="AddToWindow"/>, and the expensive ones to <see cref="Charge"/>.
+    /// <see cref="AddToWindow"/> and <see cref="OnCompleted"/>, and the expensive ones to <see cref="Charge"/>.
     /// </summary>
     public bool IsContended(Credential client, long nowUs)
     {
@@ -175,6 +192,31 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     public ClientWindow.Entry AddToWindow(Credential client, T request, long nowUs) =>
         GetState(client).Window.Add(getBytes(request), nowUs);
 
+    /// <summary>Accounts for a request that was added to its client's window, and has been answered.</summary>
+    /// <param name="client">The request's client.</param>
+    /// <param name="bytes">The size of the request and of its reply.</param>
+    /// <param name="fromUs">The time at which the request started.</param>
+    /// <param name="toUs">The time at which its reply was ready.</param>
+    public void OnCompleted(Credential client, long bytes, long fromUs, long toUs)
+    {
+        ClientState clientState = GetState(client);
+        long load = bytes + RequestOverheadBytes;
+        clientState.RecentLoad += load;
+        _recentLoad += load;
+
+        long latencyUs = Math.Min(toUs - fromUs, MaxChargedUs);
+        if (!IsDominant(clientState))
+        {
+            _throttle.RecordLatency(latencyUs, toUs);
+            return;
+        }
+
+        // The debt is limited, so that a client does not pay for a slow disk or a peering PG for long afterward.
+        long spacingUs = _throttle.GetSpacingUs(bytes, latencyUs, toUs);
+        long untilUs = Math.Max(clientState.ThrottledUntilUs, fromUs) + spacingUs;
+        clientState.ThrottledUntilUs = Math.Min(untilUs, toUs + MaxChargedUs);
+    }
+
     /// <summary>Pauses all of a client's requests, for the time that one of them has kept the OSD busy.</summary>
     public void Charge(Credential client, long fromUs, long toUs)
     {
@@ -208,16 +250,22 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
             .Where(state => IsContended(state.Client, nowUs) && GetPauseEndUs(state, state.Requests.Peek()) > nowUs)
             .Select(static state => state.Client);
 
-    /// <summary>Halves the counts of recent requests. The shard calls this once per second.</summary>
+    /// <summary>Halves the counts and the load of recent requests. The shard calls this once per second.</summary>
     public void AgeRecentRequests()
     {
         _recentRequests = 0;
+        _recentLoad = 0;
         foreach (ClientState clientState in _clients.Values)
         {
             clientState.RecentRequests /= 2;
             _recentRequests += clientState.RecentRequests;
+            clientState.RecentLoad /= 2;
+            _recentLoad += clientState.RecentLoad;
         }
     }
+
+    private bool IsDominant(ClientState clientState) =>
+        clientState.RecentLoad > DominanceFactor * (_recentLoad - clientState.RecentLoad);
 
     /// <summary>Returns the pause after a long request, which grows with the other clients' recent requests.</summary>
     private long GetLongRequestPauseUs(ClientState clientState, long busyUs)
@@ -301,7 +349,10 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
             return Math.Min(pauseEndUs, nowUs + ActiveForUs);
         }
 
-        return clientState.Window.HasRoom(nowUs) ? null : nowUs + RetryIntervalUs;
+        int level = IsDominant(clientState) ? _throttle.GetLevel(nowUs) : 0;
+        bool isThrottled = level > 0 && clientState.ThrottledUntilUs - DominanceBurstUs > nowUs;
+        bool canRun = !isThrottled && clientState.Window.HasRoom(halvings: level, nowUs);
+        return canRun ? null : nowUs + RetryIntervalUs;
     }
 
     private bool HasQuota(ClientState clientState, int requestsPerRound)
@@ -336,6 +387,12 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
         /// The number of the client's requests, where a request counts half as much after each second.
         /// </summary>
         public long RecentRequests { get; set; }
+
+        /// <summary>The bytes of the client's completed requests, which are aged in the same way.</summary>
+        public long RecentLoad { get; set; }
+
+        /// <summary>The time at which the pauses for the requests that it has sent while dominant end.</summary>
+        public long ThrottledUntilUs { get; set; }
 
         /// <summary>The time at which the pause for the client's CPU-intensive requests ends.</summary>
         public long BusyUntilUs { get; set; }

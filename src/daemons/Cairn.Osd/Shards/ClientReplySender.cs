@@ -49,6 +49,12 @@ internal sealed class ClientReplySender(
         tracer.OnFinished(request, reply.Status);
         disk.OnReplied(request, replyBytes, nowUs);
         ChargeIfOversized(request, reservedBytes, replyBytes, nowUs);
+        if (request.WindowEntry is not null)
+        {
+            long bytes = request.Payload.Length + replyBytes;
+            fairQueue.OnCompleted(request.Connection.Credential, bytes, request.StartedUs, nowUs);
+        }
+
         requestTable.Release(request);
     }
 
