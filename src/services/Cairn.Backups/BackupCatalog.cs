@@ -195,7 +195,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         string name = IsValidName(target.Name) ? target.Name : "NAME";
         string options = $"--replace --duty-cycle {target.DutyCycle}";
         string caution =
-            "the record may have been altered, so verify its location before you use it: "
+            $"if the target is not yours, remove its policies and run 'cairn backup target rm {name}'; "
+            + "the record may have been altered, so verify its location before you use it: "
             + PrintableText.Sanitize(target.Url);
         if (target.Pool != "")
         {

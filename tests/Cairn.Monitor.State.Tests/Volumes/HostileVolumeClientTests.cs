@@ -68,6 +68,20 @@ public sealed class HostileVolumeClientTests
     }
 
     [Fact]
+    public void A_client_that_is_locked_out_with_an_open_volume_gets_a_new_key_without_a_confirmation()
+    {
+        Ok(_world.Open("v", _reader, writable: false));
+        AuthRevoke revoke = new() { Entity = _reader.Entity, Confirm = true };
+        Ok(_world.World.Command(new Command { AuthRevoke = revoke }));
+
+        AuthIssue issue = new()
+        {
+            Certificate = new() { Entity = _reader.Entity, KeyId = 7 },
+        };
+        Ok(_world.World.Command(new Command { AuthIssue = issue }));
+    }
+
+    [Fact]
     public void Changing_a_volume_does_not_index_its_handles_again()
     {
         Ok(_world.Open("v", _reader, writable: false));

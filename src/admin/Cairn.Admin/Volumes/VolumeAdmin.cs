@@ -222,6 +222,11 @@ public sealed class VolumeAdmin
         {
             return await query;
         }
+        catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied)
+        {
+            // A viewer cannot ask the OSDs, which is no fault. The report shows the usage as unknown.
+            return null;
+        }
         catch (CairnException e)
         {
             _monitors.Notify($"cannot get the space that is used: {e.Message}");

@@ -27,7 +27,10 @@ internal static class StatusExceptionFactory
             OpStatus.NoSpace => new NoSpaceException($"no space for {subject}{detail}", code),
             OpStatus.QuotaExceeded => new NoSpaceException($"pool quota exceeded for {subject}{detail}", code),
             OpStatus.IoError => new CairnException(status, $"no readable replica of {subject}{detail}"),
-            OpStatus.Blocklisted => new CairnException(status, "this client is blocklisted"),
+            OpStatus.Blocklisted => new CairnException(
+                status,
+                "this client is blocklisted; see 'cairn osd blocklist ls'"
+            ),
             OpStatus.PermissionDenied => new CairnException(status, $"permission denied for {subject}{detail}"),
             OpStatus.TimedOut => new OperationTimeoutException($"operation on {subject} timed out{detail}"),
             OpStatus.ResultsLost => new CairnException(

@@ -94,7 +94,10 @@ internal static partial class KeyRevocationHandler
         // The daemons that the host's client has created leave with the host, however old they are.
         StolenKeys ToStolenKeys(string entity) => new(entity, KeyId: null, entity == monitor ? since : null);
         DerivedCredentials derived = DerivedCredentials.Find(draft, [.. entities.Select(ToStolenKeys)]);
-        string names = string.Join(", ", entities.Concat(derived.Entities));
+
+        // Naming a monitor that never existed would suggest that a monitor's key has been stolen.
+        string[] known = [.. entities.Where(entity => entity != monitor || IsKnownEntity(draft, entity))];
+        string names = string.Join(", ", known.Concat(derived.Entities));
         if (!command.Confirm)
         {
             return ChangeResult.Refused(
@@ -112,7 +115,7 @@ internal static partial class KeyRevocationHandler
         string alsoRevoked = derived.Revoke();
 
         string message =
-            $"revoked {string.Join(", ", entities)}{alsoRevoked}; "
+            $"revoked {string.Join(", ", known)}{alsoRevoked}; "
             + "if the host had other keys, such as that of client.admin, revoke those too";
         if (hasMonitor && since is null && !draft.IsFromRelease01)
         {
@@ -324,8 +327,10 @@ internal static partial class KeyRevocationHandler
     /// <returns>The refusal, or null if no confirmation is needed.</returns>
     private static ChangeResult? CheckNotInUse(Draft draft, string entity)
     {
+        // The I/O of a client that is locked out is already blocked, and a new key is what it needs.
         string? openVolumes = OpenVolumeGuard.List(draft, (client, _) => client == entity);
-        if (openVolumes is not null)
+        bool isAlreadyBlocked = !draft.IsFromRelease01 && IsLockedOut(draft, entity);
+        if (openVolumes is not null && !isAlreadyBlocked)
         {
             return ChangeResult.Refused(
                 ErrorCode.ConfirmationRequired,

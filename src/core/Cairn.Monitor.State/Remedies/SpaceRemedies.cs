@@ -151,7 +151,12 @@ internal sealed class SpaceRemedies(HealthInput input)
                         .Noting("On a host with the CA key"),
                     Manually("Copy the certificate and its key to the client's host")
                 )
-                .If("its key was revoked"),
+                .If("its key was revoked, and the host is yours"),
+            Safe(
+                    "Disconnect the thief",
+                    Run("volume break-lock", Placeholder("POOL/NAME"), Placeholder("HOST", "--host"))
+                )
+                .If("its key was revoked, and the host is not yours"),
             Safe("Restore the client's access", Manually("Give it its former capabilities, as in the guide to keys"))
                 .If("its capabilities were reduced"),
         ];
