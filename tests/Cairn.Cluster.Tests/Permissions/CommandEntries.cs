@@ -95,7 +95,8 @@ internal static class CommandEntries
 
         if (command.PoolRename is not null)
         {
-            return [command, new Command { PoolRename = new PoolRename() }];
+            PoolRename toUnusedName = new() { NewName = "unused" };
+            return [command, new Command { PoolRename = toUnusedName }];
         }
 
         if (command.ConfigSet is not null || command.ConfigRemove is not null)

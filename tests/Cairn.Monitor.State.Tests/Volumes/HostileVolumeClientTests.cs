@@ -70,15 +70,22 @@ public sealed class HostileVolumeClientTests
     [Fact]
     public void A_client_that_is_locked_out_with_an_open_volume_gets_a_new_key_without_a_confirmation()
     {
+        ChangeResult Issue(ulong keyId)
+        {
+            AuthIssue issue = new()
+            {
+                Certificate = new() { Entity = _reader.Entity, KeyId = keyId },
+            };
+            return _world.World.Command(new Command { AuthIssue = issue });
+        }
+
+        Ok(Issue(keyId: 1));
         Ok(_world.Open("v", _reader, writable: false));
+        Assert.Equal(ErrorCode.ConfirmationRequired, Issue(keyId: 2).Code);
+
         AuthRevoke revoke = new() { Entity = _reader.Entity, Confirm = true };
         Ok(_world.World.Command(new Command { AuthRevoke = revoke }));
-
-        AuthIssue issue = new()
-        {
-            Certificate = new() { Entity = _reader.Entity, KeyId = 7 },
-        };
-        Ok(_world.World.Command(new Command { AuthIssue = issue }));
+        Ok(Issue(keyId: 2));
     }
 
     [Fact]

@@ -224,7 +224,7 @@ public sealed class VolumeAdmin
         }
         catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied)
         {
-            // A viewer cannot ask the OSDs, which is no fault. The report shows the usage as unknown.
+            // A viewer cannot ask the OSDs, which is not a fault. The report shows the usage as unknown.
             return null;
         }
         catch (CairnException e)

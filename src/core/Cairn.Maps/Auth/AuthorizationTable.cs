@@ -34,7 +34,7 @@ public static class AuthorizationTable
 
     /// <summary>
     /// The options that decide where the daemons send or expose what they know, and how long the cluster log remembers a
-    /// command. Their effects outlast the lockout of whoever has set them.
+    /// command. Their effects outlast the lockout of the client that has set them.
     /// </summary>
     private static readonly string[] AdministratorOptions =
     [

@@ -327,9 +327,11 @@ internal static partial class KeyRevocationHandler
     /// <returns>The refusal, or null if no confirmation is needed.</returns>
     private static ChangeResult? CheckNotInUse(Draft draft, string entity)
     {
-        // The I/O of a client that is locked out is already blocked, and a new key is what it needs.
+        // The I/O of a client that is locked out is already blocked, and a new key is what it needs. A client
+        // without any listed certificate may well have one that was issued offline.
         string? openVolumes = OpenVolumeGuard.List(draft, (client, _) => client == entity);
-        bool isAlreadyBlocked = !draft.IsFromRelease01 && IsLockedOut(draft, entity);
+        bool hasListedKeys = !draft.Certificates.Of(entity).IsEmpty;
+        bool isAlreadyBlocked = !draft.IsFromRelease01 && hasListedKeys && IsLockedOut(draft, entity);
         if (openVolumes is not null && !isAlreadyBlocked)
         {
             return ChangeResult.Refused(
