@@ -65,6 +65,36 @@ public sealed class FairClientQueueTests
     }
 
     [Fact]
+    public void A_flood_of_requests_that_are_answered_at_once_is_slowed_down_for_a_client_that_keeps_waiting()
+    {
+        const long StepUs = 100;
+        const int RequestsPerStep = 10;
+        int startedInLastSecond = 0;
+        for (long nowUs = 0; nowUs < 2_000_000; nowUs += StepUs)
+        {
+            _queue.BeginRound();
+            if (nowUs % 1000 == 0)
+            {
+                _queue.TryAdmit(Modest, 0, nowUs);
+                _queue.OnCompleted(Modest, bytes: 0, nowUs - 1000, nowUs);
+            }
+
+            for (int i = 0; i < RequestsPerStep; i++)
+            {
+                bool hasStarted = _queue.HasWaiting
+                    ? _queue.TryDequeue(nowUs, out _)
+                    : _queue.TryAdmit(Greedy, 0, nowUs);
+                if (hasStarted && nowUs >= 1_000_000)
+                {
+                    startedInLastSecond++;
+                }
+            }
+        }
+
+        Assert.InRange(startedInLastSecond, 10_000, 20_000);
+    }
+
+    [Fact]
     public void Only_a_dominant_client_has_its_window_reduced()
     {
         const long StepUs = 10_000;

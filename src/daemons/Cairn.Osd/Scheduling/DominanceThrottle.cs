@@ -30,6 +30,9 @@ internal sealed class DominanceThrottle
     /// <summary>The assumed speed of a request's transfer, which is not part of its latency in the shard.</summary>
     private const int TransferBytesPerUs = 1500;
 
+    /// <summary>The pause after any request, for each level. It is about the CPU time of a small read on both sides.</summary>
+    private const long RequestPauseUs = 10;
+
     private long _intervalStartUs;
     private long _waitedUs;
     private int _level;
@@ -40,6 +43,12 @@ internal sealed class DominanceThrottle
         Advance(nowUs);
         return _level;
     }
+
+    /// <summary>
+    /// Returns the pause that every request of a dominant client causes. The window does not restrict requests that are
+    /// answered at once, such as those that are denied or are served from a cache.
+    /// </summary>
+    public long GetRequestPauseUs(long nowUs) => GetLevel(nowUs) * RequestPauseUs;
 
     /// <summary>Returns the time from the start of a dominant client's request until it is due to start the next.</summary>
     /// <param name="bytes">The size of the request and of its reply.</param>

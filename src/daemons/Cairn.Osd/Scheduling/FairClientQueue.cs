@@ -200,9 +200,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     public void OnCompleted(Credential client, long bytes, long fromUs, long toUs)
     {
         ClientState clientState = GetState(client);
-        long load = bytes + RequestOverheadBytes;
-        clientState.RecentLoad += load;
-        _recentLoad += load;
+        AddLoad(clientState, bytes);
 
         long latencyUs = Math.Min(toUs - fromUs, MaxChargedUs);
         if (!IsDominant(clientState))
@@ -264,6 +262,23 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
         }
     }
 
+    private void AddLoad(ClientState clientState, long bytes)
+    {
+        clientState.RecentLoad += bytes;
+        _recentLoad += bytes;
+    }
+
+    /// <summary>Accounts for the part of a request's load that depends neither on its size nor on its outcome.</summary>
+    private void ChargeOverhead(ClientState clientState, long nowUs)
+    {
+        AddLoad(clientState, RequestOverheadBytes);
+        if (IsDominant(clientState))
+        {
+            long pauseUs = _throttle.GetRequestPauseUs(nowUs);
+            clientState.ThrottledUntilUs = Math.Max(clientState.ThrottledUntilUs, nowUs) + pauseUs;
+        }
+    }
+
     private bool IsDominant(ClientState clientState) =>
         clientState.RecentLoad > DominanceFactor * (_recentLoad - clientState.RecentLoad);
 
@@ -321,6 +336,11 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
         {
             clientState.RetryAtUs = retryAtUs.Value;
             return false;
+        }
+
+        if (IsContended(clientState.Client, nowUs))
+        {
+            ChargeOverhead(clientState, nowUs);
         }
 
         clientState.Admitted++;
@@ -388,7 +408,7 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
         /// </summary>
         public long RecentRequests { get; set; }
 
-        /// <summary>The bytes of the client's completed requests, which are aged in the same way.</summary>
+        /// <summary>The load of the client's requests in bytes, which is aged in the same way.</summary>
         public long RecentLoad { get; set; }
 
         /// <summary>The time at which the pauses for the requests that it has sent while dominant end.</summary>
