@@ -18,9 +18,9 @@ public sealed class ClientAccountTests
     public async Task The_calls_of_an_overdrawn_account_wait_but_its_heartbeats_do_not()
     {
         ClientAccount account = CreateAccount();
-        account.ChargeCpu(TimeSpan.FromSeconds(4));
+        account.ChargeCpu(TimeSpan.FromMilliseconds(700));
         Assert.False(account.IsOverdrawn);
-        account.ChargeCpu(TimeSpan.FromSeconds(2));
+        account.ChargeCpu(TimeSpan.FromMilliseconds(500));
         using CancellationTokenSource stop = new();
 
         Task call = account.ServeCallInTurnAsync(static () => Task.CompletedTask, stop.Token);
@@ -45,9 +45,9 @@ public sealed class ClientAccountTests
         ClientAccount account = CreateAccount();
         _clock.Seconds += 3600;
 
-        account.ChargeCpu(TimeSpan.FromSeconds(6));
+        account.ChargeCpu(TimeSpan.FromSeconds(1));
 
-        Assert.Equal(TimeSpan.FromSeconds(4), account.Debt);
+        Assert.Equal(TimeSpan.FromSeconds(2), account.Debt);
     }
 
     [Fact]

@@ -13,22 +13,24 @@ namespace Cairn.Monitor.Accounts;
 /// </remarks>
 internal sealed class ClientAccount(EntityName client, RejectionLog rejectionLog, TimeProvider time)
 {
-    private const double CpuShare = 0.25;
+    /// <summary>A call takes about as much again outside of its own context, and a client can use every monitor.</summary>
+    private const double CpuShare = 0.1;
+
     private const double LogBytesPerSecond = 256 << 10;
 
     /// <summary>Each entry is flushed on every monitor.</summary>
-    private const double EntriesPerSecond = 200;
+    private const double EntriesPerSecond = 150;
 
     /// <summary>Each epoch is stored by every OSD, and is sent to every client.</summary>
-    private const double EpochsPerSecond = 25;
+    private const double EpochsPerSecond = 15;
 
     /// <summary>This exceeds the calls that a client can have in flight on three monitors.</summary>
     private const int MaxWaitingCalls = 1024;
 
     private const string Resource = "CPU time and log space of the monitors";
 
-    /// <summary>The size of the bucket. A client that starts thousands of volumes at once stays within it.</summary>
-    private static readonly TimeSpan Burst = TimeSpan.FromSeconds(20);
+    /// <summary>The size of the bucket. A client that starts a hundred volumes at once stays within it.</summary>
+    private static readonly TimeSpan Burst = TimeSpan.FromSeconds(8);
 
     /// <summary>
     /// Heartbeats wait only beyond this debt. A bulk job thus cannot make the leases of its entity's volumes expire.
