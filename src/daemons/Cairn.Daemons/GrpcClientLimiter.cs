@@ -51,6 +51,7 @@ public sealed class GrpcClientLimiter
     private readonly TimeProvider _time;
     private readonly AnonymousCallLimiter _anonymousCallLimiter;
     private readonly ConcurrentDictionary<Credential, SemaphoreSlim> _expensiveCallGates = [];
+    private readonly ConcurrentDictionary<Credential, ReceivePacer> _pacers = [];
 
     /// <summary>Creates limits based on the configuration and the process's open file limit.</summary>
     public GrpcClientLimiter(CairnConfig config, TimeProvider time)
@@ -127,6 +128,14 @@ public sealed class GrpcClientLimiter
     /// without capabilities.
     /// </summary>
     internal bool IsLimited(Credential peer) => peer.Name.Type == EntityType.Client || !HasCapabilities(peer);
+
+    /// <summary>Returns the pacer for a peer's connections, or null if they are read without a limit.</summary>
+    internal ReceivePacer? GetPacer(Credential peer)
+    {
+        // The other monitors forward the calls of all clients.
+        bool isPaced = IsThrottled && (IsLimited(peer) || peer.Name.IsOsd);
+        return isPaced ? _pacers.GetOrAdd(peer, key => new ReceivePacer(key.Name, RejectionLog, _time)) : null;
+    }
 
     /// <summary>Rejects a call with a status that gRPC maps to Unavailable.</summary>
     public static void Reject(HttpContext call) => call.Response.StatusCode = StatusCodes.Status429TooManyRequests;

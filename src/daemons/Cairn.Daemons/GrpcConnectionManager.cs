@@ -60,6 +60,12 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
         }
 
         connection.Features.Set(new PeerFeature(credential));
+        ReceivePacer? pacer = limiter?.GetPacer(credential);
+        if (pacer is not null)
+        {
+            connection.Transport = pacer.Apply(connection.Transport);
+        }
+
         if (limiter is not null && limiter.IsLimited(credential))
         {
             await ServeClientAsync(limiter.Connections, credential, connection, serve);
@@ -85,7 +91,7 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
         await serve(connection);
     }
 
-    private static async Task ServeClientAsync(
+    private async Task ServeClientAsync(
         ClientSlotPool<ConnectionContext> slots,
         Credential client,
         ConnectionContext connection,
@@ -95,10 +101,13 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
         try
         {
             bool hasSlot = slots.TryAcquire(client, connection, static victim => victim.Abort());
-            if (hasSlot)
+            if (!hasSlot)
             {
-                await serve(connection);
+                await _handshakeTracker.DelayRefusalAsync(connection.ConnectionClosed);
+                return;
             }
+
+            await serve(connection);
         }
         finally
         {

@@ -83,16 +83,13 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
 
     private Task SendIncompleteRequestsAsync(CancellationToken stop)
     {
+        // The frames are built once, because the attacker must not take the CPU from the tenant by itself.
+        byte[] withoutPayload = CreateIncompleteFrame(header: 2, payload: 90 << 20, sent: 2);
+        byte[] withoutEndOfHeader = CreateIncompleteFrame(header: 15 << 20, payload: 0, sent: 14 << 20);
         return Task.WhenAll(
-            RunConcurrentlyAsync(16, OmitPayloadAsync, stop),
-            RunConcurrentlyAsync(32, OmitEndOfHeaderAsync, stop)
+            RunConcurrentlyAsync(16, token => SendWithoutReadingAsync(withoutPayload, token), stop),
+            RunConcurrentlyAsync(32, token => SendWithoutReadingAsync(withoutEndOfHeader, token), stop)
         );
-
-        Task OmitPayloadAsync(CancellationToken token) =>
-            SendWithoutReadingAsync(CreateIncompleteFrame(header: 2, payload: 90 << 20, sent: 2), token);
-
-        Task OmitEndOfHeaderAsync(CancellationToken token) =>
-            SendWithoutReadingAsync(CreateIncompleteFrame(header: 15 << 20, payload: 0, sent: 14 << 20), token);
     }
 
     /// <summary>Sends all but the last byte of large payloads, which the OSD would have to keep.</summary>

@@ -276,6 +276,7 @@ public sealed class DataListener : IAsyncDisposable
         {
             remote = GetRemoteAddress(socket);
             DataConnection connection = await AuthenticateAsync(socket, remote).ConfigureAwait(false);
+            await AcquireSlotOrCloseAsync(connection).ConfigureAwait(false);
             RegisterAndStart(connection);
 
             await connection.Closed.ConfigureAwait(false);
@@ -292,7 +293,7 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
-    /// <summary>Passes a connection to its handler. It is closed if it gets no slot or the listener stops.</summary>
+    /// <summary>Passes a connection to its handler. One that is already closed then releases its resources.</summary>
     private void RegisterAndStart(DataConnection connection)
     {
         lock (_lock)
@@ -302,7 +303,10 @@ public sealed class DataListener : IAsyncDisposable
 
         IFrameHandler handler = _accept(connection);
         connection.Start(handler);
-        AcquireSlotOrClose(connection);
+        if (connection.Peer.IsOsd)
+        {
+            CloseOldestIfTooMany(connection.Peer);
+        }
 
         // The listener may have closed its connections for shutdown just before this one was added.
         if (_stopping.IsCancellationRequested)
@@ -333,19 +337,19 @@ public sealed class DataListener : IAsyncDisposable
 
     /// <summary>
     /// Acquires a slot for a client's connection, if necessary by evicting a connection of a client that has more. If
-    /// that fails, it closes the new connection.
+    /// that fails, it closes the new connection after a delay.
     /// </summary>
-    private void AcquireSlotOrClose(DataConnection accepted)
+    private async Task AcquireSlotOrCloseAsync(DataConnection accepted)
     {
         if (accepted.Peer.IsOsd)
         {
-            CloseOldestIfTooMany(accepted.Peer);
             return;
         }
 
         bool hasSlot = _clientSlots.TryAcquire(accepted.Credential, accepted, Evict);
         if (!hasSlot)
         {
+            await _handshakeTracker.DelayRefusalAsync(_stopping.Token).ConfigureAwait(false);
             Evict(accepted);
         }
     }

@@ -13,6 +13,9 @@ public sealed class HandshakeTracker(TimeProvider time)
     /// </summary>
     private const long GracePeriodMs = 1000;
 
+    /// <summary>How long a connection that has got no slot stays open without being served.</summary>
+    public static readonly TimeSpan RefusalDelay = TimeSpan.FromSeconds(5);
+
     private readonly Lock _gate = new();
     private readonly LinkedList<PendingHandshake> _open = new();
 
@@ -31,6 +34,22 @@ public sealed class HandshakeTracker(TimeProvider time)
         }
 
         return pendingHandshake;
+    }
+
+    /// <summary>
+    /// Waits before a connection that has got no slot is closed. Its client would connect again at once, and the
+    /// handshakes of such clients can take all of a daemon's CPU time. Meanwhile the connection counts as an unfinished
+    /// handshake, so the wait ends early if its place is needed.
+    /// </summary>
+    /// <returns>A task that also completes successfully if the wait is canceled.</returns>
+    public async Task DelayRefusalAsync(CancellationToken cancellationToken)
+    {
+        using TimeoutSource timeout = new(RefusalDelay, time, cancellationToken);
+
+        // The callback runs under the lock, so it must not run the continuation itself.
+        using IDisposable registration = Begin(close: () => timeout.Restart(TimeSpan.Zero));
+        Task untilTimeout = Task.Delay(Timeout.InfiniteTimeSpan, time, timeout.Token);
+        await untilTimeout.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Closes the oldest connection, if its handshake has taken too long.</summary>
