@@ -28,6 +28,7 @@ public sealed class MapHistoryLimitTests
 
         FillHistory();
         ResultAssert.Is(ErrorCode.LimitExceeded, AddRack(Operator), "past maps");
+        ResultAssert.Is(ErrorCode.LimitExceeded, Send(Operator, new Command { OperationStart = new() }), "past maps");
         Assert.Equal(CommandStatus.Ok, AddRack("client.admin").Status);
         Assert.Equal(
             CommandStatus.Ok,

@@ -63,5 +63,6 @@ internal static class MapHistoryLimit
                 or Action.CrushWeightSetReweight
                 or Action.CrushSetMap
                 or Action.CrushSetTunables
+                or Action.OperationStart
                 or Action.UpmapPlan;
 }
