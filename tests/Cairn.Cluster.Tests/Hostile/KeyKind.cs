@@ -9,6 +9,9 @@ internal sealed record KeyKind(string Name, string MonCaps, string OsdCaps = "",
 
     public const string Volume = "v";
 
+    /// <summary>An OSD that is out. The thief of an OSD's key is that OSD, and can always stall the PGs that it serves.</summary>
+    public const string SpareOsd = "osd.3";
+
     private const string Issuer = "profile volume-host-issuer user=client.k8s-*";
 
     public static IReadOnlyList<KeyKind> All { get; } =
@@ -25,7 +28,7 @@ internal sealed record KeyKind(string Name, string MonCaps, string OsdCaps = "",
         new("objects", "allow r", "allow rw pool=p", DataAccess.Objects),
         new("erasure", "allow r", "allow rw pool=p", DataAccess.Objects) { IsErasureCoded = true },
         new("host", "profile osd-host"),
-        new("osd", MonCaps: "", Data: DataAccess.Objects) { Entity = "osd.2" },
+        new("osd", MonCaps: "", Data: DataAccess.Objects) { Entity = SpareOsd },
         new("console", "allow r, profile gateway user=client.web-*") { User = "client.web-alice" },
         new("s3", "profile service", "allow rw pool=p", DataAccess.Objects),
         new(

@@ -41,7 +41,13 @@ public sealed class StolenKeyLoadTests
             $"unknown kind; expected {string.Join(", ", KeyKind.All.Select(static k => k.Name))}"
         );
 
-        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: 3);
+        bool needsSpareOsd = kind.Entity == KeyKind.SpareOsd;
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 3, osds: needsSpareOsd ? 4 : 3);
+        if (needsSpareOsd)
+        {
+            await cluster.CairnAsync("osd", "out", KeyKind.SpareOsd);
+        }
+
         await using CairnClient admin = await cluster.ConnectAsync();
         ObjectId large = await PrepareAttackerAsync(cluster, admin, kind);
         await using CairnClient tenantClient = await PrepareTenantAsync(cluster);

@@ -73,17 +73,24 @@ public sealed class OsdPeerLimitTests : IDisposable
     }
 
     [Fact]
-    public async Task An_OSD_with_too_many_connections_loses_one()
+    public async Task An_OSD_with_too_many_connections_loses_one_that_is_idle()
     {
-        await using DataListener listener = Listen(static () => new RecordingHandler());
+        RecordingHandler server = new();
+        await using DataListener listener = Listen(() => server);
         List<DataConnection> connections = [];
-        for (int i = 0; i < 33; i++)
+        for (int i = 0; i < 32; i++)
         {
             connections.Add(await ConnectAsync(listener));
         }
 
+        DataConnection oldest = connections[0];
+        oldest.Send(new PingFrame(new OsdId(1), Epoch.None, stamp: 0));
+        await server.NextAsync();
+        connections.Add(await ConnectAsync(listener));
+
         await Task.WhenAny(connections.Select(static connection => connection.Closed)).WaitAsync(Hang.Limit);
         Assert.Single(connections, static connection => connection.IsClosed);
+        Assert.False(oldest.IsClosed);
         foreach (DataConnection connection in connections)
         {
             connection.Close();

@@ -163,8 +163,8 @@ public sealed class DataListener : IAsyncDisposable
         {
             foreach (DataConnection connection in _connections)
             {
-                // Clients immediately resend what was lost with a connection. OSDs do not, so they get time to replace
-                // their connections without a loss.
+                // Clients immediately resend what was lost with a connection. OSDs take longer, so they get time to
+                // replace their connections without a loss.
                 bool isTooWeak = !connection.Peer.IsOsd && connection.Mode < _options.RequiredMode;
                 string? reason = isTooWeak ? ModeChanged : _options.RefusalReason(connection.Credential);
                 if (reason is not null)
@@ -305,7 +305,7 @@ public sealed class DataListener : IAsyncDisposable
         connection.Start(handler);
         if (connection.Peer.IsOsd)
         {
-            CloseOldestIfTooMany(connection.Peer);
+            CloseIdlestIfTooMany(connection.Peer);
         }
 
         // The listener may have closed its connections for shutdown just before this one was added.
@@ -343,6 +343,13 @@ public sealed class DataListener : IAsyncDisposable
     {
         if (accepted.Peer.IsOsd)
         {
+            // An OSD is never refused, because its other connections may all be abandoned. But the one that is closed
+            // instead would be opened again at once too.
+            if (GetOpenConnections(accepted.Peer).Length >= MaxConnectionsPerOsd)
+            {
+                await _handshakeTracker.DelayRefusalAsync(_stopping.Token).ConfigureAwait(false);
+            }
+
             return;
         }
 
@@ -354,20 +361,28 @@ public sealed class DataListener : IAsyncDisposable
         }
     }
 
-    /// <summary>Closes the oldest connection of an OSD that has too many.</summary>
-    private void CloseOldestIfTooMany(EntityName osd)
+    private DataConnection[] GetOpenConnections(EntityName peer)
     {
         lock (_lock)
         {
-            DataConnection[] open = [.. _connections.Where(c => c.Peer == osd && !c.IsClosed)];
+            return [.. _connections.Where(connection => connection.Peer == peer && !connection.IsClosed)];
+        }
+    }
+
+    /// <summary>Closes the connection of an OSD that has been idle longest, if that OSD has too many.</summary>
+    private void CloseIdlestIfTooMany(EntityName osd)
+    {
+        lock (_lock)
+        {
+            DataConnection[] open = GetOpenConnections(osd);
             if (open.Length <= MaxConnectionsPerOsd)
             {
                 return;
             }
 
             _options.RejectionLog.RecordExcess(osd, "data connections");
-            DataConnection oldest = open.MaxBy(static connection => connection.ConnectedMs)!;
-            oldest.Close(new IOException($"{osd} has more than {MaxConnectionsPerOsd} connections"));
+            DataConnection idlest = open.MinBy(static connection => connection.LastActiveTimestamp)!;
+            idlest.Close(new IOException($"{osd} has more than {MaxConnectionsPerOsd} connections"));
         }
     }
 

@@ -56,6 +56,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     /// <summary>The frames that the sender has taken from the queue.</summary>
     private List<QueuedFrame> _batch = [];
     private long _queuedBytes;
+    private long _lastReceiveTimestamp;
 
     /// <summary>Completed when the send queue is short enough for a paused receive loop to continue.</summary>
     private TaskCompletionSource? _drained;
@@ -127,7 +128,10 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     internal Exception? CloseReason => _closeReason;
 
     /// <summary>The age of the connection.</summary>
-    internal long ConnectedMs => (long)_options.Time.GetElapsedTime(_startTimestamp).TotalMilliseconds;
+    private long ConnectedMs => (long)_options.Time.GetElapsedTime(_startTimestamp).TotalMilliseconds;
+
+    /// <summary>The timestamp of the latest frame that was received, or else of the handshake.</summary>
+    internal long LastActiveTimestamp => Math.Max(_startTimestamp, Volatile.Read(ref _lastReceiveTimestamp));
 
     /// <summary>Arbitrary state that the owner associates with the connection.</summary>
     public object? Tag { get; set; }
@@ -336,6 +340,7 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             return false;
         }
 
+        Volatile.Write(ref _lastReceiveTimestamp, _options.Time.GetTimestamp());
         bool isOpen = HandleBatch(received.Value.Frame, received.Value.Payload);
         if (!isOpen)
         {
