@@ -186,6 +186,25 @@ public sealed class FairClientQueueTests
         Assert.Equal(isPaused, _queue.ListPausedClients(nowUs: 500_000).Contains(Greedy));
     }
 
+    [Fact]
+    public void Idle_clients_are_forgotten_but_not_one_that_waits()
+    {
+        for (int i = 0; i < 1000; i++)
+        {
+            _queue.TryAdmit(new Credential(EntityName.Client($"node{i}")), 0, nowUs: 0);
+        }
+
+        _hasRoom = false;
+        _queue.TryAdmit(Greedy, 0, nowUs: 0);
+        _queue.TryAdmit(Modest, 0, nowUs: 0);
+        for (int second = 0; second < 60; second++)
+        {
+            _queue.AgeRecentRequests();
+        }
+
+        Assert.Equal(2, _queue.ClientCount);
+    }
+
     /// <summary>Runs both clients for a second, and returns the number of the greedy one's requests that start.</summary>
     private int RunLargeRequests(int fromSecond, long modestLatencyUs)
     {

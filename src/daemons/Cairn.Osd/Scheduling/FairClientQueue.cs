@@ -101,6 +101,9 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
     /// <summary>The oldest queued request of each client.</summary>
     public IEnumerable<T> FirstWaiting => _waitingClients.Select(static client => client.Requests.Peek());
 
+    /// <summary>The number of clients whose state is kept.</summary>
+    public int ClientCount => _clients.Count;
+
     /// <summary>Whether any request is waiting.</summary>
     public bool HasWaiting => _waitingClients.Count > 0;
 
@@ -248,7 +251,10 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
             .Where(state => IsContended(state.Client, nowUs) && GetPauseEndUs(state, state.Requests.Peek()) > nowUs)
             .Select(static state => state.Client);
 
-    /// <summary>Halves the counts and the load of recent requests. The shard calls this once per second.</summary>
+    /// <summary>
+    /// Halves the counts and the load of recent requests, and forgets the clients that have none left. The shard calls
+    /// this once per second.
+    /// </summary>
     public void AgeRecentRequests()
     {
         _recentRequests = 0;
@@ -259,6 +265,10 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
             _recentRequests += clientState.RecentRequests;
             clientState.RecentLoad /= 2;
             _recentLoad += clientState.RecentLoad;
+            if (clientState.IsIdle && clientState != _latestClient)
+            {
+                _clients.Remove(clientState.Client);
+            }
         }
     }
 
@@ -397,6 +407,8 @@ internal sealed class FairClientQueue<T>(Func<T, bool> canStart, Func<T, long> g
         public Credential Client => client;
 
         public Queue<T> Requests { get; } = new();
+
+        public bool IsIdle => Requests.Count == 0 && RecentRequests == 0 && RecentLoad == 0;
 
         public ClientWindow Window { get; } = new();
 
