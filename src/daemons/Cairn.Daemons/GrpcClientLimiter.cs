@@ -30,8 +30,8 @@ public sealed class GrpcClientLimiter
     /// </summary>
     private const int MaxUnthrottledCalls = 16;
 
-    /// <summary>A stream keeps its request in memory for as long as it lasts.</summary>
-    private const int MaxStreamRequestBytes = 4 << 10;
+    /// <summary>The limit for streams and expensive calls, which keep their requests in memory for a long time.</summary>
+    private const int MaxLongCallRequestBytes = 4 << 10;
 
     /// <summary>
     /// After an expensive call, the client's next one waits this many times as long as the call took.
@@ -195,13 +195,14 @@ public sealed class GrpcClientLimiter
         if (MatchesMethod(Streams, call))
         {
             // A stream is long-lived, so it trades its call slot for a stream slot when its response starts.
-            RequestSizeLimiter.SetRequestSizeLimit(call, MaxStreamRequestBytes);
+            RequestSizeLimiter.SetRequestSizeLimit(call, MaxLongCallRequestBytes);
             call.Response.OnStarting(() => PromoteToStream(client, call));
             return serve(call);
         }
 
         if (MatchesMethod(ExpensiveMethods, call))
         {
+            RequestSizeLimiter.SetRequestSizeLimit(call, MaxLongCallRequestBytes);
             return ServeExpensiveAsync(client, call, serve);
         }
 
