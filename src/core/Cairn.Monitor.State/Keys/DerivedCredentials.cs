@@ -250,6 +250,7 @@ internal sealed class DerivedCredentials
                 + "because the quorum needs them. Unless you have issued them, run 'cairn mon rm NAME' for each monitor "
                 + "that is not yours. For the others, one at a time, run "
                 + "'cairn auth issue mon.NAME --yes-i-really-mean-it' with the CA key, "
+                + "and with '-o mon_host=ADDRESS' for the current leader, "
                 + "and restart the monitor with the new key. Then repeat this command";
         }
 

@@ -36,8 +36,8 @@ internal sealed class WaitingOp(OsdOp op, long connectionToken, ClientPermission
     public bool NeedsQuiesce { get; set; }
 
     /// <summary>
-    /// Whether this is a read whose last attempt failed only because its client has not received its earlier replies. The
-    /// client decides how long that takes, so the writes of other entities may overtake it.
+    /// Whether this is a read whose last attempt failed only for lack of memory for its reply. A client that does not
+    /// receive its earlier replies decides how long that takes, so the writes of other entities may overtake the read.
     /// </summary>
     public bool IsYielding { get; set; }
 

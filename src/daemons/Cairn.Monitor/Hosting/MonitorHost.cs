@@ -27,7 +27,7 @@ internal static class MonitorHost
     /// <summary>The text of a CRUSH map with 10,000 OSDs, each on a host of its own, has less than half of this.</summary>
     private const int MaxCrushRequestBytes = 8 << 20;
 
-    /// <summary>This holds the statistics of 10,000 PGs, or a plan that moves 50,000.</summary>
+    /// <summary>This holds a plan that moves 50,000 PGs. Parsing limits an OSD's report to about 6,000 PGs.</summary>
     private const int MaxBulkRequestBytes = 2 << 20;
 
     // systemd and `cairn dev down` wait 10 s before they kill the process.
