@@ -1,11 +1,15 @@
+using Cairn.Common;
+using Cairn.Hosting.Options;
 using Cairn.Maps;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.ControlPlane;
 using Cairn.Messaging.Wire;
 using Cairn.Monitor.Feeds;
+using Cairn.Monitor.Hosting;
 using Cairn.Monitor.Service;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Wire;
+using Cairn.Security;
 using Grpc.Core;
 
 namespace Cairn.Monitor.Tests;
@@ -80,6 +84,42 @@ public sealed class MapRpcHandlerTests
         Assert.Equal(StatusCode.Unavailable, behind.StatusCode);
     }
 
+    [Fact]
+    public async Task A_subscriber_that_does_not_read_cannot_wait_out_its_revocation()
+    {
+        using TestQuorum unstarted = TestQuorum.Create(1);
+        MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(unstarted.ConfPath, "mon.a"));
+        Apply(new Change { Genesis = new Genesis { Fsid = WireGuid.Write(Guid.NewGuid()) } });
+        AuthAdd add = new()
+        {
+            Entity = "client.thief",
+            Caps = new() { Mon = "profile viewer" },
+        };
+        Apply(CreateChange(new Command { AuthAdd = add }));
+        StateFeed feed = new();
+        feed.Publish(_state);
+        RpcCaller thief = new(new Credential(EntityName.Client("thief"), Generation: 0, KeyId: 7));
+        Task subscription = new MapRpcHandler(feed, settings).SubscribeAsync(
+            new SubscribeMapsRequest(),
+            thief,
+            new UnreadStream(),
+            CancellationToken.None
+        );
+
+        Apply(
+            CreateChange(
+                new Command
+                {
+                    AuthRevoke = new() { Entity = "client.thief", Confirm = true },
+                }
+            )
+        );
+        feed.Publish(_state);
+
+        RpcException denial = await Assert.ThrowsAsync<RpcException>(() => subscription.WaitAsync(Hang.Limit));
+        Assert.Equal(StatusCode.PermissionDenied, denial.StatusCode);
+    }
+
     private static Change CreatePoolSet(string option, string value) =>
         CreateChange(
             new Command
@@ -110,4 +150,14 @@ public sealed class MapRpcHandlerTests
                 }
             )
             .State;
+
+    /// <summary>A stream whose writes never end.</summary>
+    private sealed class UnreadStream : IServerStreamWriter<MapUpdate>
+    {
+        public WriteOptions? WriteOptions { get; set; }
+
+        public Task WriteAsync(MapUpdate message) => new TaskCompletionSource().Task;
+
+        public Task WriteAsync(MapUpdate message, CancellationToken cancellationToken) => WriteAsync(message);
+    }
 }

@@ -42,7 +42,13 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
             // A subscriber may be ahead of this monitor while it catches up, so wait for an epoch that is new to both.
             MonitorState state = await feed.WaitForEpochAsync(subscriberEpoch.Next, cancellationToken);
             MapUpdate update = BuildNextUpdate(state, subscriberEpoch, request.Newest);
-            await stream.WriteAsync(update, cancellationToken);
+            Task write = stream.WriteAsync(update, cancellationToken);
+            if (!write.IsCompleted)
+            {
+                await ReauthorizeUntilAsync(write, caller, state.Epoch, cancellationToken);
+            }
+
+            await write;
 
             subscriberEpoch = new Epoch(update.LastEpoch);
             if (subscriberEpoch == state.Epoch)
@@ -51,6 +57,34 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
                 // with its revocation, which makes it stop.
                 RpcAuthorizer.Reauthorize(caller, state.Map, Right.ReadMaps);
             }
+        }
+    }
+
+    /// <summary>
+    /// Checks a subscriber's access in each later map, until a write has ended. The subscriber decides how long that takes,
+    /// and could otherwise wait out its revocation, and then receive all maps up to the newest.
+    /// </summary>
+    private async Task ReauthorizeUntilAsync(
+        Task write,
+        RpcCaller caller,
+        Epoch checkedEpoch,
+        CancellationToken cancellationToken
+    )
+    {
+        using var waiting = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        while (true)
+        {
+            Task<MonitorState> next = feed.WaitForEpochAsync(checkedEpoch.Next, waiting.Token).AsTask();
+            Task first = await Task.WhenAny(write, next);
+            if (first == write)
+            {
+                await waiting.CancelAsync();
+                return;
+            }
+
+            MonitorState state = await next;
+            RpcAuthorizer.Reauthorize(caller, state.Map, Right.ReadMaps);
+            checkedEpoch = state.Epoch;
         }
     }
 
