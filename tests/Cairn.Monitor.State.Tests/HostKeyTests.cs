@@ -152,6 +152,24 @@ public sealed class HostKeyTests
     }
 
     [Fact]
+    public void A_revoked_host_loses_its_claim_to_the_OSDs_that_it_has_never_started()
+    {
+        AddHost("host9", disks: 1);
+        AssertOk(Create("host9", uuid: 3));
+
+        AssertOk(
+            _world.Command(
+                new Command
+                {
+                    HostRevoke = new() { Host = "host9", Confirm = true },
+                }
+            )
+        );
+
+        Assert.Equal("", _world.State.GetOsdRecord(new OsdId(3)).CreatedBy);
+    }
+
+    [Fact]
     public void A_token_does_not_yield_the_key_of_an_OSD_that_another_host_has_created_since()
     {
         AddHost("host8", disks: 1);

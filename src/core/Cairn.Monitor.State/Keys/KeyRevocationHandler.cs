@@ -113,6 +113,7 @@ internal static partial class KeyRevocationHandler
         }
 
         string alsoRevoked = derived.Revoke();
+        DisownUnstartedOsds(draft, creator: $"client.{command.Host}");
 
         string message =
             $"revoked {string.Join(", ", known)}{alsoRevoked}; "
@@ -123,6 +124,20 @@ internal static partial class KeyRevocationHandler
         }
 
         return ChangeResult.Ok(message);
+    }
+
+    /// <summary>Ends a host's right to obtain keys for the OSDs that it has created but never started.</summary>
+    private static void DisownUnstartedOsds(Draft draft, string creator)
+    {
+        if (draft.IsFromRelease01)
+        {
+            return;
+        }
+
+        foreach (OsdId osd in FindUnstartedOsds(draft, creator))
+        {
+            draft.SetOsdRecord(osd, draft.GetOsdRecord(osd) with { CreatedBy = "" });
+        }
     }
 
     /// <summary>Returns the client of a host, or null if there is no such client or it is not that of a host.</summary>
