@@ -292,6 +292,54 @@ public sealed class LineageTests
         AssertRevoked(monitor, laundered);
     }
 
+    [Theory]
+    [InlineData(nameof(Sender.Certificate))]
+    [InlineData(nameof(Sender.Forwarder))]
+    [InlineData(nameof(Sender.LoginKey))]
+    public void A_command_that_has_waited_until_after_a_lockout_changes_nothing(string roleOfKey)
+    {
+        AddClient("client.alice", "allow *");
+        SenderCertificate stolen = Obtain(CaKey, "client.alice");
+        Sender sender = roleOfKey switch
+        {
+            nameof(Sender.Certificate) => new Sender { Certificate = stolen },
+            nameof(Sender.Forwarder) => new Sender { Certificate = _admin, Forwarder = stolen },
+            _ => new Sender { Certificate = _admin, LoginKey = stolen },
+        };
+        Assert.Null(Revoke("client.alice").Code);
+
+        ChangeResult result = Send(
+            sender,
+            new Command
+            {
+                AuthRevoke = new() { Entity = Admin, Confirm = true },
+            }
+        );
+
+        ResultAssert.Is(ErrorCode.CertificateRejected, result, "client.alice");
+        AssertValid(_admin);
+    }
+
+    [Fact]
+    public void What_was_obtained_in_a_session_for_another_user_is_revoked_with_the_login_key()
+    {
+        AddClient("client.console", "profile gateway user=client.root, profile gateway-admin user=client.root");
+        AddClient("client.root", "allow *");
+        AddClient("client.alice", "allow *");
+        Sender throughConsole = new()
+        {
+            Entity = "client.root",
+            Via = "client.console",
+            Certificate = Obtain(CaKey, "client.console"),
+            LoginKey = Obtain(CaKey, "client.alice"),
+        };
+        SenderCertificate laundered = Obtain(throughConsole, "client.web");
+
+        Assert.Null(Revoke("client.alice").Code);
+
+        AssertRevoked(laundered);
+    }
+
     [Fact]
     public void What_a_monitor_has_forwarded_is_revoked_only_with_the_time_of_a_theft()
     {
@@ -629,6 +677,12 @@ public sealed class LineageTests
         Assert.Null(Revoke("client.alice", theft).Code);
 
         AssertRevoked([.. ofThief]);
+        foreach (SenderCertificate key in ofThief)
+        {
+            Command delayed = new() { ChangeFlags = new() { Set = { "noout" } } };
+            ResultAssert.Is(ErrorCode.CertificateRejected, Send(new Sender { Certificate = key }, delayed));
+        }
+
         AssertValid(stillValid);
         Assert.All(tokensOfThief, token => ResultAssert.Is(ErrorCode.TokenInvalid, TryRedeem(token)));
     }

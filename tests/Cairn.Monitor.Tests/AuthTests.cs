@@ -173,12 +173,12 @@ public sealed class AuthTests
             "client.gw"
         );
         AsyncUnaryCall<CommandResult> SubmitAs(string user) =>
-            gateway.SubmitCommandAsync(TestQuorum.WithId(NoOut), default(CallOptions).ForUser(user));
+            gateway.SubmitCommandAsync(TestQuorum.WithId(NoOut), default(CallOptions).ForUser(new GatewayUser(user)));
 
         ErrorAssert.Mentions(await GetDenialAsync(() => SubmitAs("client.web-view")), "client.web-view", "'allow rw'");
         ErrorAssert.Mentions(await GetDenialAsync(() => SubmitAs("client.admin")), "profile gateway user=client.admin");
         await GetDenialAsync(() =>
-            gateway.BackupAsync(new BackupRequest(), default(CallOptions).ForUser("client.web-view"))
+            gateway.BackupAsync(new BackupRequest(), default(CallOptions).ForUser(new GatewayUser("client.web-view")))
         );
         Assert.Equal(CommandStatus.Ok, (await SubmitAs("client.web-op")).Status);
         using AsyncServerStreamingCall<ClusterRecord> log = gateway.ReadLog(
@@ -186,6 +186,44 @@ public sealed class AuthTests
         );
         Assert.True(await log.ResponseStream.MoveNext());
         Assert.Equal("client.gw", log.ResponseStream.Current.Command.Via);
+    }
+
+    [Fact]
+    public async Task A_gateway_is_refused_once_the_login_key_of_its_user_has_been_revoked()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(3);
+        string leader = await quorum.WaitForLeaderAsync();
+        string follower = quorum.Names.First(name => name != leader);
+        await RunAsync(quorum, leader, Add("client.gw", "profile gateway user=client.alice"));
+        await RunAsync(quorum, leader, Add("client.alice", "profile operator"));
+        GatewayUser user = new("client.alice", new Credential(EntityName.Client("alice"), Generation: 0, KeyId: 7));
+        AsyncUnaryCall<CommandResult> Submit(string monitor) =>
+            quorum
+                .GetClient(monitor, "client.gw")
+                .SubmitCommandAsync(TestQuorum.WithId(NoOut), default(CallOptions).ForUser(user));
+        Assert.Equal(CommandStatus.Ok, (await Submit(follower)).Status);
+
+        await RunAsync(
+            quorum,
+            leader,
+            new Command
+            {
+                AuthRevoke = new() { Entity = "client.alice", Confirm = true },
+            }
+        );
+
+        ErrorAssert.Mentions(await GetDenialAsync(() => Submit(follower)), "client.alice", "revoked");
+        ErrorAssert.Mentions(await GetDenialAsync(() => Submit(leader)), "client.alice", "revoked");
+
+        static Command Add(string entity, string caps) =>
+            new()
+            {
+                AuthAdd = new()
+                {
+                    Entity = entity,
+                    Caps = new() { Mon = caps },
+                },
+            };
     }
 
     [Fact]
@@ -212,7 +250,7 @@ public sealed class AuthTests
 
         AsyncUnaryCall<CommandResult> Submit(string gateway, Command command)
         {
-            CallOptions asAdministrator = default(CallOptions).ForUser("client.admin");
+            CallOptions asAdministrator = default(CallOptions).ForUser(new GatewayUser("client.admin"));
             return quorum.GetClient(leader, gateway).SubmitCommandAsync(TestQuorum.WithId(command), asAdministrator);
         }
     }

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Cairn.Admin;
+using Cairn.Admin.Web;
 using Cairn.Client;
 using static System.Net.HttpStatusCode;
 
@@ -110,6 +111,24 @@ public sealed class ConsoleAccessTests(ConsoleFixture fixture)
         await WaitUntilEndedAsync(thief);
         (await thief.RedeemAsync(unused)).Expect(Forbidden, signer);
         (await viewer.GetAsync("pools")).Expect(OK);
+    }
+
+    [Fact]
+    public async Task The_monitors_refuse_a_session_whose_login_key_is_revoked_even_if_the_console_does_not_know_it()
+    {
+        await Cluster.CairnAsync("auth", "add", "client.robbed", "mon", "allow *");
+        await Cluster.CairnAsync("auth", "issue", "client.robbed");
+        string link = await Console.CreateLinkAsync("--id", "robbed", "--user", "client.web-viewer");
+        string token = link.Split("#login=")[1];
+        await using CairnAdmin console = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.cairn-web"));
+        WebUser user = await console.Web.OpenGate().RedeemAsync(token);
+        await using CairnAdmin session = console.ActAs(user);
+        Assert.False(await session.Web.IsKeyRevokedAsync());
+
+        await Cluster.CairnAsync("auth", "revoke", "client.robbed", Confirm);
+
+        Assert.True(await session.Web.IsKeyRevokedAsync());
+        Assert.False(await console.Web.IsKeyRevokedAsync());
     }
 
     [Fact]

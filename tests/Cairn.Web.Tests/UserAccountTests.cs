@@ -1,4 +1,5 @@
 using Cairn.Admin;
+using Cairn.Admin.Web;
 using Cairn.Client;
 using Cairn.Control;
 using Cairn.Web.Actions;
@@ -13,7 +14,10 @@ public sealed class UserAccountTests(ConsoleFixture fixture)
     public async Task Long_actions_are_limited_keep_the_account_open_and_stop_when_it_is_revoked()
     {
         CairnAdmin admin = new(CairnClientOptions.FromFile(fixture.Cluster.ConfPath, "client.admin"));
-        await using UserAccount account = new(admin);
+        await using UserAccount account = new(
+            new WebUser("client.alice", Mon: "", Osd: "", CanManageAccess: false),
+            admin
+        );
         ConsoleAction backup = ActionCatalog.All.Single(static action => action.Id == "backup-create");
         TaskCompletionSource<string> endless = new();
         bool isAdmitted = true;

@@ -16,6 +16,7 @@ using Cairn.Admin.Volumes;
 using Cairn.Admin.Web;
 using Cairn.Client;
 using Cairn.Common;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Transfer;
 
 namespace Cairn.Admin;
@@ -125,8 +126,14 @@ public sealed class CairnAdmin : IAsyncDisposable
             throw new AdminException(ErrorCode.InvalidName, $"invalid user '{user}': expected client.NAME");
         }
 
-        return new CairnAdmin(_connection.ActAs(user));
+        return new CairnAdmin(_connection.ActAs(new GatewayUser(user)));
     }
+
+    /// <summary>
+    /// Like <see cref="ActAs(string)"/>, for a user who has logged in to the console. The monitors also refuse the calls
+    /// once the certificate that signed the login link has been revoked.
+    /// </summary>
+    public CairnAdmin ActAs(WebUser user) => new(_connection.ActAs(new GatewayUser(user.Name, user.Signer)));
 
     /// <summary>Opens a pool for transferring files.</summary>
     /// <param name="nspace">The namespace within the pool.</param>

@@ -45,7 +45,7 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
         }
 
         Config = options.LoadConfig();
-        Entity = options.User ?? Config.Entity.ToString();
+        Entity = options.User?.Name ?? Config.Entity.ToString();
         _ownsIdentity = options.SharedIdentity is null;
 
         // The simulator supplies its own environment, and needs no certificate.
@@ -386,14 +386,14 @@ public sealed partial class CairnClient : ICairnClient, IMonitorCommandClient, I
     }
 
     /// <summary>Creates the environment of a client that is not simulated.</summary>
-    private SystemEnvironment CreateSystemEnvironment(EntityIdentity identity, string? user)
+    private SystemEnvironment CreateSystemEnvironment(EntityIdentity identity, GatewayUser? user)
     {
         // GetMap is first called after the constructor has created the objecter.
         DataPlaneOptions dataPlane = DataPlaneOptions.From(Config, identity) with
         {
             GetMap = () => _objecter.Map,
-            User = user,
+            User = user?.Name,
         };
-        return new SystemEnvironment(dataPlane);
+        return new SystemEnvironment(dataPlane, user);
     }
 }

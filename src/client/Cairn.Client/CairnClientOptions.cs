@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
 using Cairn.Configuration;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Security;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -86,7 +87,7 @@ public sealed record CairnClientOptions
     /// <summary>
     /// The client that this one acts for, as a gateway, or null. The daemons then apply that client's capabilities.
     /// </summary>
-    internal string? User { get; init; }
+    internal GatewayUser? User { get; init; }
 
     /// <summary>
     /// A simulated environment, which replaces the certificate and <see cref="Time"/>. If null, the real one is used.

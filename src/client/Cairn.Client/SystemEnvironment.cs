@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 namespace Cairn.Client;
 
 /// <summary>The host that this process runs on, with its sockets and its random number generator.</summary>
-internal sealed class SystemEnvironment(DataPlaneOptions options) : IClientEnvironment
+internal sealed class SystemEnvironment(DataPlaneOptions options, GatewayUser? user = null) : IClientEnvironment
 {
     private readonly DataConnector _connector = new(options);
 
@@ -23,7 +23,7 @@ internal sealed class SystemEnvironment(DataPlaneOptions options) : IClientEnvir
     public ulong NextRandom() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
 
     public IMonitorSession CreateMonitorSession(CairnConfig config, ILogger logger) =>
-        new MonitorSession(config, options.Identity, logger, options.User);
+        new MonitorSession(config, options.Identity, logger, user);
 
     public async Task<IDataConnection> ConnectAsync(OsdSession session, CancellationToken cancellationToken)
     {

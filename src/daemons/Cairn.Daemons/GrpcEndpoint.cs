@@ -117,6 +117,26 @@ public static class GrpcEndpoint
         return user;
     }
 
+    /// <summary>Returns the certificate with which a gateway claims to have admitted its user, or null.</summary>
+    /// <exception cref="RpcException">The claim is malformed.</exception>
+    public static Credential? GetClaimedLoginKey(this ServerCallContext context)
+    {
+        // Without a user, the caller is not a gateway.
+        string? text = context.RequestHeaders.GetValue(ActAs.LoginKeyHeader);
+        if (text is null || context.GetClaimedUser() is null)
+        {
+            return null;
+        }
+
+        if (!ActAs.TryParseLoginKey(text, out Credential key))
+        {
+            const string Problem = "invalid login key: expected an entity, a generation and a key ID";
+            throw new RpcException(new Status(StatusCode.InvalidArgument, Problem));
+        }
+
+        return key;
+    }
+
     /// <summary>Returns the caller's IP address, such as "10.0.0.5", or an empty string if it is unknown.</summary>
     public static string GetPeerAddress(this ServerCallContext context)
     {

@@ -39,7 +39,7 @@ internal sealed class MonitorConnection(
     private CairnClient? _client;
 
     /// <summary>The client on whose behalf all calls are made, or null.</summary>
-    public string? User { get; private init; }
+    public GatewayUser? User { get; private init; }
 
     /// <summary>
     /// Receives each change of capabilities that a command makes. If it is null, they become notices.
@@ -73,7 +73,7 @@ internal sealed class MonitorConnection(
         new(options with { Config = Config }, notify, other) { OnCapabilityChange = OnCapabilityChange };
 
     /// <summary>Creates a view of this connection that makes all calls on behalf of a user.</summary>
-    public MonitorConnection ActAs(string user)
+    public MonitorConnection ActAs(GatewayUser user)
     {
         ThrowIfActingForUser("act for another client");
         return new(options, notify)
@@ -91,7 +91,7 @@ internal sealed class MonitorConnection(
         {
             throw new AdminException(
                 ErrorCode.PermissionDenied,
-                $"cannot {action} on behalf of {User}; use its own certificate"
+                $"cannot {action} on behalf of {User.Name}; use its own certificate"
             );
         }
     }

@@ -250,5 +250,5 @@ internal sealed class MonitorAttacker : IDisposable
     }
 
     private CallOptions CreateOptions(CancellationToken stop) =>
-        new CallOptions(cancellationToken: stop).ForUser(_user);
+        new CallOptions(cancellationToken: stop).ForUser(_user is null ? null : new GatewayUser(_user));
 }

@@ -41,9 +41,9 @@ internal sealed class TestKey : IDisposable
 
     public string? User { get; }
 
-    public CallInvoker Monitor => _monitor.ForUser(User);
+    public CallInvoker Monitor => _monitor.ForUser(User is null ? null : new GatewayUser(User));
 
-    public CallInvoker Osd => _osd.ForUser(User);
+    public CallInvoker Osd => _osd.ForUser(User is null ? null : new GatewayUser(User));
 
     public HostPort DataAddress { get; }
 

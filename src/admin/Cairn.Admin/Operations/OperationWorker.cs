@@ -30,7 +30,7 @@ internal static class OperationWorker
 
         OperationStatus status = await channel.GetAsync(queued.Id, stop);
         OperationRecord operation = status.Record;
-        bool isUnchanged = operation.Attempt == queued.Number && operation.Owner == owner.User;
+        bool isUnchanged = operation.Attempt == queued.Number && operation.Owner == owner.User?.Name;
         if (!isUnchanged || operation.Request?.Successor != OperationSuccessor.Worker)
         {
             return;

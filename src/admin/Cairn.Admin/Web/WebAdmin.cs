@@ -8,7 +8,7 @@ using Cairn.Maps.Auth;
 namespace Cairn.Admin.Web;
 
 /// <summary>
-/// Sets up the web console, and controls who can log in. The console is a gateway: see <see cref="CairnAdmin.ActAs"/>.
+/// Sets up the web console, and controls who can log in. The console is a gateway: see <see cref="CairnAdmin.ActAs(WebUser)"/>.
 /// </summary>
 public sealed class WebAdmin
 {
@@ -164,6 +164,25 @@ public sealed class WebAdmin
         WebGate gate = new(_monitors.Identity);
         _monitors.Subscribe(gate.Sink);
         return gate;
+    }
+
+    /// <summary>
+    /// Asks the monitors whether a key with which this object makes its calls has been revoked: its own, or the login key
+    /// of its user.
+    /// </summary>
+    /// <returns>False if the keys are valid, or if no monitor has answered.</returns>
+    public async Task<bool> IsKeyRevokedAsync(CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            // The answer does not matter. A monitor checks the keys before anything else, and this call is cheap.
+            await _monitors.GetConfigAsync(Client, cancellationToken);
+            return false;
+        }
+        catch (AdminException e)
+        {
+            return e.Reason == ErrorCode.CertificateRejected;
+        }
     }
 
     private static AdminException CreateAdministratorRefusal(string user, bool manageAccess)

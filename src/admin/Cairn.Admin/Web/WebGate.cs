@@ -241,6 +241,9 @@ public sealed record WebUser(string Name, string Mon, string Osd, bool CanManage
         }
     }
 
+    /// <summary>Whether another login is that of the same client, with a link from the same certificate.</summary>
+    public bool HasSameKeys(WebUser other) => Name == other.Name && Signer == other.Signer;
+
     internal Admission Admission { get; init; } = null!;
 
     /// <summary>The certificate that has signed the login link, or null after a single sign-on.</summary>

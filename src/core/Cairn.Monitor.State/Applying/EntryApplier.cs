@@ -542,7 +542,8 @@ internal sealed class EntryApplier
 
     private static ChangeResult RunHandler(Draft draft, Command command, string entity, Sender? sender)
     {
-        ChangeResult? refusal = IdentityGuard.Check(draft.Map, command)
+        ChangeResult? refusal = Lineage.CheckNotRevoked(draft, sender)
+            ?? IdentityGuard.Check(draft.Map, command)
             ?? MapHistoryLimit.Check(draft, command, entity);
         if (refusal is not null)
         {

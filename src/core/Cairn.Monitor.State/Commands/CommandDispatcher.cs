@@ -38,12 +38,7 @@ internal static class CommandDispatcher
         command.ActionCase switch
         {
             Command.ActionOneofCase.Operation => OperationCommandHandler.Apply(draft, command.Operation, entity),
-            Command.ActionOneofCase.OperationStart => OsdOperationHandler.Start(
-                draft,
-                command.OperationStart,
-                entity,
-                sender
-            ),
+            Command.ActionOneofCase.OperationStart => OsdOperationHandler.Start(draft, command.OperationStart, entity),
             Command.ActionOneofCase.OperationCancel => OsdOperationHandler.Cancel(
                 draft,
                 command.OperationCancel,

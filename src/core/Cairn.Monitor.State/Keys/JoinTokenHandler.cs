@@ -92,12 +92,6 @@ internal static class JoinTokenHandler
     /// </summary>
     public static ChangeResult Redeem(Draft draft, AuthRedeemToken command, Sender? sender)
     {
-        ChangeResult? refusal = Lineage.CheckNotRevoked(draft, sender);
-        if (refusal is not null)
-        {
-            return refusal;
-        }
-
         // An orphan is a daemon's token whose parent, the token of its host, no longer exists.
         JoinTokenEntry? token = FindUnexpiredToken(draft, command);
         if (token is null || !IsCreatorAuthorized(draft, token) || IsOrphan(draft.Map, token))
@@ -126,7 +120,7 @@ internal static class JoinTokenHandler
             token.Entity,
             GetTimeOfTheft(token)
         );
-        refusal = CertificateHandler.CheckRoom(draft, token.Entity, keepsExisting: !leadsToRevocation);
+        ChangeResult? refusal = CertificateHandler.CheckRoom(draft, token.Entity, keepsExisting: !leadsToRevocation);
         if (refusal is not null)
         {
             return refusal;

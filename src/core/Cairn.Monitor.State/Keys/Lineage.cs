@@ -25,10 +25,9 @@ internal static class Lineage
     /// <returns>The refusal, or null.</returns>
     public static ChangeResult? CheckSender(Draft draft, Sender? sender)
     {
-        ChangeResult? refusal = CheckNotRevoked(draft, sender);
-        if (refusal is not null || sender is null)
+        if (sender is null)
         {
-            return refusal;
+            return null;
         }
 
         List<KeyUse> keys = GetKeys(draft, sender);
@@ -100,10 +99,13 @@ internal static class Lineage
         }
 
         // Only the CA key signs a certificate without a key ID. Every lineage begins with that key, so it is omitted.
-        SenderCertificate? certificate = sender.Certificate;
-        if (certificate is not null && certificate.KeyId != 0)
+        SenderCertificate?[] certificates = [sender.LoginKey, sender.Certificate];
+        foreach (SenderCertificate? certificate in certificates)
         {
-            keys.Add(new KeyUse { Entity = certificate.Entity, KeyId = certificate.KeyId });
+            if (certificate is not null && certificate.KeyId != 0)
+            {
+                keys.Add(new KeyUse { Entity = certificate.Entity, KeyId = certificate.KeyId });
+            }
         }
 
         if (sender.Via.Length > 0)
@@ -171,7 +173,7 @@ internal static class Lineage
     /// <returns>The entity whose certificate the command has passed through and is revoked, or null.</returns>
     private static string? FindRevokedKey(RevocationList revocations, Sender sender)
     {
-        SenderCertificate?[] certificates = [sender.Certificate, sender.Forwarder];
+        SenderCertificate?[] certificates = [sender.Certificate, sender.Forwarder, sender.LoginKey];
         foreach (SenderCertificate certificate in certificates.OfType<SenderCertificate>())
         {
             if (revocations.IsRevoked(certificate.Entity, certificate.Generation, certificate.KeyId))

@@ -23,12 +23,11 @@ internal static class OsdOperationHandler
     /// Starts a long operation, unless it conflicts with one that is in progress. Repeating a request returns the
     /// existing operation.
     /// </summary>
-    public static ChangeResult Start(Draft draft, OperationStart start, string owner, Sender? sender)
+    public static ChangeResult Start(Draft draft, OperationStart start, string owner)
     {
         OsdMap map = draft.Map;
         OsdId[] osds = SelectOsds(map, start);
-        ChangeResult? refusal = Lineage.CheckNotRevoked(draft, sender);
-        refusal ??= Validate(draft, start, osds);
+        ChangeResult? refusal = Validate(draft, start, osds);
         if (refusal is not null)
         {
             return refusal;

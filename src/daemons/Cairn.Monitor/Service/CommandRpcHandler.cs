@@ -72,25 +72,16 @@ internal sealed class CommandRpcHandler(
             Session = command.Session ?? CommandSessionTable.CreateImplicitSession(command.Id),
         };
 
+        // The state machine checks the certificates again, because the command may wait while they are revoked.
         Sender sender = new()
         {
             Entity = caller.Name.ToString(),
             Via = caller.Via,
             Address = address,
+            Certificate = Describe(caller.Credential),
+            Forwarder = caller.Forwarder is null ? null : Describe(caller.Forwarder.Value),
+            LoginKey = caller.LoginKey is null ? null : Describe(caller.LoginKey.Value),
         };
-
-        // These commands yield credentials or operations, which a lockout of the sender must not miss.
-        bool needsCertificates =
-            command.ActionCase
-            is Command.ActionOneofCase.AuthCreateToken
-                or Command.ActionOneofCase.AuthRedeemToken
-                or Command.ActionOneofCase.AuthIssue
-                or Command.ActionOneofCase.OperationStart;
-        if (needsCertificates)
-        {
-            sender.Certificate = Describe(caller.Credential);
-            sender.Forwarder = caller.Forwarder is null ? null : Describe(caller.Forwarder.Value);
-        }
 
         CommandResult result;
         if (command.Volume is not null)

@@ -64,7 +64,11 @@ internal sealed class LeaderGateway(
     {
         Credential peer = context.GetPeerCredential();
         Credential caller = GetCredential(context);
-        return new RpcCaller(caller, context.GetClaimedUser()) { Forwarder = caller == peer ? null : peer };
+        return new RpcCaller(caller, context.GetClaimedUser())
+        {
+            Forwarder = caller == peer ? null : peer,
+            LoginKey = context.GetClaimedLoginKey(),
+        };
     }
 
     /// <summary>Returns the credential of the caller that <see cref="GetCaller"/> returns.</summary>
@@ -347,7 +351,8 @@ internal sealed class LeaderGateway(
             { CallerKeyHeader, caller.KeyId.ToString(CultureInfo.InvariantCulture) },
             { CallerAddressHeader, GetCallerAddress(context) },
         };
-        string? user = context.GetClaimedUser()?.ToString();
+        string? userName = context.GetClaimedUser()?.ToString();
+        GatewayUser? user = userName is null ? null : new GatewayUser(userName, context.GetClaimedLoginKey());
         return new CallOptions(headers, deadline, cancellationToken).ForUser(user);
     }
 

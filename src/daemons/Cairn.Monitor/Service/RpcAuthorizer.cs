@@ -108,8 +108,8 @@ internal sealed class RpcAuthorizer(
     /// </summary>
     public static RpcException CreateDeniedException(RpcCaller caller, OsdMap? map, string reason)
     {
-        bool isRevoked = caller.Credential.GetRevocationReason(map) is not null;
-        ErrorCode code = isRevoked ? ErrorCode.CertificateRejected : ErrorCode.PermissionDenied;
+        string? revocation = caller.Credential.GetRevocationReason(map) ?? caller.LoginKey?.GetRevocationReason(map);
+        ErrorCode code = revocation is not null ? ErrorCode.CertificateRejected : ErrorCode.PermissionDenied;
         return new RpcException(new Status(StatusCode.PermissionDenied, reason), code.ToTrailers());
     }
 
@@ -166,7 +166,7 @@ internal sealed class RpcAuthorizer(
     }
 
     /// <summary>
-    /// Checks the caller's certificate and then, if the caller is a gateway, that it may act for its user.
+    /// Checks the caller's certificates and then, if the caller is a gateway, that it may act for its user.
     /// </summary>
     /// <returns>The reason for the rejection, or null if the caller's identity is accepted.</returns>
     private static string? GetIdentityRejection(RpcCaller caller, OsdMap? map)
@@ -178,6 +178,7 @@ internal sealed class RpcAuthorizer(
         }
 
         string? certificateRefusal = CertificateValidator.GetRefusalReason(caller.Credential, map);
+        certificateRefusal ??= caller.LoginKey?.GetRevocationReason(map);
         if (certificateRefusal is not null)
         {
             return certificateRefusal;

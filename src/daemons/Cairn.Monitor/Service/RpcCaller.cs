@@ -13,6 +13,9 @@ internal readonly record struct RpcCaller(Credential Credential, EntityName? Use
     /// <summary>The certificate of the monitor that has forwarded the call, or null.</summary>
     public Credential? Forwarder { get; init; }
 
+    /// <summary>The certificate with which the gateway has admitted <see cref="User"/>, or null.</summary>
+    public Credential? LoginKey { get; init; }
+
     /// <summary>The entity whose capabilities apply, and under whose name a command is logged.</summary>
     public EntityName Name => User ?? Credential.Name;
 

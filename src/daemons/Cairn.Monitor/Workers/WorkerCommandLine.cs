@@ -59,7 +59,7 @@ internal static class WorkerCommandLine
             using var identity = EntityIdentity.Borrow(config.TlsDirectory, config.Entity, settings.DataDirectory);
 
             CairnClientOptions asMonitor = CairnClientOptions.ForMonitor(config, identity, settings.Self.Address);
-            CairnClientOptions asOwner = asMonitor with { User = parsed.GetRequiredValue(owner) };
+            CairnClientOptions asOwner = asMonitor with { User = new(parsed.GetRequiredValue(owner)) };
             OperationAttempt queued = new() { Id = parsed.GetValue(operation), Number = parsed.GetValue(attempt) };
             await body(asOwner, queued, parsed.InvocationConfiguration.Error.WriteLine, host.Stopping);
         }

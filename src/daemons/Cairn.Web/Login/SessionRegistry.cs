@@ -7,8 +7,15 @@ namespace Cairn.Web.Login;
 
 /// <summary>A browser that has logged in.</summary>
 /// <param name="Key">The <see cref="BrowserKey"/> that every request must have.</param>
-/// <param name="IsAdmitted">Whether the user still has the rights with which the session began.</param>
-internal sealed record Session(WebUser User, string Key, UserAccount Account, long Started, Func<bool> IsAdmitted);
+/// <param name="HasSameRights">Whether the user still has the rights with which the session began.</param>
+internal sealed record Session(WebUser User, string Key, UserAccount Account, long Started, Func<bool> HasSameRights)
+{
+    /// <summary>Whether the monitors have said that a key through which the session was obtained is revoked.</summary>
+    public bool IsRevoked { get; set; }
+
+    /// <summary>Whether the session and its actions can continue.</summary>
+    public bool IsAdmitted() => !IsRevoked && HasSameRights();
+}
 
 /// <summary>A single sign-on that is in progress. Only the browser stores it, in encrypted form.</summary>
 /// <param name="Key">The <see cref="BrowserKey"/> for the session.</param>
@@ -34,7 +41,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Session> _sessions = [];
-    private readonly Dictionary<string, UserAccount> _accounts = [];
+    private readonly List<UserAccount> _accounts = [];
 
     /// <summary>Starts a session for the bearer of a login link.</summary>
     public async Task<WebUser> LogInAsync(HttpContext context, string token)
@@ -100,10 +107,18 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     public async Task RunAsync(CancellationToken stopping)
     {
         gate.Changed += EndRevoked;
+        Task confirming = Task.CompletedTask;
         while (true)
         {
             await Task.Delay(CheckInterval, time, stopping);
             EndRevoked();
+
+            // The monitors may be slow to answer, which must not delay the other checks.
+            if (confirming.IsCompleted)
+            {
+                await confirming;
+                confirming = ConfirmLoginsAsync(stopping);
+            }
 
             List<UserAccount> unused = RemoveUnusedAccounts();
             await Task.WhenAll(unused.Select(static account => account.DisposeAsync().AsTask()));
@@ -115,7 +130,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         UserAccount[] all;
         lock (_lock)
         {
-            all = [.. _accounts.Values];
+            all = [.. _accounts];
         }
 
         await Task.WhenAll(all.Select(static account => account.DisposeAsync().AsTask()));
@@ -170,6 +185,28 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         return "";
     }
 
+    /// <summary>
+    /// Asks the monitors whether the keys behind the sessions are still valid. The maps say that too, but a thief can make
+    /// the console fall behind with those.
+    /// </summary>
+    private async Task ConfirmLoginsAsync(CancellationToken stopping)
+    {
+        Session[] sessions;
+        lock (_lock)
+        {
+            sessions = [.. _sessions.Values];
+        }
+
+        foreach (IGrouping<UserAccount, Session> shared in sessions.GroupBy(static session => session.Account))
+        {
+            bool isRevoked = await shared.Key.IsRevokedAsync(stopping);
+            foreach (Session session in shared)
+            {
+                session.IsRevoked |= isRevoked;
+            }
+        }
+    }
+
     private void EndRevoked()
     {
         lock (_lock)
@@ -180,7 +217,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
                 _sessions.Remove(id);
             }
 
-            foreach (UserAccount account in _accounts.Values.ToList())
+            foreach (UserAccount account in _accounts.ToList())
             {
                 account.CancelRevokedActions();
             }
@@ -194,7 +231,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         lock (_lock)
         {
             HashSet<UserAccount> withSession = [.. _sessions.Values.Select(static session => session.Account)];
-            foreach ((string name, UserAccount account) in _accounts)
+            foreach (UserAccount account in _accounts.ToList())
             {
                 if (withSession.Contains(account))
                 {
@@ -204,7 +241,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
                 // Closing fails while a call or an action is in progress.
                 if (account.TryClose())
                 {
-                    _accounts.Remove(name);
+                    _accounts.Remove(account);
                     unused.Add(account);
                 }
             }
@@ -224,7 +261,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
             _sessions.Remove(FindId(context, key));
             MakeRoomForSession(user.Name);
 
-            UserAccount account = GetOrAddAccount(user.Name);
+            UserAccount account = GetOrAddAccount(user);
             Session session = new(user, key, account, time.GetTimestamp(), () =>
                 gate.IsAdmitted(user) && isStillMapped()
             );
@@ -249,13 +286,17 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
         }
     }
 
-    /// <summary>Returns the account that all sessions of a user share. The caller holds the lock.</summary>
-    private UserAccount GetOrAddAccount(string user)
+    /// <summary>
+    /// Returns the account that the sessions of a user share if the same key has signed their links. The caller holds the
+    /// lock.
+    /// </summary>
+    private UserAccount GetOrAddAccount(WebUser user)
     {
-        if (!_accounts.TryGetValue(user, out UserAccount? account))
+        UserAccount? account = _accounts.Find(account => account.User.HasSameKeys(user));
+        if (account is null)
         {
-            account = new UserAccount(gateway.ActAs(user));
-            _accounts[user] = account;
+            account = new UserAccount(user, gateway.ActAs(user));
+            _accounts.Add(account);
         }
 
         return account;

@@ -3,9 +3,10 @@ using Cairn.Web.Actions;
 namespace Cairn.Web.Login;
 
 /// <summary>
-/// What the sessions of one user share: the connection that acts for the user, and the actions that are running.
+/// What the sessions of one user and one login key share: the connection that acts for the user, and the actions that are
+/// running.
 /// </summary>
-internal sealed class UserAccount(CairnAdmin admin) : IAsyncDisposable
+internal sealed class UserAccount(WebUser user, CairnAdmin admin) : IAsyncDisposable
 {
     private const int MaxCalls = 48;
     private const int MaxRunningActions = 8;
@@ -14,6 +15,13 @@ internal sealed class UserAccount(CairnAdmin admin) : IAsyncDisposable
     private readonly List<ActionRun> _running = [];
     private int _callsInProgress;
     private bool _isClosed;
+
+    /// <summary>The login for which the account was opened.</summary>
+    public WebUser User => user;
+
+    /// <inheritdoc cref="WebAdmin.IsKeyRevokedAsync"/>
+    public Task<bool> IsRevokedAsync(CancellationToken cancellationToken) =>
+        admin.Web.IsKeyRevokedAsync(cancellationToken);
 
     /// <summary>
     /// Runs a call as the user. Calls in progress are counted, which limits their number and keeps the connection open

@@ -15,7 +15,7 @@ internal sealed class MonitorSelector : IDisposable
 {
     private readonly Lock _gate = new();
     private readonly EntityIdentity _identity;
-    private readonly string? _user;
+    private readonly GatewayUser? _user;
     private readonly List<Monitor> _opened = [];
     private readonly List<Monitor> _retired = [];
     private Monitor[] _configured;
@@ -24,7 +24,7 @@ internal sealed class MonitorSelector : IDisposable
     private uint _version;
     private int _consecutiveFailures;
 
-    public MonitorSelector(IReadOnlyList<HostPort> configured, EntityIdentity identity, string? user = null)
+    public MonitorSelector(IReadOnlyList<HostPort> configured, EntityIdentity identity, GatewayUser? user = null)
     {
         _identity = identity;
         _user = user;

@@ -36,7 +36,7 @@ public sealed class MonitorSession : IMonitorSession
     private Task _renewalTask = Task.CompletedTask;
 
     /// <param name="user">The client on whose behalf all calls are made, or null.</param>
-    public MonitorSession(CairnConfig config, EntityIdentity identity, ILogger logger, string? user = null)
+    public MonitorSession(CairnConfig config, EntityIdentity identity, ILogger logger, GatewayUser? user = null)
         : this(MonitorAddressCache.For(config), config, identity, logger, user) { }
 
     /// <param name="callTimeout">
@@ -48,7 +48,7 @@ public sealed class MonitorSession : IMonitorSession
         Guid fsid,
         TimeSpan callTimeout,
         ILogger logger,
-        string? user = null
+        GatewayUser? user = null
     )
         : this(monitors, addressCache: null, identity, fsid, callTimeout, logger, user) { }
 
@@ -57,7 +57,7 @@ public sealed class MonitorSession : IMonitorSession
         CairnConfig config,
         EntityIdentity identity,
         ILogger logger,
-        string? user
+        GatewayUser? user
     )
         : this(
             cache.GetAddresses(),
@@ -76,7 +76,7 @@ public sealed class MonitorSession : IMonitorSession
         Guid fsid,
         TimeSpan callTimeout,
         ILogger logger,
-        string? user
+        GatewayUser? user
     )
     {
         if (monitors.Count == 0)
@@ -115,7 +115,7 @@ public sealed class MonitorSession : IMonitorSession
     public IEnumerable<MonitorService.MonitorServiceClient> Clients => _monitors.All.Select(static m => m.Client);
 
     /// <summary>Like <see cref="Clients"/>, but for calls on behalf of a user, unless that is null.</summary>
-    public IEnumerable<MonitorService.MonitorServiceClient> GetClients(string? user) =>
+    public IEnumerable<MonitorService.MonitorServiceClient> GetClients(GatewayUser? user) =>
         _monitors.All.Select(m => new MonitorService.MonitorServiceClient(m.Channel.ForUser(user)));
 
     /// <summary>
@@ -155,7 +155,11 @@ public sealed class MonitorSession : IMonitorSession
         SubmitCommandAsync(command, user: null, cancellationToken);
 
     /// <summary>Submits a command on behalf of a user, unless that is null.</summary>
-    public Task<CommandResult> SubmitCommandAsync(Command command, string? user, CancellationToken cancellationToken)
+    public Task<CommandResult> SubmitCommandAsync(
+        Command command,
+        GatewayUser? user,
+        CancellationToken cancellationToken
+    )
     {
         return _commands.SubmitAsync(command, SendAsync);
 
