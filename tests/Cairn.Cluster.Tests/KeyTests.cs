@@ -25,6 +25,24 @@ namespace Cairn.Cluster.Tests;
 public sealed class KeyTests
 {
     [Fact]
+    public async Task A_used_token_yields_its_certificate_again_only_until_that_is_revoked()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 0);
+        await cluster.CairnAsync("auth", "add", "client.thief", "mon", "allow r");
+        string text = await cluster.CairnAsync("auth", "token", "client.thief");
+        Token token = Token.Parser.ParseFrom(Base64Url.DecodeFromChars(text.Trim().AsSpan("cairn1.".Length)));
+        using ECDsa key = ClusterCa.GenerateKey();
+        Task RedeemAsync() => CertificateClient.RedeemJoinTokenAsync(token, key, TimeProvider.System, default);
+        await RedeemAsync();
+        await RedeemAsync();
+
+        await cluster.CairnAsync("auth", "revoke", "client.thief");
+
+        MonitorException refusal = await Assert.ThrowsAsync<MonitorException>(RedeemAsync);
+        ErrorAssert.Mentions(refusal.Message, "revoked");
+    }
+
+    [Fact]
     public async Task Replacing_a_stolen_administrator_key_locks_out_the_clients_that_the_thief_has_enrolled()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(mons: 1, osds: 0);

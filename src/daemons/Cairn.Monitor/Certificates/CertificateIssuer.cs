@@ -125,6 +125,14 @@ internal sealed class CertificateIssuer(
             CommandResult result = await RedeemTokenAsync(request, claim, record, context.CancellationToken);
 
             Credential holder = RequireRedeemed(result, claim, record.KeyId);
+
+            // The result may be that of an earlier attempt. Guests would trust a revoked key that a new CA has signed.
+            string? revocation = (holder with { KeyId = record.KeyId }).GetRevocationReason(feed.State.Map);
+            if (revocation is not null)
+            {
+                throw CreateDeniedException(ErrorCode.CertificateRejected, revocation);
+            }
+
             X509Certificate2 certificate = ca.Sign(holder, key, claim.Hosts, time);
             CertificateReply reply = CreateReply(certificate, trustedCas);
             reply.Message = result.Message;
