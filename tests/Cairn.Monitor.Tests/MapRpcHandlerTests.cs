@@ -84,8 +84,11 @@ public sealed class MapRpcHandlerTests
         Assert.Equal(StatusCode.Unavailable, behind.StatusCode);
     }
 
-    [Fact]
-    public async Task A_subscriber_that_does_not_read_cannot_wait_out_its_revocation()
+    [Theory]
+    [InlineData(0, false)] // The first write never ends.
+    [InlineData(1000, false)] // The subscriber asks for an epoch of the future.
+    [InlineData(0, true)] // The thief has the key with which the call claims to have been forwarded.
+    public async Task A_subscriber_cannot_wait_out_its_revocation(uint haveEpoch, bool isForwarded)
     {
         using TestQuorum unstarted = TestQuorum.Create(1);
         MonitorSettings settings = MonitorSettings.From(KnownOptions.LoadConfig(unstarted.ConfPath, "mon.a"));
@@ -98,9 +101,10 @@ public sealed class MapRpcHandlerTests
         Apply(CreateChange(new Command { AuthAdd = add }));
         StateFeed feed = new();
         feed.Publish(_state);
-        RpcCaller thief = new(new Credential(EntityName.Client("thief"), Generation: 0, KeyId: 7));
+        Credential stolen = new(EntityName.Client("thief"), Generation: 0, KeyId: 7);
+        RpcCaller thief = isForwarded ? new(new Credential(EntityName.Osd(0))) { Forwarder = stolen } : new(stolen);
         Task subscription = new MapRpcHandler(feed, settings).SubscribeAsync(
-            new SubscribeMapsRequest(),
+            new SubscribeMapsRequest { HaveEpoch = haveEpoch },
             thief,
             new UnreadStream(),
             CancellationToken.None

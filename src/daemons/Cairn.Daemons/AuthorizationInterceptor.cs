@@ -10,7 +10,13 @@ namespace Cairn.Daemons;
 /// handler runs. A call without an entry is denied.
 /// </summary>
 /// <param name="authorize">Throws an <see cref="RpcException"/> unless the caller has one of the rights.</param>
-public sealed class AuthorizationInterceptor(Func<ServerCallContext, Right, ValueTask> authorize) : Interceptor
+/// <param name="checkDelivery">
+/// Runs before each reply is sent, and throws an <see cref="RpcException"/> if the caller may no longer have it.
+/// </param>
+public sealed class AuthorizationInterceptor(
+    Func<ServerCallContext, Right, ValueTask> authorize,
+    Action<ServerCallContext>? checkDelivery = null
+) : Interceptor
 {
     private const string RefusalTrailer = "cairn-refuses-peer";
 
@@ -38,7 +44,9 @@ public sealed class AuthorizationInterceptor(Func<ServerCallContext, Right, Valu
     )
     {
         await AuthorizeAsync(context);
-        return await continuation(request, context);
+        TResponse response = await continuation(request, context);
+        checkDelivery?.Invoke(context);
+        return response;
     }
 
     /// <inheritdoc/>
@@ -50,7 +58,8 @@ public sealed class AuthorizationInterceptor(Func<ServerCallContext, Right, Valu
     )
     {
         await AuthorizeAsync(context);
-        await continuation(request, responseStream, context);
+        CheckedWriter<TResponse> writer = new(responseStream, () => checkDelivery?.Invoke(context));
+        await continuation(request, writer, context);
     }
 
     /// <inheritdoc/>
@@ -87,5 +96,22 @@ public sealed class AuthorizationInterceptor(Func<ServerCallContext, Right, Valu
         }
 
         return authorize(context, required);
+    }
+
+    private sealed class CheckedWriter<T>(IServerStreamWriter<T> inner, Action check) : IServerStreamWriter<T>
+    {
+        public WriteOptions? WriteOptions
+        {
+            get => inner.WriteOptions;
+            set => inner.WriteOptions = value;
+        }
+
+        public Task WriteAsync(T message) => WriteAsync(message, CancellationToken.None);
+
+        public Task WriteAsync(T message, CancellationToken cancellationToken)
+        {
+            check();
+            return inner.WriteAsync(message, cancellationToken);
+        }
     }
 }

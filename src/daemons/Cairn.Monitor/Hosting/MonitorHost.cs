@@ -145,8 +145,11 @@ internal static class MonitorHost
         services.AddHostedService(provider => provider.GetRequiredService<MonitorDaemon>());
     }
 
-    private static AuthorizationInterceptor CreateAuthInterceptor(IServiceProvider services) =>
-        new(services.GetRequiredService<MonitorDaemon>().Authorizer.AuthorizeAsync);
+    private static AuthorizationInterceptor CreateAuthInterceptor(IServiceProvider services)
+    {
+        RpcAuthorizer authorizer = services.GetRequiredService<MonitorDaemon>().Authorizer;
+        return new AuthorizationInterceptor(authorizer.AuthorizeAsync, authorizer.CheckDelivery);
+    }
 
     private static bool CanReadMaps(Credential peer, OsdMap? map) =>
         RpcAuthorizer.GetDenialReason(new RpcCaller(peer), map, Right.ReadMaps) is null;

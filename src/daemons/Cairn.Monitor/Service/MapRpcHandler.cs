@@ -36,11 +36,14 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     )
     {
         RpcAuthorizer.RequireFsid(settings.Fsid, request.Fsid);
+
+        // The subscriber can have delayed the headers of the response until after its revocation.
+        RpcAuthorizer.Reauthorize(caller, feed.State.Map, Right.ReadMaps);
+
         Epoch subscriberEpoch = new(request.HaveEpoch);
         while (true)
         {
-            // A subscriber may be ahead of this monitor while it catches up, so wait for an epoch that is new to both.
-            MonitorState state = await feed.WaitForEpochAsync(subscriberEpoch.Next, cancellationToken);
+            MonitorState state = await WaitForNewerMapAsync(caller, subscriberEpoch, cancellationToken);
             MapUpdate update = BuildNextUpdate(state, subscriberEpoch, request.Newest);
             Task write = stream.WriteAsync(update, cancellationToken);
             if (!write.IsCompleted)
@@ -50,14 +53,35 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
 
             await write;
 
+            // The next map is newer than this one, so a subscriber that this one has revoked must not get it.
             subscriberEpoch = new Epoch(update.LastEpoch);
             if (subscriberEpoch == state.Epoch)
             {
-                // Access is checked only once the subscriber is up to date. A revoked OSD must first receive the map
-                // with its revocation, which makes it stop.
                 RpcAuthorizer.Reauthorize(caller, state.Map, Right.ReadMaps);
             }
         }
+    }
+
+    /// <summary>
+    /// Waits for a map that the subscriber lacks, and checks its access in each map that it already has or claims to have.
+    /// A revoked OSD thus first receives the map with its revocation, which makes it stop.
+    /// </summary>
+    private async Task<MonitorState> WaitForNewerMapAsync(
+        RpcCaller caller,
+        Epoch subscriberEpoch,
+        CancellationToken cancellationToken
+    )
+    {
+        MonitorState state = await feed.WaitForEpochAsync(new Epoch(1), cancellationToken);
+
+        // A subscriber may be ahead of this monitor while it catches up.
+        while (state.Epoch <= subscriberEpoch)
+        {
+            RpcAuthorizer.Reauthorize(caller, state.Map, Right.ReadMaps);
+            state = await feed.WaitForEpochAsync(state.Epoch.Next, cancellationToken);
+        }
+
+        return state;
     }
 
     /// <summary>

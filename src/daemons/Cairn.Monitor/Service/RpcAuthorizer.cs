@@ -45,6 +45,36 @@ internal sealed class RpcAuthorizer(
         }
     }
 
+    /// <summary>
+    /// Requires that no key of a call has been revoked while it was running. A caller can make its call wait, and must not
+    /// get what is read after its lockout.
+    /// </summary>
+    /// <exception cref="RpcException">PermissionDenied.</exception>
+    public void CheckDelivery(ServerCallContext context)
+    {
+        // Commands need only a certificate here. The state machine checks them, and one may revoke its own key.
+        Right required = AuthorizationTable.GetRights(context.Method);
+        if (required is Right.Anonymous or Right.AnyCertificate)
+        {
+            return;
+        }
+
+        // A subscriber gets the map that revokes it, so MapRpcHandler checks that stream itself.
+        if (context.Method.EndsWith($"/{nameof(MonitorRpcService.SubscribeMaps)}", StringComparison.Ordinal))
+        {
+            return;
+        }
+
+        RequireAcceptedPeer(context);
+        RpcCaller caller = LeaderGateway.GetCaller(context);
+        OsdMap? map = feed.State.Map;
+        string? revocation = caller.GetRevocationReason(map);
+        if (revocation is not null)
+        {
+            throw CreateDeniedException(caller, map, revocation);
+        }
+    }
+
     /// <summary>Requires that the caller can send a command.</summary>
     /// <returns>
     /// Null if it can. If a client of the cluster cannot send a command about volumes or operations, the result is a
@@ -108,7 +138,7 @@ internal sealed class RpcAuthorizer(
     /// </summary>
     public static RpcException CreateDeniedException(RpcCaller caller, OsdMap? map, string reason)
     {
-        string? revocation = caller.Credential.GetRevocationReason(map) ?? caller.LoginKey?.GetRevocationReason(map);
+        string? revocation = caller.GetRevocationReason(map);
         ErrorCode code = revocation is not null ? ErrorCode.CertificateRejected : ErrorCode.PermissionDenied;
         return new RpcException(new Status(StatusCode.PermissionDenied, reason), code.ToTrailers());
     }
@@ -136,7 +166,7 @@ internal sealed class RpcAuthorizer(
         }
         else
         {
-            denial = caller.Credential.GetRevocationReason(map);
+            denial = caller.GetRevocationReason(map);
         }
 
         if (denial is not null)
@@ -178,7 +208,7 @@ internal sealed class RpcAuthorizer(
         }
 
         string? certificateRefusal = CertificateValidator.GetRefusalReason(caller.Credential, map);
-        certificateRefusal ??= caller.LoginKey?.GetRevocationReason(map);
+        certificateRefusal ??= caller.GetRevocationReason(map);
         if (certificateRefusal is not null)
         {
             return certificateRefusal;

@@ -25,5 +25,11 @@ internal readonly record struct RpcCaller(Credential Credential, EntityName? Use
     /// <summary>Returns the caller with the capabilities that it has in a map.</summary>
     public Principal ToPrincipal(OsdMap? map) => Principal.Find(map, Name, User is null ? null : Credential.Name);
 
+    /// <summary>Returns a message if a key that the call has passed through is revoked, and null otherwise.</summary>
+    public string? GetRevocationReason(OsdMap? map) =>
+        Credential.GetRevocationReason(map)
+        ?? LoginKey?.GetRevocationReason(map)
+        ?? Forwarder?.GetRevocationReason(map);
+
     public override string ToString() => User is null ? Name.ToString() : $"{Name} via {Via}";
 }
