@@ -8,6 +8,19 @@ internal static class MapLimits
     /// <summary>A hundred times the largest planned cluster size.</summary>
     private const uint MaxOsds = 1_000_000;
 
+    /// <summary>This is far more than the monitors allow. The OSDs of a PG are computed on the stack.</summary>
+    private const uint MaxPoolSize = 1024;
+
+    public static int ValidatePoolSize(uint size)
+    {
+        if (size > MaxPoolSize)
+        {
+            throw new MapFormatException($"the pool size {size} exceeds the limit of {MaxPoolSize}");
+        }
+
+        return (int)size;
+    }
+
     public static int ValidateMaxOsd(uint maxOsd)
     {
         if (maxOsd > MaxOsds)

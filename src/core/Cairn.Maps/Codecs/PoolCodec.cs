@@ -33,7 +33,7 @@ internal static class PoolCodec
             Id = wire.Id,
             Name = wire.Name,
             Type = (PoolType)wire.Type,
-            Size = (int)wire.Size,
+            Size = MapLimits.ValidatePoolSize(wire.Size),
             MinSize = (int)wire.MinSize,
             DataShards = (int)wire.DataShards,
             StripeUnitBytes = (int)wire.StripeUnitBytes,
