@@ -118,10 +118,11 @@ public sealed class ConsoleAccessTests(ConsoleFixture fixture)
     {
         await Cluster.CairnAsync("auth", "add", "client.robbed", "mon", "allow *");
         await Cluster.CairnAsync("auth", "issue", "client.robbed");
+        await using CairnAdmin console = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.cairn-web"));
+        WebGate gate = console.Web.OpenGate();
         string link = await Console.CreateLinkAsync("--id", "robbed", "--user", "client.web-viewer");
         string token = link.Split("#login=")[1];
-        await using CairnAdmin console = new(CairnClientOptions.FromFile(Cluster.ConfPath, "client.cairn-web"));
-        WebUser user = await console.Web.OpenGate().RedeemAsync(token);
+        WebUser user = await gate.RedeemAsync(token);
         await using CairnAdmin session = console.ActAs(user);
         Assert.False(await session.Web.IsKeyRevokedAsync());
 
