@@ -17,9 +17,14 @@ public sealed class ExtentCoalescerTests
     private static readonly StoreOptions Options = TemporaryStore.Small;
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task One_byte_changes_leave_few_extents_and_the_right_data_after_a_crash(bool punchesHoles)
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public async Task One_byte_changes_leave_few_extents_and_the_right_data_after_a_crash(
+        bool punchesHoles,
+        bool replaysWal
+    )
     {
         FaultStorage storage = new();
         ObjectStore.Create(storage, TemporaryStore.Identity, Options);
@@ -56,6 +61,18 @@ public sealed class ExtentCoalescerTests
 
         // This commit makes a rewrite durable that the last round may have caused.
         await store.SubmitAsync(Pg, new StoreTransaction().Add(new TouchObject(Id)), CancellationToken.None);
+        if (replaysWal)
+        {
+            // The destager merges extents in the background, which a replay does not repeat. The limit therefore holds
+            // again only after the next write.
+            await store.CloseWithoutCheckpointAsync();
+            store = ObjectStore.Open(storage, Options);
+            Assert.Equal(expected, await ReadAsync(store, Id));
+            WriteData sameByte = new(Id, 0, expected.AsMemory(0, 1));
+            await store.SubmitAsync(Pg, new StoreTransaction().Add(sameByte), CancellationToken.None);
+        }
+
+        await store.CheckpointAsync();
         await store.CloseWithoutCheckpointAsync();
         using (EngineContext engine = StoreLoader.Load(storage, Options))
         {
