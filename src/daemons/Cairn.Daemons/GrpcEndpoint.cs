@@ -170,15 +170,9 @@ public static class GrpcEndpoint
         /// </summary>
         public ValueTask<SslServerAuthenticationOptions> CreateOptionsAsync(TlsHandshakeCallbackContext context)
         {
-            SslServerAuthenticationOptions options = new()
-            {
-                ServerCertificateContext = identity.TlsContext,
-                ClientCertificateRequired = true,
-                EnabledSslProtocols = SslProtocols.Tls13,
-                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = (_, certificate, _, _) =>
-                    ValidatePeer(certificate, context.Connection.RemoteEndPoint),
-            };
+            SslServerAuthenticationOptions options = PeerTls.CreateServerOptions(identity, (_, certificate, _, _) =>
+                ValidatePeer(certificate, context.Connection.RemoteEndPoint)
+            );
             return ValueTask.FromResult(options);
         }
 

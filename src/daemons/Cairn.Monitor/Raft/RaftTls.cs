@@ -25,28 +25,16 @@ internal sealed class RaftTls
     {
         _identity = identity;
         _isPeer = isPeer;
-        Options = new SslOptions
-        {
-            ServerOptions = new SslServerAuthenticationOptions
-            {
-                ServerCertificateContext = identity.TlsContext,
-                ClientCertificateRequired = true,
-                EnabledSslProtocols = SslProtocols.Tls13,
-                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = (stream, certificate, _, _) =>
-                    TryAcceptPeer(stream, certificate, isIncoming: true),
-            },
-            ClientOptions = new SslClientAuthenticationOptions
-            {
-                // Certificates are issued to entities, not to hosts, so the callback does the validation.
-                TargetHost = "cairn-mon",
-                ClientCertificateContext = identity.TlsContext,
-                EnabledSslProtocols = SslProtocols.Tls13,
-                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-                RemoteCertificateValidationCallback = (stream, certificate, _, _) =>
-                    TryAcceptPeer(stream, certificate, isIncoming: false),
-            },
-        };
+        SslServerAuthenticationOptions server = PeerTls.CreateServerOptions(identity, (stream, certificate, _, _) =>
+            TryAcceptPeer(stream, certificate, isIncoming: true)
+        );
+        SslClientAuthenticationOptions client = PeerTls.CreateClientOptions(
+            (stream, certificate, _, _) => TryAcceptPeer(stream, certificate, isIncoming: false)
+        );
+        client.TargetHost = "cairn-mon";
+        client.ClientCertificateContext = identity.TlsContext;
+
+        Options = new SslOptions { ServerOptions = server, ClientOptions = client };
         identity.Changed += UseCurrentCertificate;
     }
 

@@ -380,13 +380,10 @@ internal sealed class NbdConnection(
             return presented.Name.Type == EntityType.Client;
         }
 
-        SslServerAuthenticationOptions options = new()
-        {
-            ServerCertificateContext = server.TlsContext,
-            ClientCertificateRequired = true,
-            EnabledSslProtocols = SslProtocols.Tls13,
-            RemoteCertificateValidationCallback = server.CreatePeerValidator(RecordAndCheckPeer),
-        };
+        SslServerAuthenticationOptions options = PeerTls.CreateServerOptions(
+            server,
+            server.CreatePeerValidator(RecordAndCheckPeer)
+        );
         await channel.Tls.AuthenticateAsServerAsync(options, cancellationToken).ConfigureAwait(false);
 
         _peer = _peer with { Caller = new ClientPermissions(peer.Name.ToString(), peer.Generation, peer.KeyId) };

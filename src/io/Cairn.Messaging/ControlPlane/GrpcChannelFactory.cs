@@ -43,14 +43,11 @@ public static class GrpcChannelFactory
     {
         bool IsAcceptable(Credential peer) => peer.Name.Type == peerType && identity.GetRefusalReason(peer) is null;
 
-        SslClientAuthenticationOptions tls = new()
-        {
-            EnabledSslProtocols = SslProtocols.Tls13,
-            ClientCertificates = new X509CertificateCollection { identity.Certificate },
-            LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate,
-            // No host name is verified, because certificates are issued to entities.
-            RemoteCertificateValidationCallback = identity.CreatePeerValidator(IsAcceptable),
-        };
+        SslClientAuthenticationOptions tls = PeerTls.CreateClientOptions(identity.CreatePeerValidator(IsAcceptable));
+
+        // The certificate is selected for each connection, because the channel can outlive its renewal.
+        tls.ClientCertificates = [identity.Certificate];
+        tls.LocalCertificateSelectionCallback = (_, _, _, _, _) => identity.Certificate;
         return Create(address, connectTimeout, tls);
     }
 
@@ -61,12 +58,9 @@ public static class GrpcChannelFactory
     /// </param>
     public static GrpcChannel CreateAnonymous(HostPort monitor, TrustedCas trusted, EntityIdentity? identity = null)
     {
-        SslClientAuthenticationOptions tls = new()
-        {
-            EnabledSslProtocols = SslProtocols.Tls13,
-            RemoteCertificateValidationCallback = (_, certificate, _, _) =>
-                IsTrustedMonitor(certificate, trusted, identity),
-        };
+        SslClientAuthenticationOptions tls = PeerTls.CreateClientOptions(
+            (_, certificate, _, _) => IsTrustedMonitor(certificate, trusted, identity)
+        );
         return Create(monitor, connectTimeout: null, tls);
     }
 

@@ -491,23 +491,19 @@ internal sealed class Handshaker(IByteChannel plain, HostPort remote, DataPlaneO
         _reader = new FrameReader(_channel);
     }
 
-    private SslClientAuthenticationOptions CreateClientTlsOptions() =>
-        new()
-        {
-            EnabledSslProtocols = SslProtocols.Tls13,
-            TargetHost = "",
-            ClientCertificateContext = options.Identity.TlsContext,
-            RemoteCertificateValidationCallback = options.Identity.CreatePeerValidator(static _ => true),
-        };
+    private SslClientAuthenticationOptions CreateClientTlsOptions()
+    {
+        SslClientAuthenticationOptions tls = PeerTls.CreateClientOptions(CreateAnyPeerValidator());
+        tls.TargetHost = "";
+        tls.ClientCertificateContext = options.Identity.TlsContext;
+        return tls;
+    }
 
     private SslServerAuthenticationOptions CreateServerTlsOptions() =>
-        new()
-        {
-            EnabledSslProtocols = SslProtocols.Tls13,
-            ClientCertificateRequired = true,
-            ServerCertificateContext = options.Identity.TlsContext,
-            RemoteCertificateValidationCallback = options.Identity.CreatePeerValidator(static _ => true),
-        };
+        PeerTls.CreateServerOptions(options.Identity, CreateAnyPeerValidator());
+
+    private RemoteCertificateValidationCallback CreateAnyPeerValidator() =>
+        options.Identity.CreatePeerValidator(static _ => true);
 
     private async Task SendAsync(FrameHeader header, CancellationToken cancellationToken)
     {
