@@ -151,20 +151,31 @@ public sealed class HostKeyTests
         Assert.Equal(isAllowed ? null : ErrorCode.PermissionDenied, result.Code);
     }
 
-    [Fact]
-    public void A_revoked_host_loses_its_claim_to_the_OSDs_that_it_has_never_started()
+    [Theory]
+    [InlineData("host revoke")]
+    [InlineData("auth revoke")]
+    [InlineData("auth rm")]
+    public void A_revoked_host_loses_its_claim_to_the_OSDs_that_it_has_never_started(string name)
     {
         AddHost("host9", disks: 1);
         AssertOk(Create("host9", uuid: 3));
+        Command lockout = name switch
+        {
+            "host revoke" => new()
+            {
+                HostRevoke = new() { Host = "host9", Confirm = true },
+            },
+            "auth revoke" => new()
+            {
+                AuthRevoke = new() { Entity = "client.host9", Confirm = true },
+            },
+            _ => new()
+            {
+                AuthRemove = new() { Entity = "client.host9", Confirm = true },
+            },
+        };
 
-        AssertOk(
-            _world.Command(
-                new Command
-                {
-                    HostRevoke = new() { Host = "host9", Confirm = true },
-                }
-            )
-        );
+        AssertOk(_world.Command(lockout));
 
         Assert.Equal("", _world.State.GetOsdRecord(new OsdId(3)).CreatedBy);
     }

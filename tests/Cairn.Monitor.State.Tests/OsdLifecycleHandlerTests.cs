@@ -292,6 +292,22 @@ public sealed class OsdLifecycleHandlerTests
     }
 
     [Fact]
+    public void A_boot_with_a_revoked_key_does_not_mark_the_running_process_down()
+    {
+        World world = World.WithOsds(2);
+        AuthRevoke revoke = new() { Entity = "osd.1", Confirm = true };
+        world.Command(new Command { AuthRevoke = revoke });
+        OsdBooted withNewKey = World.CreateBoot(1, 5);
+        withNewKey.Generation = world.Map.GetNextCertGeneration("osd.1");
+        world.Apply(new Change { OsdBooted = withNewKey });
+
+        ChangeResult result = world.Apply(new Change { OsdBooted = World.CreateBoot(1, 6) })[0];
+
+        Assert.Equal(ErrorCode.CertificateRejected, result.Code);
+        Assert.True(world.Osd(1).Up);
+    }
+
+    [Fact]
     public void Up_thru_advances_only_for_the_current_incarnation_and_never_beyond_the_current_epoch()
     {
         World world = World.WithOsds(2);

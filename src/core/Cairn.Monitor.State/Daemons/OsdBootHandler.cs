@@ -36,6 +36,18 @@ internal static class OsdBootHandler
             return wrongDisk;
         }
 
+        // The key may have been revoked while the boot request was waiting to be proposed.
+        string? revocation = draft.Map.Revocations.GetRevocationMessage(
+            osd.ToString(),
+            boot.Generation,
+            boot.KeyId,
+            draft.Map.Epoch
+        );
+        if (revocation is not null)
+        {
+            return ChangeResult.Refused(ErrorCode.CertificateRejected, revocation);
+        }
+
         // The incarnation identifies one process of the OSD, so a match means that this process is already up.
         OsdRecord record = draft.GetOsdRecord(osd);
         bool isRepeatedRequest = state.Up && record.Incarnation == boot.Incarnation;
@@ -126,18 +138,6 @@ internal static class OsdBootHandler
                     + $"but the cluster requires {draft.Map.RequiredOsdLevel}; upgrade it",
                 BootRetryMs
             );
-        }
-
-        // The key may have been revoked while the boot request was waiting to be proposed.
-        string? revocation = draft.Map.Revocations.GetRevocationMessage(
-            osd.ToString(),
-            boot.Generation,
-            boot.KeyId,
-            draft.Map.Epoch
-        );
-        if (revocation is not null)
-        {
-            return ChangeResult.Refused(ErrorCode.CertificateRejected, revocation);
         }
 
         if (draft.Map.Flags.HasFlag(OsdMapFlags.NoUp))

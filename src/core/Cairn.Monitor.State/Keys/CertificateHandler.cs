@@ -24,7 +24,7 @@ internal static class CertificateHandler
 
         ChangeResult? refusal = KeyRevocationHandler.ValidateEntityName(entity);
         refusal ??= CheckHasCaKey(sender);
-        refusal ??= Lineage.CheckSender(draft, sender);
+        refusal ??= Lineage.CheckLength(draft, sender);
         refusal ??= CheckRoom(draft, entity, keepsExisting: !leadsToRevocation);
         if (leadsToRevocation)
         {

@@ -134,6 +134,7 @@ internal sealed class DerivedCredentials
         foreach (var certificates in _certificates.GroupBy(static certificate => certificate.Entity))
         {
             RevokeKeys(certificates.Key, [.. certificates]);
+            KeyRevocationHandler.DisownUnstartedOsds(_draft, creator: certificates.Key);
         }
 
         if (_tokens.Count > 0)

@@ -40,7 +40,7 @@ internal static class JoinTokenHandler
             return ChangeResult.Invalid($"the join token hash must be {HashBytes} bytes long");
         }
 
-        ChangeResult? refusal = Lineage.CheckSender(draft, sender);
+        ChangeResult? refusal = Lineage.CheckLength(draft, sender);
         refusal ??= CheckCanCreate(draft, command, requested);
         if (refusal is not null)
         {

@@ -46,7 +46,7 @@ internal static partial class KeyRevocationHandler
             return refusal;
         }
 
-        uint generation = RevokeCertificates(draft, command.Entity);
+        uint generation = LockOut(draft, command.Entity);
         string alsoRevoked = derived.Revoke();
         ChangeResult result = ChangeResult.Ok($"revoked all certificates for {command.Entity}{alsoRevoked}");
         return result with { Generation = generation };
@@ -109,12 +109,10 @@ internal static partial class KeyRevocationHandler
         draft.DiskAllowances = draft.DiskAllowances.Without(command.Host);
         foreach (string entity in entities)
         {
-            RevokeCertificates(draft, entity);
+            LockOut(draft, entity);
         }
 
         string alsoRevoked = derived.Revoke();
-        DisownUnstartedOsds(draft, creator: $"client.{command.Host}");
-
         string message =
             $"revoked {string.Join(", ", known)}{alsoRevoked}; "
             + "if the host had other keys, such as that of client.admin, revoke those too";
@@ -126,10 +124,18 @@ internal static partial class KeyRevocationHandler
         return ChangeResult.Ok(message);
     }
 
-    /// <summary>Ends a host's right to obtain keys for the OSDs that it has created but never started.</summary>
-    private static void DisownUnstartedOsds(Draft draft, string creator)
+    /// <summary>Revokes an entity's certificates, and the claims that it could use once it has a key again.</summary>
+    /// <inheritdoc cref="RevokeCertificates" path="/returns"/>
+    private static uint LockOut(Draft draft, string entity)
     {
-        if (draft.IsFromRelease01)
+        DisownUnstartedOsds(draft, creator: entity);
+        return RevokeCertificates(draft, entity);
+    }
+
+    /// <summary>Ends a client's right to obtain keys for the OSDs that it has created but never started.</summary>
+    public static void DisownUnstartedOsds(Draft draft, string creator)
+    {
+        if (draft.IsFromRelease01 || !creator.StartsWith("client.", StringComparison.Ordinal))
         {
             return;
         }
@@ -189,7 +195,7 @@ internal static partial class KeyRevocationHandler
         );
         string[] kept = derived.RestrictToOsdsWithoutLocation();
 
-        RevokeCertificates(draft, client);
+        LockOut(draft, client);
         string message = $"revoked {client}{derived.Revoke()}";
         if (kept.Length > 0)
         {
@@ -237,7 +243,7 @@ internal static partial class KeyRevocationHandler
             RevokeCertificates(draft, osd.ToString());
         }
 
-        RevokeCertificates(draft, entity);
+        LockOut(draft, entity);
     }
 
     /// <summary>Revokes all certificates and join tokens of an entity. If it is an OSD, it is marked down.</summary>

@@ -21,9 +21,9 @@ internal static class Lineage
     /// </summary>
     private const int MaxLength = 32;
 
-    /// <summary>Checks that the sender of a command can obtain a credential.</summary>
+    /// <summary>Checks that the lineage of a credential that a sender obtains would not be too long.</summary>
     /// <returns>The refusal, or null.</returns>
-    public static ChangeResult? CheckSender(Draft draft, Sender? sender)
+    public static ChangeResult? CheckLength(Draft draft, Sender? sender)
     {
         if (sender is null)
         {
