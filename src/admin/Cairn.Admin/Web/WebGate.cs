@@ -242,7 +242,7 @@ public sealed record WebUser(string Name, string Mon, string Osd, bool CanManage
     }
 
     /// <summary>Whether another login is that of the same client, with a link from the same certificate.</summary>
-    public bool HasSameKeys(WebUser other) => Name == other.Name && Signer == other.Signer;
+    public bool HasSameNameAndSigner(WebUser other) => Name == other.Name && Signer == other.Signer;
 
     internal Admission Admission { get; init; } = null!;
 

@@ -126,8 +126,9 @@ internal sealed class CertificateIssuer(
 
             Credential holder = RequireRedeemed(result, claim, record.KeyId);
 
-            // The result may be that of an earlier attempt. Guests would trust a revoked key that a new CA has signed.
-            string? revocation = (holder with { KeyId = record.KeyId }).GetRevocationReason(feed.State.Map);
+            // A retry gets the result of the first attempt, and the key may have been revoked since. QEMU ignores
+            // revocations, so such a key must not be signed again.
+            string? revocation = holder.GetRevocationReason(feed.State.Map);
             if (revocation is not null)
             {
                 throw CreateDeniedException(ErrorCode.CertificateRejected, revocation);
@@ -153,7 +154,7 @@ internal sealed class CertificateIssuer(
             throw CreateTokenRefusal(result);
         }
 
-        return new Credential(name, result.Generation);
+        return new Credential(name, result.Generation, keyId);
     }
 
     /// <summary>

@@ -13,8 +13,10 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Sessions;
+using Cairn.Monitor.State.Volumes;
 using Cairn.Monitor.State.Wire;
 using Cairn.Monitor.Volumes;
 using Cairn.Security;
@@ -46,6 +48,17 @@ internal sealed class CommandRpcHandler(
 
     /// <summary>The commands that have passed their safety check and may still be in flight.</summary>
     private readonly List<ApprovedCommand> _approved = [];
+
+    /// <summary>Whether the leader answers a command from its state, without an entry in the log.</summary>
+    public static bool IsQuery(Command command)
+    {
+        if (command.Volume is not null)
+        {
+            return VolumeService.IsQuery(command.Volume);
+        }
+
+        return command.Operation is not null && OperationTracker.IsQuery(command.Operation);
+    }
 
     /// <summary>
     /// Validates and checks a command, commits it, and returns its result or the reason for its refusal.

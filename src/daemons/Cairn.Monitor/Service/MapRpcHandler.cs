@@ -26,7 +26,8 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
     private readonly SemaphoreSlim _clientRebuilds = new(1, 1);
 
     /// <summary>
-    /// Streams every new map to a subscriber, until the call is canceled or the subscriber loses access.
+    /// Streams every new map to a subscriber, until the call is canceled or the subscriber loses access. A subscriber gets
+    /// no map after the update that contains its revocation, wherever it makes the call wait.
     /// </summary>
     public async Task SubscribeAsync(
         SubscribeMapsRequest request,
@@ -53,7 +54,7 @@ internal sealed class MapRpcHandler(StateFeed feed, MonitorSettings settings)
 
             await write;
 
-            // The next map is newer than this one, so a subscriber that this one has revoked must not get it.
+            // If the map that has just been sent revokes the subscriber, the stream ends here.
             subscriberEpoch = new Epoch(update.LastEpoch);
             if (subscriberEpoch == state.Epoch)
             {

@@ -70,6 +70,12 @@ internal sealed class MonitorRpcService(
             (client, options) => client.SubmitCommandAsync(request, options)
         );
 
+        // The state machine checks the keys of a command again, but it never sees a query.
+        if (CommandRpcHandler.IsQuery(request))
+        {
+            authorizer.RequireValidKeys(context);
+        }
+
         // This throws if the caller already has too many large replies in flight.
         _replies.Reserve(context.GetHttpContext(), caller.Credential.Name, result.CalculateSize());
 

@@ -52,7 +52,7 @@ internal sealed class RpcAuthorizer(
     /// <exception cref="RpcException">PermissionDenied.</exception>
     public void CheckDelivery(ServerCallContext context)
     {
-        // Commands need only a certificate here. The state machine checks them, and one may revoke its own key.
+        // This exempts SubmitCommand, because a command that revokes its sender's key must still get its reply.
         Right required = AuthorizationTable.GetRights(context.Method);
         if (required is Right.Anonymous or Right.AnyCertificate)
         {
@@ -65,6 +65,13 @@ internal sealed class RpcAuthorizer(
             return;
         }
 
+        RequireValidKeys(context);
+    }
+
+    /// <summary>Requires that no key through which a call has passed is revoked in the newest map.</summary>
+    /// <exception cref="RpcException">PermissionDenied.</exception>
+    public void RequireValidKeys(ServerCallContext context)
+    {
         RequireAcceptedPeer(context);
         RpcCaller caller = LeaderGateway.GetCaller(context);
         OsdMap? map = feed.State.Map;

@@ -4,6 +4,7 @@ using Cairn.Configuration;
 using Cairn.Daemons;
 using Cairn.Maps.Commands;
 using Cairn.Messaging;
+using Cairn.Messaging.ControlPlane;
 using Cairn.Monitor.Hosting;
 using Cairn.Security;
 using Command = System.CommandLine.Command;
@@ -59,7 +60,7 @@ internal static class WorkerCommandLine
             using var identity = EntityIdentity.Borrow(config.TlsDirectory, config.Entity, settings.DataDirectory);
 
             CairnClientOptions asMonitor = CairnClientOptions.ForMonitor(config, identity, settings.Self.Address);
-            CairnClientOptions asOwner = asMonitor with { User = new(parsed.GetRequiredValue(owner)) };
+            CairnClientOptions asOwner = asMonitor with { User = new GatewayUser(parsed.GetRequiredValue(owner)) };
             OperationAttempt queued = new() { Id = parsed.GetValue(operation), Number = parsed.GetValue(attempt) };
             await body(asOwner, queued, parsed.InvocationConfiguration.Error.WriteLine, host.Stopping);
         }

@@ -10,11 +10,8 @@ namespace Cairn.Web.Login;
 /// <param name="HasSameRights">Whether the user still has the rights with which the session began.</param>
 internal sealed record Session(WebUser User, string Key, UserAccount Account, long Started, Func<bool> HasSameRights)
 {
-    /// <summary>Whether the monitors have said that a key through which the session was obtained is revoked.</summary>
-    public bool IsRevoked { get; set; }
-
     /// <summary>Whether the session and its actions can continue.</summary>
-    public bool IsAdmitted() => !IsRevoked && HasSameRights();
+    public bool IsAdmitted() => !Account.IsRevoked && HasSameRights();
 }
 
 /// <summary>A single sign-on that is in progress. Only the browser stores it, in encrypted form.</summary>
@@ -189,22 +186,16 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     /// Asks the monitors whether the keys behind the sessions are still valid. The maps say that too, but a thief can make
     /// the console fall behind with those.
     /// </summary>
-    private async Task ConfirmLoginsAsync(CancellationToken stopping)
+    private Task ConfirmLoginsAsync(CancellationToken stopping)
     {
-        Session[] sessions;
+        // An account whose sessions have logged out can still be running actions.
+        UserAccount[] accounts;
         lock (_lock)
         {
-            sessions = [.. _sessions.Values];
+            accounts = [.. _accounts];
         }
 
-        foreach (IGrouping<UserAccount, Session> shared in sessions.GroupBy(static session => session.Account))
-        {
-            bool isRevoked = await shared.Key.IsRevokedAsync(stopping);
-            foreach (Session session in shared)
-            {
-                session.IsRevoked |= isRevoked;
-            }
-        }
+        return Task.WhenAll(accounts.Select(account => account.ConfirmLoginAsync(stopping)));
     }
 
     private void EndRevoked()
@@ -292,7 +283,7 @@ internal sealed class SessionRegistry(CairnAdmin gateway, WebGate gate, TimeProv
     /// </summary>
     private UserAccount GetOrAddAccount(WebUser user)
     {
-        UserAccount? account = _accounts.Find(account => account.User.HasSameKeys(user));
+        UserAccount? account = _accounts.Find(account => !account.IsRevoked && account.User.HasSameNameAndSigner(user));
         if (account is null)
         {
             account = new UserAccount(user, gateway.ActAs(user));

@@ -15,13 +15,22 @@ internal sealed class UserAccount(WebUser user, CairnAdmin admin) : IAsyncDispos
     private readonly List<ActionRun> _running = [];
     private int _callsInProgress;
     private bool _isClosed;
+    private volatile bool _isRevoked;
 
     /// <summary>The login for which the account was opened.</summary>
     public WebUser User => user;
 
-    /// <inheritdoc cref="WebAdmin.IsKeyRevokedAsync"/>
-    public Task<bool> IsRevokedAsync(CancellationToken cancellationToken) =>
-        admin.Web.IsKeyRevokedAsync(cancellationToken);
+    /// <summary>Whether the monitors have said that the login key or the console's key is revoked.</summary>
+    public bool IsRevoked => _isRevoked;
+
+    /// <summary>Asks the monitors about the keys of this account, and updates <see cref="IsRevoked"/>.</summary>
+    public async Task ConfirmLoginAsync(CancellationToken cancellationToken)
+    {
+        if (await admin.Web.IsKeyRevokedAsync(cancellationToken))
+        {
+            _isRevoked = true;
+        }
+    }
 
     /// <summary>
     /// Runs a call as the user. Calls in progress are counted, which limits their number and keeps the connection open

@@ -343,8 +343,8 @@ public sealed class DataListener : IAsyncDisposable
     {
         if (accepted.Peer.IsOsd)
         {
-            // An OSD is never refused, because its other connections may all be abandoned. But the one that is closed
-            // instead would be opened again at once too.
+            // An OSD is never refused, because its other connections may all be abandoned. It would immediately reopen
+            // the connection that this one replaces, so the delay limits the rate of handshakes.
             if (GetOpenConnections(accepted.Peer).Length >= MaxConnectionsPerOsd)
             {
                 await _handshakeTracker.DelayRefusalAsync(_stopping.Token).ConfigureAwait(false);
