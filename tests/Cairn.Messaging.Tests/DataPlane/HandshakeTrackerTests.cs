@@ -1,4 +1,5 @@
 using Cairn.Hosting.Listening;
+using Cairn.Messaging.DataPlane;
 using Microsoft.Extensions.Time.Testing;
 
 namespace Cairn.Messaging.Tests.DataPlane;
@@ -13,10 +14,10 @@ public sealed class HandshakeTrackerTests
         HandshakeTracker tracker = new(_clock);
         Task refusal = tracker.DelayRefusalAsync(CancellationToken.None);
 
-        _clock.Advance(HandshakeTracker.RefusalDelay / 2);
+        _clock.Advance(DataConnection.RefusalDelay / 2);
         Assert.Equal(1, tracker.Count);
 
-        _clock.Advance(HandshakeTracker.RefusalDelay / 2);
+        _clock.Advance(DataConnection.RefusalDelay / 2);
         await refusal.WaitAsync(Hang.Limit);
         Assert.Equal(0, tracker.Count);
     }
@@ -26,7 +27,7 @@ public sealed class HandshakeTrackerTests
     {
         HandshakeTracker tracker = new(_clock);
         Task refusal = tracker.DelayRefusalAsync(CancellationToken.None);
-        _clock.Advance(HandshakeTracker.RefusalDelay / 2);
+        _clock.Advance(DataConnection.RefusalDelay / 2);
 
         Assert.True(tracker.TryCloseOldest());
 

@@ -1,4 +1,5 @@
 using Cairn.Messaging;
+using Cairn.Messaging.DataPlane;
 
 namespace Cairn.Hosting.Listening;
 
@@ -12,9 +13,6 @@ public sealed class HandshakeTracker(TimeProvider time)
     /// A handshake takes milliseconds. One that is younger than this may only be waiting for a busy CPU.
     /// </summary>
     private const long GracePeriodMs = 1000;
-
-    /// <summary>How long a connection that has got no slot stays open without being served.</summary>
-    public static readonly TimeSpan RefusalDelay = TimeSpan.FromSeconds(5);
 
     private readonly Lock _gate = new();
     private readonly LinkedList<PendingHandshake> _open = new();
@@ -44,7 +42,7 @@ public sealed class HandshakeTracker(TimeProvider time)
     /// <returns>A task that also completes successfully if the wait is canceled.</returns>
     public async Task DelayRefusalAsync(CancellationToken cancellationToken)
     {
-        using TimeoutSource timeout = new(RefusalDelay, time, cancellationToken);
+        using TimeoutSource timeout = new(DataConnection.RefusalDelay, time, cancellationToken);
 
         // The callback runs under the lock, so it must not run the continuation itself.
         using IDisposable registration = Begin(close: () => timeout.Restart(TimeSpan.Zero));

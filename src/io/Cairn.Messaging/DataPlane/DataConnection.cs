@@ -40,6 +40,12 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
     /// </summary>
     private const int DowngradeDelayMs = 3000;
 
+    /// <summary>
+    /// How long a connection that exceeds a limit stays open without being read. If it were closed at once, its client
+    /// would immediately connect and send the same again.
+    /// </summary>
+    public static readonly TimeSpan RefusalDelay = TimeSpan.FromSeconds(5);
+
     private readonly IByteChannel _channel;
     private readonly FrameReader _reader;
     private readonly FrameWriter _writer;
@@ -322,6 +328,12 @@ public sealed class DataConnection : IDataConnection, IFrameSink, ILoopWorkItem
             // A violated invariant in a handler is a bug and must crash the daemon, so rethrow it where nothing can
             // catch it.
             ThreadPool.UnsafeQueueUserWorkItem(static e => ExceptionDispatchInfo.Throw(e), bug, preferLocal: false);
+        }
+        catch (FrameFormatException e) when (e.IsOverLimit)
+        {
+            Task delay = Task.Delay(RefusalDelay, _options.Time, _closing.Token);
+            await delay.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Close(e);
         }
         catch (Exception e)
         {

@@ -507,7 +507,10 @@ internal sealed class FrameReader(IByteChannel channel) : IDisposable
 
         if (isNeeded)
         {
-            throw new FrameFormatException("the client has too many large frame headers in flight");
+            throw new FrameFormatException("the client has too many large frame headers in flight")
+            {
+                IsOverLimit = true,
+            };
         }
 
         return false;
