@@ -31,6 +31,7 @@ public sealed class Bucket
 
     private readonly UserRecord? _owner;
     private readonly long _openedAt;
+    private readonly ulong _lockoutIdAtOpen;
 
     internal Bucket(BucketStore store, BucketRecord record, UserRecord? owner, ShardMap map, BlobStore blobs)
     {
@@ -39,6 +40,7 @@ public sealed class Bucket
         Blobs = blobs;
         _owner = owner;
         _openedAt = store.Time.GetTimestamp();
+        _lockoutIdAtOpen = store.Catalog.LockoutId;
         Index = new BucketIndex(map, store.Time, CancelRemovalAsync, Quotas.HasAny ? AccountAsync : null);
     }
 
@@ -482,7 +484,8 @@ public sealed class Bucket
         }
 
         bool isUnchanged =
-            current.Versioning == Record.Versioning
+            Store.Catalog.LockoutId == _lockoutIdAtOpen
+            && current.Versioning == Record.Versioning
             && current.Grants.Equals(Record.Grants)
             && current.Documents.Equals(Record.Documents);
         if (!isUnchanged)

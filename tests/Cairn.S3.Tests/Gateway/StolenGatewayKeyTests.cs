@@ -101,6 +101,19 @@ public sealed class StolenGatewayKeyTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_email_address_refers_only_to_the_user_who_has_it()
+    {
+        await _cluster.CairnAsync("s3", "user", "create", "bob", "--email", "bob@example.com");
+        PoolContext pool = await _thief.OpenPoolAsync("s3");
+        ReferenceRecord planted = new() { Name = "alice" };
+        await pool.SetOmapAsync("catalog", [new("email/bob@example.com", planted.ToByteArray())]);
+
+        S3CatalogView view = await _store.Catalog.GetViewAsync();
+
+        Assert.Null(await view.FindUserByEmailAsync("bob@example.com", default));
+    }
+
+    [Fact]
     public async Task A_lockout_that_is_killed_before_it_removes_the_access_keys_has_already_revoked_them()
     {
         await using InProcessGateway gateway = new(_cluster, 7480, "--tls-dir", ThiefOptions.TlsDirectory!);

@@ -111,7 +111,15 @@ internal sealed class S3Call : IDisposable
     /// <summary>Waits until this request may use megabytes of memory. It keeps that right until it ends.</summary>
     public async Task ReserveMemoryAsync()
     {
-        _reservation ??= await Gateway.LargeRequests.AdmitAsync(User ?? "", Token);
+        if (_reservation is not null)
+        {
+            return;
+        }
+
+        _reservation = await Gateway.LargeRequests.AdmitAsync(User ?? "", Token);
+
+        // A client can prolong the wait with other requests, until after its key has been removed.
+        await S3Authorizer.RevalidateAsync(this, bodyBytes: 0);
     }
 
     public void Dispose() => _reservation?.Dispose();

@@ -17,6 +17,9 @@ internal static class S3Users
             if (!grant.IsGroup() && grant.Name != call.User)
             {
                 grant.Name = await ResolveGranteeAsync(call, grant.Name);
+
+                // The checks for public access have already run, so a user's name must not turn out to be a group.
+                Require(!grant.IsGroup(), InvalidArgument, "A grantee does not exist.");
             }
         }
 

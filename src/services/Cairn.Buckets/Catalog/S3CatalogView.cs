@@ -31,8 +31,16 @@ public sealed class S3CatalogView
     /// <summary>Returns the name of the user who has an email address, or null if there is none.</summary>
     public async Task<string?> FindUserByEmailAsync(string email, CancellationToken token)
     {
-        ReferenceRecord? user = await FindAsync<ReferenceRecord>(S3Catalog.Emails, email.ToLowerInvariant(), token);
-        return user?.Name;
+        string address = email.ToLowerInvariant();
+        ReferenceRecord? entry = await FindAsync<ReferenceRecord>(S3Catalog.Emails, address, token);
+        if (entry is null)
+        {
+            return null;
+        }
+
+        // No command shows these entries, so one that a thief has planted would survive the review after a lockout.
+        UserRecord? user = await FindUserAsync(entry.Name, token);
+        return user?.Email == address ? user.Name : null;
     }
 
     public ValueTask<AccessKeyRecord?> FindKeyAsync(string id, CancellationToken token) =>
