@@ -154,6 +154,28 @@ public sealed class StolenServiceKeyTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task The_lockout_removes_the_locks_and_the_status_that_could_keep_a_policy_from_running()
+    {
+        await Cluster.CairnAsync("backup", "policy", "add", "one", "local", "daily=1", "--from", "vms");
+        await Cluster.CairnAsync("backup", "policy", "add", "two", "local", "daily=2", "--from", "vms");
+        BackupConfig config = await ReadConfigAsync();
+        config.Policies["two"].Id = config.Policies["one"].Id;
+        await WriteConfigAsync(config);
+        await _catalogPool.SetOmapAsync("status", [new("forged", new byte[1])]);
+        await _catalogPool.CreateAsync("locks", exclusive: false);
+        await _catalogPool.TryLockAsync("locks", new LockOptions { Name = "local/0123456789abcdef" });
+
+        await Cluster.CairnAsync("backup", "revoke", "--yes-i-really-mean-it");
+
+        await using CairnClient admin = await Cluster.ConnectAsync();
+        PoolContext pool = await admin.OpenPoolAsync(BackupCatalog.PoolName);
+        config = BackupConfig.Parser.ParseFrom(await pool.ReadAsync(ConfigObject));
+        Assert.NotEqual(config.Policies["one"].Id, config.Policies["two"].Id);
+        await Assert.ThrowsAsync<ObjectNotFoundException>(() => pool.StatAsync("status"));
+        await Assert.ThrowsAsync<ObjectNotFoundException>(() => pool.ListLocksAsync("locks"));
+    }
+
+    [Fact]
     public async Task The_lockout_leaves_a_working_configuration_if_the_thief_has_made_it_unreadable()
     {
         await Cluster.CairnAsync("backup", "policy", "add", "mine", "local", "daily=1", "--from", "vms");

@@ -287,6 +287,25 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
     }
 
+    /// <summary>
+    /// Resets the state that no approval covers, and with which a thief could keep a policy from running: the locks, the
+    /// status, and the IDs under which the policies store their status.
+    /// </summary>
+    public async Task ResetUnapprovedStateAsync(CancellationToken token = default)
+    {
+        await ChangeAsync(RenewPolicyIds, token);
+        await RemoveIfExistsAsync(LocksObject, token);
+        await RemoveIfExistsAsync(BackupScheduler.StatusObject, token);
+
+        static void RenewPolicyIds(BackupConfig config)
+        {
+            foreach (PolicyRecord policy in config.Policies.Values)
+            {
+                policy.Id = $"{Guid.NewGuid():N}";
+            }
+        }
+    }
+
     /// <summary>Withdraws the approvals of records that do not exist, so that nobody can put those back.</summary>
     public async Task WithdrawUnusedApprovalsAsync(CancellationToken token = default)
     {
@@ -1060,6 +1079,18 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         catch (Exception e) when (e is not InvariantException)
         {
             // The error is ignored, so that the backup's own error is reported.
+        }
+    }
+
+    private async Task RemoveIfExistsAsync(string name, CancellationToken token)
+    {
+        try
+        {
+            await pool.RemoveAsync(name, token);
+        }
+        catch (ObjectNotFoundException)
+        {
+            // The service has not created the object yet.
         }
     }
 

@@ -240,7 +240,7 @@ public sealed class BackupAdmin
             cancellationToken
         );
 
-        bool hasRemovedConfiguration = await RemoveUnreadableAsync(cancellationToken);
+        bool hasRemovedConfiguration = await CleanUpAfterThiefAsync(cancellationToken);
         string nextStep = hasRemovedConfiguration
             ? "add all targets and policies again, because the configuration was unreadable and has been removed"
             : "run 'cairn secret check', which shows how to add them again";
@@ -447,8 +447,9 @@ public sealed class BackupAdmin
         }
     }
 
-    /// <inheritdoc cref="BackupCatalog.RemoveUnreadableAsync"/>
-    private async Task<bool> RemoveUnreadableAsync(CancellationToken token)
+    /// <summary>Removes what a thief may have left in the catalog's pool, apart from valid records.</summary>
+    /// <inheritdoc cref="BackupCatalog.RemoveUnreadableAsync" path="/returns"/>
+    private async Task<bool> CleanUpAfterThiefAsync(CancellationToken token)
     {
         OsdMap map = await _monitors.GetMapAsync(token);
         if (map.FindPool(BackupCatalog.PoolName) is null)
@@ -457,7 +458,9 @@ public sealed class BackupAdmin
         }
 
         BackupCatalog catalog = await OpenAsync(create: false, token);
-        return await catalog.RemoveUnreadableAsync(token);
+        bool hasRemovedConfiguration = await catalog.RemoveUnreadableAsync(token);
+        await catalog.ResetUnapprovedStateAsync(token);
+        return hasRemovedConfiguration;
     }
 
     /// <summary>
