@@ -227,6 +227,28 @@ public sealed class AuthTests
     }
 
     [Fact]
+    public async Task The_revocation_of_a_monitors_key_names_the_monitors_that_have_not_learned_of_it()
+    {
+        using TestQuorum quorum = await TestQuorum.StartAsync(3);
+        string leader = await quorum.WaitForLeaderAsync();
+        await quorum.WaitForMembersAsync("a", "b", "c");
+        string absent = quorum.Names.First(name => name != leader);
+        quorum.Kill(absent);
+
+        CommandResult ofClient = await quorum.SubmitAsync(Revoke("client.stolen"));
+        CommandResult ofMonitor = await quorum.SubmitAsync(Revoke("mon.stolen"));
+
+        Assert.DoesNotContain("cairn mon rm", ofClient.Message, StringComparison.Ordinal);
+        Assert.Contains($"cairn mon rm {absent}", ofMonitor.Message, StringComparison.Ordinal);
+
+        static Command Revoke(string entity) =>
+            new()
+            {
+                AuthRevoke = new() { Entity = entity, Confirm = true },
+            };
+    }
+
+    [Fact]
     public async Task A_gateway_grants_rights_for_an_administrator_only_with_a_capability_that_names_it()
     {
         using TestQuorum quorum = await TestQuorum.StartAsync(1);

@@ -13,6 +13,7 @@ using Cairn.Monitor.Raft;
 using Cairn.Monitor.State;
 using Cairn.Monitor.State.Applying;
 using Cairn.Monitor.State.Health;
+using Cairn.Monitor.State.Keys;
 using Cairn.Monitor.State.Operations;
 using Cairn.Monitor.State.Safety;
 using Cairn.Monitor.State.Sessions;
@@ -140,7 +141,8 @@ internal sealed class CommandRpcHandler(
             return reply.ToWire();
         }
 
-        Change change = new() { Command = settings.Current.Pools.ApplyTo(command, GetMap()), Sender = sender };
+        OsdMap mapBefore = GetMap();
+        Change change = new() { Command = settings.Current.Pools.ApplyTo(command, mapBefore), Sender = sender };
 
         // If the state changes between the safety check and the commit, the command is not applied and is checked
         // again.
@@ -150,12 +152,28 @@ internal sealed class CommandRpcHandler(
             result = await CheckSafetyAndProposeAsync(command, change, cancellationToken);
         } while (SafetyPolicy.MustCheckAgain(result));
 
+        CommandResult completed = result.ToWire();
         if (result.Status == CommandStatus.Ok)
         {
-            MonitorLog.CommandCompleted(logger, caller, command.ActionCase, result.Message);
+            completed.Message += await WarnAboutAbsentMonitorsAsync(mapBefore, cancellationToken);
+            MonitorLog.CommandCompleted(logger, caller, command.ActionCase, completed.Message);
         }
 
-        return result.ToWire();
+        return completed;
+    }
+
+    /// <inheritdoc cref="AbsentMonitorWarning.Format" path="/summary"/>
+    private async Task<string> WarnAboutAbsentMonitorsAsync(OsdMap mapBefore, CancellationToken cancellationToken)
+    {
+        OsdMap map = GetMap();
+        string[] revoked = AbsentMonitorWarning.FindRevokedMonitors(mapBefore, map);
+        if (revoked.Length == 0)
+        {
+            return "";
+        }
+
+        string[] reachable = await members.GetReachableMonitorsAsync(cancellationToken);
+        return AbsentMonitorWarning.Format(map, revoked, reachable);
     }
 
     private static SenderCertificate Describe(Credential credential) =>

@@ -162,7 +162,7 @@ internal sealed class MembershipRpcHandler(
     /// <summary>
     /// Probes the monitors that Raft considers available, because Raft takes a while to detect a failure.
     /// </summary>
-    private async Task<string[]> GetReachableMonitorsAsync(CancellationToken cancellationToken)
+    public async Task<string[]> GetReachableMonitorsAsync(CancellationToken cancellationToken)
     {
         MonitorPeer[] candidates = [.. voters.InQuorum];
         bool[] isReachable = await Task.WhenAll(candidates.Select(m => IsReachableAsync(m, cancellationToken)));
