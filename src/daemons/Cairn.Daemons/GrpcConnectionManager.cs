@@ -68,6 +68,12 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
 
         if (limiter is not null && limiter.IsLimited(credential))
         {
+            // Only a delay keeps such a client from also taking the CPU with handshakes, which cost milliseconds each.
+            if (limiter.HasTooManyCalls(credential))
+            {
+                await _handshakeTracker.DelayRefusalAsync(connection.ConnectionClosed);
+            }
+
             await ServeClientAsync(limiter.Connections, credential, connection, serve);
         }
         else

@@ -33,7 +33,9 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
     private readonly HostPort _objects = HostPort.Parse(GetPrimary(map, large).AdminAddress);
 
     // Handshakes are CPU-intensive. With too many in parallel, most would time out and occupy nothing.
-    private readonly SemaphoreSlim _connecting = new(8);
+    // Each daemon has its own limit, so that one that delays the attacker does not protect the other.
+    private readonly SemaphoreSlim _connectingToOsd = new(8);
+    private readonly SemaphoreSlim _connectingToMonitor = new(8);
 
     public IEnumerable<(string Name, Func<CancellationToken, Task> Run)> Attacks =>
         [
@@ -53,7 +55,8 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
     public void Dispose()
     {
         _identity.Dispose();
-        _connecting.Dispose();
+        _connectingToOsd.Dispose();
+        _connectingToMonitor.Dispose();
     }
 
     /// <summary>Occupies connections, calls and memory, with little work on either side.</summary>
@@ -176,7 +179,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
 
     private async Task LogInAsync(Socket socket, CancellationToken stop)
     {
-        await _connecting.WaitAsync(stop);
+        await _connectingToOsd.WaitAsync(stop);
         try
         {
             await socket.ConnectAsync(_data.Host, _data.Port, stop);
@@ -185,7 +188,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
         }
         finally
         {
-            _connecting.Release();
+            _connectingToOsd.Release();
         }
     }
 
@@ -227,14 +230,14 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
             TimeSpan.FromSeconds(30)
         );
         MonitorService.MonitorServiceClient client = new(channel);
-        await _connecting.WaitAsync(stop);
+        await _connectingToMonitor.WaitAsync(stop);
         try
         {
             await client.ProbeAsync(new ProbeRequest(), cancellationToken: stop);
         }
         finally
         {
-            _connecting.Release();
+            _connectingToMonitor.Release();
         }
 
         using AsyncServerStreamingCall<MapUpdate> maps = client.SubscribeMaps(
