@@ -129,9 +129,6 @@ public sealed class GrpcClientLimiter
     /// </summary>
     internal bool IsLimited(Credential peer) => peer.Name.Type == EntityType.Client || !HasCapabilities(peer);
 
-    /// <summary>Whether a throttled client holds nearly all call slots, so that another connection cannot help it.</summary>
-    internal bool HasTooManyCalls(Credential client) => IsThrottled && _calls.GetCount(client) > MaxCalls * 7 / 8;
-
     /// <summary>Returns the pacer for a peer's connections, or null if they are read without a limit.</summary>
     internal ReceivePacer? GetPacer(Credential peer)
     {

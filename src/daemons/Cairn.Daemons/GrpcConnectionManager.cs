@@ -64,16 +64,16 @@ internal sealed class GrpcConnectionManager(GrpcClientLimiter? limiter, TimeProv
         if (pacer is not null)
         {
             connection.Transport = pacer.Apply(connection.Transport);
+
+            // Another connection cannot help a key that is at its limit, and each handshake costs milliseconds.
+            if (pacer.IsExhausted)
+            {
+                await _handshakeTracker.DelayRefusalAsync(connection.ConnectionClosed);
+            }
         }
 
         if (limiter is not null && limiter.IsLimited(credential))
         {
-            // Only a delay keeps such a client from also taking the CPU with handshakes, which cost milliseconds each.
-            if (limiter.HasTooManyCalls(credential))
-            {
-                await _handshakeTracker.DelayRefusalAsync(connection.ConnectionClosed);
-            }
-
             await ServeClientAsync(limiter.Connections, credential, connection, serve);
         }
         else

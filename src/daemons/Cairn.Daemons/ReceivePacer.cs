@@ -26,6 +26,9 @@ internal sealed class ReceivePacer(EntityName peer, RejectionLog rejectionLog, T
     /// <summary>The time since the pacer's creation at which all bytes so far will have been paid off.</summary>
     private TimeSpan _paidOffAt;
 
+    /// <summary>Whether less than a second's worth of the burst is left.</summary>
+    public bool IsExhausted => GetDebt() > TimeSpan.FromSeconds(-1);
+
     /// <summary>Returns a connection that reads at the pace of this key.</summary>
     public IDuplexPipe Apply(IDuplexPipe transport) =>
         new PacedPipe(new PacedReader(transport.Input, this), transport.Output);
@@ -42,14 +45,18 @@ internal sealed class ReceivePacer(EntityName peer, RejectionLog rejectionLog, T
         }
     }
 
-    private Task WaitForTurnAsync(CancellationToken cancellationToken)
+    /// <summary>Returns how long the next read must wait. It is negative while some of the burst is left.</summary>
+    private TimeSpan GetDebt()
     {
-        TimeSpan debt;
         lock (_gate)
         {
-            debt = _paidOffAt - time.GetElapsedTime(_createdTimestamp) - GetCost(BurstBytes);
+            return _paidOffAt - time.GetElapsedTime(_createdTimestamp) - GetCost(BurstBytes);
         }
+    }
 
+    private Task WaitForTurnAsync(CancellationToken cancellationToken)
+    {
+        TimeSpan debt = GetDebt();
         if (debt < MinDelay)
         {
             return Task.CompletedTask;

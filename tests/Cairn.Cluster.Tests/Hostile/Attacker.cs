@@ -77,7 +77,7 @@ internal sealed class Attacker(CairnConfig config, OsdMap map, ObjectId large, H
             RunConcurrentlyAsync(connectionCount, token => OpenSilentConnectionAsync(address, token), stop);
     }
 
-    private Task OpenIdleConnectionsAsync(CancellationToken stop)
+    public Task OpenIdleConnectionsAsync(CancellationToken stop)
     {
         Task toOsd = RunConcurrentlyAsync(connectionCount, token => SendWithoutReadingAsync(null, token), stop);
         Task toMonitor = RunConcurrentlyAsync(connectionCount, SubscribeAsync, stop);

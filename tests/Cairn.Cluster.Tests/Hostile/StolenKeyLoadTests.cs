@@ -68,6 +68,8 @@ public sealed class StolenKeyLoadTests
 
         List<(string Name, Func<CancellationToken, Task> Run)> phases =
         [
+            // A monitor delays the connections of a key that also sends much data, so these are first tried alone.
+            ("idle connections", raw.OpenIdleConnectionsAsync),
             ("held resources", raw.HoldResourcesAsync),
             ("OSD work", stop => AttackOsdsAsync(cluster, kind, raw, stop)),
             ("monitor queries", stop => Task.WhenAll(direct.QueryAsync(stop), forwarded.QueryAsync(stop))),

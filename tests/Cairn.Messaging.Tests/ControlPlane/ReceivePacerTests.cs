@@ -27,6 +27,27 @@ public sealed class ReceivePacerTests
         Assert.Equal(1, (await next.WaitAsync(Hang.Limit)).Buffer.Length);
     }
 
+    [Fact]
+    public async Task A_key_is_exhausted_only_while_nearly_all_of_its_burst_is_used_up()
+    {
+        ReceivePacer pacer = new(EntityName.Client("greedy"), new RejectionLog(_clock), _clock);
+        await ReceiveAsync(ReceivePacer.BurstBytes / 2);
+        Assert.False(pacer.IsExhausted);
+
+        await ReceiveAsync(ReceivePacer.BurstBytes / 2);
+        Assert.True(pacer.IsExhausted);
+
+        _clock.Advance(TimeSpan.FromSeconds(1));
+        Assert.False(pacer.IsExhausted);
+
+        async Task ReceiveAsync(int bytes)
+        {
+            PipeReader reader = Connect(pacer, bytes);
+            ReadResult read = await reader.ReadAsync();
+            reader.AdvanceTo(read.Buffer.End);
+        }
+    }
+
     private static PipeReader Connect(ReceivePacer pacer, int bytes)
     {
         PipeReader received = PipeReader.Create(new System.Buffers.ReadOnlySequence<byte>(new byte[bytes]));
