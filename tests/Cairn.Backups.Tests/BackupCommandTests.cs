@@ -74,6 +74,131 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     }
 
     [Fact]
+    public async Task A_restore_that_skips_damage_keeps_the_rest_lists_the_lost_range_and_fails()
+    {
+        byte[] image = RandomNumberGenerator.GetBytes(9 << 20);
+        await WriteAsync(image);
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        string id = await CreateAsync();
+        File.Delete(Directory.GetFiles(Work, "0.1", SearchOption.AllDirectories).Single());
+        image.AsSpan(4 << 20, 4 << 20).Clear();
+
+        string[] restore = ["backup", "restore", _name, id, "--skip-damaged"];
+        CliResult toFile = await Cluster.TryCairnAsync([.. restore, "--file", $"{Work}/image"]);
+        CliResult toVolume = await Cluster.TryCairnAsync([.. restore, "--volume", $"{Volume}-2"]);
+
+        foreach (CliResult result in new[] { toFile, toVolume })
+        {
+            Assert.NotEqual(0, result.ExitCode);
+            ErrorAssert.Mentions(result.Error, $"lost {4 << 20} bytes at offset {4 << 20}", "0.1 is missing");
+        }
+
+        await Cluster.CairnAsync("volume", "export", $"{Volume}-2", $"{Work}/exported");
+        Assert.Equal(image, await File.ReadAllBytesAsync($"{Work}/image"));
+        Assert.Equal(image, await File.ReadAllBytesAsync($"{Work}/exported"));
+    }
+
+    [Fact]
+    public async Task A_restored_volume_gets_the_labels_the_limits_and_the_lock_mode_of_its_backup()
+    {
+        VolumeSettings settings = new()
+        {
+            Labels = new Dictionary<string, string> { ["tier"] = _name },
+            OperationsPerSecond = 5000,
+            BytesPerSecond = 1 << 30,
+            HasStrictLock = true,
+        };
+        await fixture.Pool.UpdateAsync(_name, settings);
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+
+        await Cluster.CairnAsync("backup", "restore", _name, await CreateAsync(), "--volume", $"{Volume}-2");
+
+        VolumeInfo restored = await fixture.Pool.GetAsync($"{_name}-2");
+        Assert.Equal(_name, restored.Labels["tier"]);
+        Assert.Equal(new VolumeLimits(5000, 1 << 30), restored.Limits);
+        Assert.True(restored.HasStrictLock);
+    }
+
+    [Fact]
+    public async Task The_service_reports_damage_in_a_manual_backup_until_the_next_backup_has_repaired_it()
+    {
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        await CreateAsync();
+        string pack = Directory.GetFiles(Work, "0.0", SearchOption.AllDirectories).Single();
+        byte[] stored = await File.ReadAllBytesAsync(pack);
+        stored[1000] ^= 1;
+        await File.WriteAllBytesAsync(pack, stored);
+        await Cluster.CairnAsync("backup", "setup");
+
+        await using InProcessService service = StartService();
+        await Hang.UntilAsync(IsReportedAsync);
+        await CreateAsync();
+        await Hang.UntilAsync(async () => !await IsReportedAsync());
+
+        Assert.Contains("2 of 2 backups", await Cluster.CairnAsync("backup", "verify", _name));
+
+        async Task<bool> IsReportedAsync()
+        {
+            string status = await Cluster.CairnAsync("backup", "status");
+            return status.Contains($"damaged: 1 backup(s) in {_name}", StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public async Task The_status_names_a_policy_without_volumes_a_reused_name_and_a_volume_that_has_left()
+    {
+        string[] addLabeled =
+        [
+            "backup",
+            "policy",
+            "add",
+            _name,
+            _name,
+            "daily=1",
+            "--from",
+            "vms",
+            "--label",
+            $"gap={_name}",
+        ];
+        await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
+        await Cluster.CairnAsync(addLabeled);
+        try
+        {
+            Assert.Contains("unprotected: the policy selects no volume", await GetStatusAsync());
+
+            await Cluster.CairnAsync("volume", "set", Volume, "label", $"gap={_name}");
+            await Cluster.CairnAsync("backup", "setup");
+            await using (StartService())
+            {
+                await Hang.UntilAsync(GetStatusAsync, static status =>
+                    status.EndsWith(" ok", StringComparison.Ordinal)
+                );
+            }
+
+            await Cluster.CairnAsync("volume", "set", Volume, "label", "gap=other");
+            ErrorAssert.Mentions(await GetStatusAsync(), Volume, "it has left the policy");
+            await Cluster.CairnAsync([.. addLabeled, "--replace"]);
+            Assert.DoesNotContain("it has left the policy", await GetStatusAsync());
+
+            await Cluster.CairnAsync("backup", "policy", "add", _name, _name, "daily=1", "--from", Volume, "--replace");
+            await Cluster.CairnAsync("volume", "rename", Volume, $"{_name}-old");
+            Assert.DoesNotContain("unprotected", await GetStatusAsync());
+            await fixture.Pool.CreateAsync(_name, 4096);
+            Assert.Contains($"had this name, which is now {Volume}-old", await GetStatusAsync());
+        }
+        finally
+        {
+            await Cluster.CairnAsync("backup", "policy", "rm", _name);
+        }
+
+        async Task<string> GetStatusAsync()
+        {
+            string[] lines = (await Cluster.CairnAsync("backup", "status")).Split('\n');
+            return string.Join('\n', lines.Where(line => line.Contains(_name, StringComparison.Ordinal))).TrimEnd();
+        }
+    }
+
+    [Fact]
     public async Task A_slow_removal_spares_a_later_target_of_that_name_and_its_snapshot()
     {
         await Cluster.CairnAsync("backup", "target", "add", _name, $"{Work}/target");
@@ -180,9 +305,10 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
             await Hang.UntilAsync(ListAsync, static ids => ids.Length > 1);
             await Hang.UntilAsync(async () => !await IsFailingAsync());
             string first = (await ListAsync())[1];
-            await Hang.UntilAsync(async () =>
-                await ListAsync() is [var oldest, var newest] && oldest == manual && newest != first
-            );
+
+            // The policy also keeps its previous backup, which is the newest that has been read back.
+            await Hang.UntilAsync(ListAsync, ids => !ids.Contains(first));
+            Assert.Equal(manual, (await ListAsync())[0]);
         }
         finally
         {

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using Cairn.Admin;
 using Cairn.Backups.Operations;
+using Cairn.Backups.Verification;
 using Cairn.BackupService;
 using Cairn.Client;
 using Cairn.Maps.Commands;

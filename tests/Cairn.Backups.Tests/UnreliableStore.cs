@@ -11,6 +11,9 @@ internal sealed class UnreliableStore : IBackupStore
 
     public ConcurrentDictionary<string, byte[]> Objects { get; set; } = new();
 
+    /// <summary>The paths of all reads so far.</summary>
+    public ConcurrentQueue<string> Reads { get; } = [];
+
     /// <summary>The number of objects at which writes fail.</summary>
     public int Capacity { get; set; } = int.MaxValue;
 
@@ -28,6 +31,7 @@ internal sealed class UnreliableStore : IBackupStore
 
     public Task<byte[]?> ReadAsync(string path, CancellationToken token)
     {
+        Reads.Enqueue(path);
         byte[]? content = StartRequest().GetValueOrDefault(path)?.ToArray();
         return Task.FromResult(IsUnreadable(path) ? null : content);
     }

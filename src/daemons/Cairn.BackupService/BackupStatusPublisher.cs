@@ -29,7 +29,7 @@ internal sealed class BackupStatusPublisher(TimeProvider time)
     {
         _statuses = statuses;
 
-        string[] problems = [.. statuses.Where(static s => s.IsLate || s.Error != "").Select(DescribeProblem)];
+        string[] problems = [.. statuses.Where(static status => status.NeedsAttention).Select(DescribeProblem)];
         if (problems.Length > MaxProblems)
         {
             problems = [.. problems[..MaxProblems], $"and {problems.Length - MaxProblems} more"];
@@ -56,7 +56,7 @@ internal sealed class BackupStatusPublisher(TimeProvider time)
     }
 
     /// <summary>
-    /// Returns the metrics: three gauges for each backup status that was last published, and this process's totals.
+    /// Returns the metrics: gauges for each backup status that was last published, and this process's totals.
     /// </summary>
     public MetricPage CollectMetrics()
     {
@@ -75,6 +75,21 @@ internal sealed class BackupStatusPublisher(TimeProvider time)
 
         MetricFamily failed = page.AddGauge("cairn_backup_failed", "1 if the last attempt failed.");
         AddSamples(failed, statuses, static status => status.Error == "" ? 0 : 1);
+
+        MetricFamily verified = page.AddGauge(
+            "cairn_backup_last_verified_timestamp_seconds",
+            "The time of the newest restore point that has been read back, or 0."
+        );
+        AddSamples(verified, statuses, static status => status.LastVerified?.ToUnixTimeSeconds() ?? 0);
+
+        MetricFamily damaged = page.AddGauge(
+            "cairn_backup_damaged",
+            "1 if some backups cannot be restored completely."
+        );
+        AddSamples(damaged, statuses, static status => status.Damage == "" ? 0 : 1);
+
+        MetricFamily unprotected = page.AddGauge("cairn_backup_unprotected", "1 if the policy does not back it up.");
+        AddSamples(unprotected, statuses, static status => status.Gap == "" ? 0 : 1);
 
         page.AddCounter("cairn_backup_stored_bytes_total", "Bytes that this process has stored for completed backups.")
             .Add(storedBytes);
@@ -100,8 +115,9 @@ internal sealed class BackupStatusPublisher(TimeProvider time)
 
     private static string DescribeProblem(BackupStatus status)
     {
-        string problem = status.Error == "" ? "is late" : $"failed: {status.Error}";
-        string description = $"{status.Volume} (policy {status.Policy}) {problem}";
+        string problem = status.State == ProtectionState.Failed ? status.Summary : $"is {status.Summary}";
+        string origin = status.Policy == "" ? $"target {status.Target}" : $"policy {status.Policy}";
+        string description = $"{status.Volume} ({origin}) {problem}";
         if (status.LastSuccess is null)
         {
             return description;

@@ -1,5 +1,6 @@
 using Cairn.Backups.Conversion;
 using Cairn.Backups.Operations;
+using Cairn.Backups.Verification;
 using Cairn.Common;
 using Cairn.Control;
 using Cairn.Maps.Commands;
@@ -27,11 +28,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
     private const int MaxNameLength = 32;
 
+    /// <summary>How often the service reads all data in a target, as Proxmox Backup Server suggests.</summary>
+    public static readonly TimeSpan DefaultVerifyPeriod = TimeSpan.FromDays(30);
+
     private static readonly string ConfigObject = ServiceObject.BackupConfig.Name;
     private static readonly string LocksObject = ServiceObject.BackupLocks.Name;
     private static readonly TimeSpan LockLease = TimeSpan.FromSeconds(10);
 
     internal OperationChannel Operations => CatalogClient.For(client).Operations;
+
+    internal ChainRecordTable Chains { get; } = new(pool);
 
     /// <summary>
     /// Checks that a target can be used with these credentials and this key, prepares it if it is new, and records it.
@@ -39,16 +45,23 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// </summary>
     /// <param name="name">1 to 32 letters, digits, '-' and '_'.</param>
     /// <param name="dutyCycle">See <see cref="BackupTarget.DutyCycle"/>: 1 to 100.</param>
+    /// <param name="verifyPeriod">How often the service reads all data: never if zero, and every 30 days if null.</param>
     public async Task<BackupTarget> AddTargetAsync(
         string name,
         BackupLocation location,
         int dutyCycle = DefaultDutyCycle,
         bool replace = false,
+        TimeSpan? verifyPeriod = null,
         CancellationToken token = default
     )
     {
         TargetRecord target = location.ToRecord();
         target.DutyCycle = dutyCycle;
+        if (verifyPeriod is not null)
+        {
+            ArgumentOutOfRangeException.ThrowIfLessThan(verifyPeriod.Value, TimeSpan.Zero);
+            target.VerifyPeriodMs = (long)verifyPeriod.Value.TotalMilliseconds;
+        }
 
         TargetSecrets secrets = location.GetSecrets();
         if (!TargetSealing.IsEmpty(secrets))
@@ -75,7 +88,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// <param name="entity">
     /// The client to authenticate as, which needs the profiles volumes and volumes-backup for the pool.
     /// </param>
-    /// <inheritdoc cref="AddTargetAsync(string, BackupLocation, int, bool, CancellationToken)" path="/param"/>
+    /// <inheritdoc cref="AddTargetAsync(string, BackupLocation, int, bool, TimeSpan?, CancellationToken)" path="/param"/>
     public Task<BackupTarget> AddClusterTargetAsync(
         string name,
         string configFile,
@@ -202,6 +215,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         {
             return $"run 'cairn backup target add-cluster {name} CONF CLIENT POOL {options}', "
                 + $"after a lockout with a new key for that client; {caution}";
+        }
+
+        if (target.VerifyPeriodSeconds != DefaultVerifyPeriod.TotalSeconds)
+        {
+            options += $" --verify-period {target.VerifyPeriodSeconds}s";
         }
 
         string keyOption = target.IsEncrypted ? " --key-file FILE" : "";
@@ -569,7 +587,12 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         // checkpoints only show the monitors that interrupted attempts have achieved something.
         OperationProgress progress = new(run, order.Progress) { SetsCheckpoints = !order.IsFull };
         Pacer pacer = new(GetDutyCyclePercent(order.Record, order.Volume), time);
-        VolumeBackup backup = new(chain, volumes, order.Volume, order.Target, new CopyEngine(progress, pacer));
+        ChainKey chainKey = ChainKey.Of(order.Target, order.Record, order.Volume.OriginalId);
+        ChainEntry lastCheck = await Chains.ReadAsync(chainKey, token);
+        VolumeBackup backup = new(chain, volumes, order.Volume, order.Target, new CopyEngine(progress, pacer))
+        {
+            Findings = lastCheck.Record,
+        };
         backup.ListRestoresAsync = ListRestoresAsync;
         run.GetWaitReason = () => backup.WaitReason;
 
@@ -587,7 +610,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
         run.Outcome = $"created backup {string.Join(" and ", results.Select(static result => result.Backup.Id))}";
         order.OnCompleted(results);
-        await PruneAsync(backup, order.Target, order.Policy, token);
+        try
+        {
+            await PruneAsync(backup, order.Target, order.Policy, token);
+        }
+        finally
+        {
+            // The check follows the removals, because a backup that is being removed looks damaged.
+            await Chains.RequestCheckAsync(chainKey, token);
+        }
+
         return results;
     }
 
@@ -645,7 +677,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
 
         // Even a policy that does not select the volume gets a record. The scheduler removes those later.
-        StatusRecord status = new() { Backup = result.Backup.Id, SuccessUnixMs = result.Backup.Record!.CreatedUnixMs };
+        StatusRecord status = new()
+        {
+            Backup = result.Backup.Id,
+            SuccessUnixMs = result.Backup.Record!.CreatedUnixMs,
+            Pool = volume.PoolId,
+            VolumeId = volume.Id,
+        };
         List<KeyValuePair<string, ReadOnlyMemory<byte>>> records = [];
         foreach (PolicyRecord policy in config.Policies.Values.Where(policy => policy.Target == target))
         {
@@ -684,7 +722,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     }
 
     private static BackupTarget Describe(string name, TargetRecord target) =>
-        new(name, target.Url, TargetSealing.IsEncrypted(target), target.DutyCycle) { Pool = target.ClusterPool };
+        new(name, target.Url, TargetSealing.IsEncrypted(target), target.DutyCycle)
+        {
+            Pool = target.ClusterPool,
+            VerifyPeriodSeconds = IsCluster(target) ? 0 : CheckScheduler.GetPeriodMs(target) / 1000,
+        };
 
     private static BackupPolicy Describe(string name, PolicyRecord policy)
     {

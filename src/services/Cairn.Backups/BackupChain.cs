@@ -29,7 +29,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     private const int MaxRecordBytes = 1 << 20;
 
     /// <summary>The name of a backup starts with a sequence number of this many decimal digits.</summary>
-    private const int SequenceDigits = 8;
+    public const int SequenceDigits = 8;
 
     private const int MaxSequence = 99_999_999;
 
@@ -56,6 +56,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     private string InventoryPath => $"{Records}/{InventoryFile}";
 
     public static bool IsBackupId(string text) => IdPattern().IsMatch(text);
+
+    public static bool IsChainId(string text) => text.Length == IdLength && text.All(char.IsAsciiHexDigitLower);
 
     /// <summary>Returns the ID of the chain from that of a volume, a chain or a backup.</summary>
     public static string GetChainId(string id) => id[..IdLength];
@@ -394,7 +396,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     {
         bool hasValidSize = record.Size >= 0 && record.Size % SegmentMap.BlockBytes == 0;
         bool hasValidTime = record.CreatedUnixMs is >= 0 and < EndOfTimeUnixMs;
-        return hasValidSize && hasValidTime;
+        bool hasValidLimits = record.OperationsPerSecond >= 0 && record.BytesPerSecond >= 0;
+        return hasValidSize && hasValidTime && hasValidLimits;
     }
 
     /// <summary>

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace Cairn.Backups;
 
 /// <summary>A backup in a target. If its start record is missing or damaged, only its ID is known.</summary>
@@ -46,6 +48,22 @@ public sealed record BackupInfo(string Id, bool IsComplete)
 
     /// <summary>The part of the ID that identifies the backup among those of its volume.</summary>
     internal string Name => BackupChain.GetName(Id);
+
+    /// <summary>Returns why its records do not allow a restore, or null if they do.</summary>
+    internal string? FindDefect()
+    {
+        if (Damage != "")
+        {
+            return Damage;
+        }
+
+        if (!HasBothRecords)
+        {
+            return "it is incomplete: it is running or was interrupted, or its manifest is missing";
+        }
+
+        return null;
+    }
 }
 
 /// <summary>A backup that has just been completed.</summary>
@@ -96,6 +114,9 @@ public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int
     /// </summary>
     public string Pool { get; init; } = "";
 
+    /// <summary>How often the service reads all data in the target, in seconds. If 0, it reads only new data.</summary>
+    public long VerifyPeriodSeconds { get; init; }
+
     /// <summary>False if it cannot be used, because it was altered, or was added before the last lockout.</summary>
     public bool IsApproved { get; init; } = true;
 }
@@ -118,7 +139,37 @@ public sealed record BackupPolicy(
     public bool IsApproved { get; init; } = true;
 }
 
-/// <summary>The status of a policy for one volume.</summary>
+/// <summary>Whether a volume could be restored from a target. Status, health, metrics and the console all show this.</summary>
+[JsonConverter(typeof(JsonStringEnumConverter<ProtectionState>))]
+public enum ProtectionState
+{
+    /// <summary>Its backups are on schedule, and at least one has been read back.</summary>
+    [JsonStringEnumMemberName("ok")]
+    Ok,
+
+    /// <summary>Its first backup has not been created or read back yet, but is not overdue.</summary>
+    [JsonStringEnumMemberName("pending")]
+    Pending,
+
+    /// <summary>Its newest backup is overdue.</summary>
+    [JsonStringEnumMemberName("late")]
+    Late,
+
+    /// <summary>The last attempt to back it up, or to read its backups, has failed.</summary>
+    [JsonStringEnumMemberName("failed")]
+    Failed,
+
+    /// <summary>Some of its backups cannot be restored completely.</summary>
+    [JsonStringEnumMemberName("damaged")]
+    Damaged,
+
+    /// <summary>The policy seems to be meant for it, but does not back it up.</summary>
+    [JsonStringEnumMemberName("unprotected")]
+    Unprotected,
+}
+
+/// <summary>The status of a policy for one volume, or of damaged backups that no policy continues.</summary>
+/// <param name="Policy">The policy's name, or an empty string.</param>
 /// <param name="LastSuccess">When the last run that produced a backup started, or null.</param>
 /// <param name="IsLate">
 /// Whether there has been no backup for more than two periods of the shortest rule, and a minute.
@@ -136,4 +187,60 @@ public sealed record BackupStatus(
 {
     /// <summary>The seconds since <see cref="LastSuccess"/>, whose changes the target lacks, or null.</summary>
     public long? LagSeconds { get; init; }
+
+    /// <summary>
+    /// The time of the newest restore point that the service has read back, or null. For a standby, whose cluster checks
+    /// the data, it is <see cref="LastSuccess"/>.
+    /// </summary>
+    public DateTimeOffset? LastVerified { get; init; }
+
+    /// <summary>Which backups in the target are damaged, or an empty string.</summary>
+    public string Damage { get; init; } = "";
+
+    /// <summary>Why the policy does not back the volume up, or an empty string.</summary>
+    public string Gap { get; init; } = "";
+
+    public ProtectionState State
+    {
+        get
+        {
+            if (Gap != "")
+            {
+                return ProtectionState.Unprotected;
+            }
+
+            if (Error != "")
+            {
+                return ProtectionState.Failed;
+            }
+
+            if (Damage != "")
+            {
+                return ProtectionState.Damaged;
+            }
+
+            if (IsLate)
+            {
+                return ProtectionState.Late;
+            }
+
+            return LastVerified is null ? ProtectionState.Pending : ProtectionState.Ok;
+        }
+    }
+
+    /// <summary>The state and its reason, such as "failed: the target is full".</summary>
+    public string Summary =>
+        State switch
+        {
+            ProtectionState.Unprotected => $"unprotected: {Gap}",
+            ProtectionState.Failed when Damage != "" => $"failed: {Error}; also, {Damage}",
+            ProtectionState.Failed => $"failed: {Error}",
+            ProtectionState.Damaged => $"damaged: {Damage}",
+            ProtectionState.Late => "late",
+            ProtectionState.Pending => "pending",
+            _ => "ok",
+        };
+
+    /// <summary>Whether the state needs a person, and so appears in health.</summary>
+    public bool NeedsAttention => State is not (ProtectionState.Ok or ProtectionState.Pending);
 }

@@ -1,10 +1,10 @@
-using System.Buffers;
 using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
+using Cairn.Backups.Verification;
 using Cairn.Maps.Commands;
 using Cairn.Volumes.Copying;
 using Cairn.Volumes.Transfer;
@@ -103,18 +103,26 @@ public sealed class BackupRepository : IDisposable
     /// <param name="output">
     /// The destination. If it is seekable and positioned at its end, holes are skipped instead of written.
     /// </param>
+    /// <param name="skippedDamage">If set, damaged data is written as zeros and recorded here, instead of being an error.</param>
     public Task RestoreAsync(
         BackupInfo backup,
         Stream output,
         IProgress<CopyProgress>? progress = null,
+        LostRanges? skippedDamage = null,
         CancellationToken cancellationToken = default
-    ) => RawImageWriter.CopyAsync(new CopyEngine(progress), CreateSource(backup), output, cancellationToken);
+    ) =>
+        RawImageWriter.CopyAsync(
+            new CopyEngine(progress),
+            CreateSource(backup, startOffset: 0, skippedDamage),
+            output,
+            cancellationToken
+        );
 
     /// <summary>Throws unless a backup has the records that a restore needs. Its data is not checked.</summary>
     /// <exception cref="BackupException">The backup is incomplete, or one of its records is damaged.</exception>
     public static void RequireRestorable(BackupInfo backup)
     {
-        string? defect = FindDefect(backup);
+        string? defect = backup.FindDefect();
         if (defect is not null)
         {
             throw new BackupException(ErrorCode.DataCorrupt, $"cannot restore backup {backup.Id}: {defect}");
@@ -223,20 +231,20 @@ public sealed class BackupRepository : IDisposable
             progress.AddBackup();
         }
 
-        HashSet<ChainObject> intactObjects = [];
+        ChainVerifier? verifier = null;
         string currentChain = "";
         foreach (BackupInfo backup in backups)
         {
             // Only the backups of one chain share objects, and those are listed together. So the objects that have been
             // checked are forgotten when the next chain begins.
             string chain = BackupChain.GetChainId(backup.Id);
-            if (chain != currentChain)
+            if (verifier is null || chain != currentChain)
             {
                 currentChain = chain;
-                intactObjects = [];
+                verifier = new ChainVerifier(GetChain(chain), progress, isKnownIntact: static _ => false);
             }
 
-            string? problem = await FindProblemAsync(backup, intactObjects, progress, cancellationToken);
+            string? problem = await FindProblemAsync(verifier, backup, cancellationToken);
             progress.FinishBackup();
             if (problem is not null && verifiesAll)
             {
@@ -258,36 +266,18 @@ public sealed class BackupRepository : IDisposable
     /// <summary>Returns the source that reads and checks the data of a backup. Everything else is zero.</summary>
     /// <param name="startOffset">See <see cref="ExtentSource.StartOffset"/>.</param>
     /// <inheritdoc cref="RequireRestorable" path="/exception"/>
-    internal ExtentSource CreateSource(BackupInfo backup, long startOffset = 0)
+    internal ExtentSource CreateSource(BackupInfo backup, long startOffset = 0, LostRanges? skippedDamage = null)
     {
         RequireRestorable(backup);
+        SegmentReader reader = new(GetChain(backup.Id), backup, skippedDamage);
         return new ExtentSource(backup.Size, ExtentSource.StreamWindow, ListBatches) { StartOffset = startOffset };
 
         IAsyncEnumerable<ExtentBatch> ListBatches(CancellationToken token) =>
-            ReadSegmentsAsync(backup, startOffset, token).Where(batch => batch.End > startOffset);
-    }
-
-    /// <summary>Returns why the records of a backup do not allow a restore, or null if they do.</summary>
-    private static string? FindDefect(BackupInfo backup)
-    {
-        if (backup.Damage != "")
-        {
-            return backup.Damage;
-        }
-
-        if (!backup.HasBothRecords)
-        {
-            return "it is incomplete: it is running or was interrupted, or its manifest is missing";
-        }
-
-        return null;
+            reader.ReadAsync(startOffset, token).Where(batch => batch.End > startOffset);
     }
 
     private static BackupException CreateNotFound(string id) =>
         new(ErrorCode.NotFound, $"the target has no backup '{id}'; 'cairn backup ls' shows the IDs");
-
-    private static bool IsChainId(string name) =>
-        name.Length == BackupChain.IdLength && name.All(char.IsAsciiHexDigitLower);
 
     /// <summary>Explains why a header file is not the expected one.</summary>
     private static BackupException CreateHeaderMismatch(string url, string found)
@@ -317,83 +307,6 @@ public sealed class BackupRepository : IDisposable
             ErrorCode.DataCorrupt,
             $"the file '{Header}' in {url} is corrupt, or was written by a newer release"
         );
-    }
-
-    /// <summary>
-    /// Reads and checks the index of a segment and those of its packs that are not known to be intact.
-    /// </summary>
-    /// <remarks>
-    /// A segment is a fixed range of the volume. Its blocks are stored in packs, which its index lists. Reading an
-    /// object also checks it.
-    /// </remarks>
-    /// <param name="intact">The objects of the chain that have been checked. Those of this segment are added.</param>
-    private static async Task VerifySegmentAsync(
-        BackupChain chain,
-        SegmentObjects segment,
-        long volumeSize,
-        HashSet<ChainObject> intact,
-        VerificationProgress progress,
-        CancellationToken token
-    )
-    {
-        // An index is added to the set only after all of its packs, so finding it there settles the whole segment. Its
-        // owner is the backup that wrote it.
-        ChainObject indexObject = new(segment.Owner, segment.Number, ChainObject.Index);
-        if (intact.Contains(indexObject))
-        {
-            return;
-        }
-
-        SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, volumeSize, token);
-        var unverified = index.Packs.Where(pack => !intact.Contains(Identify(pack)));
-        await Parallel.ForEachAsync(unverified, BackupChain.InParallel(token), async (pack, innerToken) =>
-        {
-            // The read throws if the pack is damaged, so the data itself is not needed.
-            byte[] data = await chain.ReadPackAsync(segment.Number, pack, innerToken);
-            progress.AddBytes(data.Length);
-        });
-
-        intact.UnionWith(index.Packs.Select(Identify));
-        intact.Add(indexObject);
-
-        ChainObject Identify(SegmentIndex.Types.Pack pack) => new(pack.Owner, segment.Number, pack.Number);
-    }
-
-    /// <summary>Reads the packs of a segment, and copies each block to its offset in the buffer.</summary>
-    /// <remarks>
-    /// A pack is a stored object with blocks of the segment. An extent is a run of blocks in one pack.
-    /// </remarks>
-    private static Task LoadSegmentAsync(
-        BackupChain chain,
-        long segment,
-        SegmentIndex index,
-        Memory<byte> buffer,
-        CancellationToken token
-    )
-    {
-        var extentsByPack = index.Extents.GroupBy(static extent => extent.Pack);
-        return Parallel.ForEachAsync(extentsByPack, BackupChain.InParallel(token), async (extents, innerToken) =>
-        {
-            byte[] pack = await chain.ReadPackAsync(segment, index.Packs[extents.Key], innerToken);
-            CopyExtents(pack, extents, buffer);
-        });
-    }
-
-    /// <summary>
-    /// Lists the ranges of a segment that have data, in bytes. Adjacent extents are joined, but no range crosses a
-    /// multiple of the size of a full pack.
-    /// </summary>
-    private static IEnumerable<(int Offset, int Length)> ListDataRanges(SegmentIndex index)
-    {
-        var storedBlocks = index.Extents.SelectMany(static extent => Enumerable.Range(extent.Block, extent.Count));
-        foreach (IGrouping<int, int> group in storedBlocks.GroupBy(static block => block / SegmentMap.PackBlocks))
-        {
-            int[] blocks = [.. group];
-            foreach ((int at, int count) in SegmentMap.FindRuns(blocks))
-            {
-                yield return (blocks[at] * SegmentMap.BlockBytes, count * SegmentMap.BlockBytes);
-            }
-        }
     }
 
     /// <summary>
@@ -467,18 +380,6 @@ public sealed class BackupRepository : IDisposable
 
         string both = $"{removalFailure.Message}; also, {collectionFailure.Message}";
         throw new BackupException(removalFailure.Code, both, removalFailure);
-    }
-
-    /// <summary>Copies runs of blocks from a pack to their offsets in the buffer of their segment.</summary>
-    private static void CopyExtents(byte[] pack, IEnumerable<SegmentIndex.Types.Extent> extents, Memory<byte> buffer)
-    {
-        foreach (SegmentIndex.Types.Extent extent in extents)
-        {
-            int offsetInPack = extent.PackBlock * SegmentMap.BlockBytes;
-            int offsetInSegment = extent.Block * SegmentMap.BlockBytes;
-            int length = extent.Count * SegmentMap.BlockBytes;
-            pack.AsMemory(offsetInPack, length).CopyTo(buffer[offsetInSegment..]);
-        }
     }
 
     /// <summary>Throws unless the content of a header file is the expected text.</summary>
@@ -582,10 +483,10 @@ public sealed class BackupRepository : IDisposable
         }
     }
 
-    private async Task<IEnumerable<string>> ListChainsAsync(string directory, CancellationToken token)
+    internal async Task<IEnumerable<string>> ListChainsAsync(string directory, CancellationToken token)
     {
         List<string> names = await _store.ListAsync(directory, token);
-        return names.Where(IsChainId);
+        return names.Where(BackupChain.IsChainId);
     }
 
     /// <summary>Returns the states of the chains that have data which their inventory does not cover.</summary>
@@ -689,82 +590,21 @@ public sealed class BackupRepository : IDisposable
     }
 
     /// <summary>Verifies one backup, and returns its problem, or null if it is complete and intact.</summary>
-    /// <param name="intact">The objects of the chain that have been checked. Those of this backup are added.</param>
-    private async Task<string?> FindProblemAsync(
+    private static async Task<string?> FindProblemAsync(
+        ChainVerifier verifier,
         BackupInfo backup,
-        HashSet<ChainObject> intact,
-        VerificationProgress progress,
         CancellationToken token
     )
     {
-        string? defect = FindDefect(backup);
-        if (defect is not null)
-        {
-            return defect;
-        }
-
-        BackupChain chain = GetChain(backup.Id);
-        try
-        {
-            SegmentObjects[] segments = [.. await chain.ReadManifestAsync(backup.Name, token)];
-            foreach ((int index, SegmentObjects segment) in segments.Index())
-            {
-                await VerifySegmentAsync(chain, segment, backup.Size, intact, progress, token);
-                progress.SetSegments(done: index + 1, segments.Length);
-            }
-        }
-        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
-        {
-            return e.Message;
-        }
+        BackupFindings findings = await verifier.VerifyAsync(backup, token);
 
         // All data has been written, but the inventory (the list of the volume's backups) does not record that yet.
-        if (!backup.IsComplete)
+        if (findings.Problem is null && !backup.IsComplete)
         {
             return "it is incomplete: its data is intact, "
                 + "but the inventory calls it unfinished until the volume's next backup";
         }
 
-        return null;
-    }
-
-    /// <summary>
-    /// Assembles each segment of a backup in a buffer, and returns copies of the ranges that have data.
-    /// </summary>
-    /// <param name="startOffset">An offset in the first segment to read.</param>
-    private async IAsyncEnumerable<ExtentBatch> ReadSegmentsAsync(
-        BackupInfo backup,
-        long startOffset,
-        [EnumeratorCancellation] CancellationToken token
-    )
-    {
-        BackupChain chain = GetChain(backup.Id);
-
-        // The buffer needs no clearing, because only the blocks that have just been copied into it are returned.
-        int bufferBytes = (int)Math.Min(backup.Size, SegmentMap.Bytes);
-        using IMemoryOwner<byte> rented = MemoryPool<byte>.Shared.Rent(bufferBytes);
-        Memory<byte> buffer = rented.Memory;
-
-        IEnumerable<SegmentObjects> segments = await chain.ReadManifestAsync(backup.Name, token);
-        long firstSegment = startOffset / SegmentMap.Bytes;
-        foreach (SegmentObjects segment in segments.Where(segment => segment.Number >= firstSegment))
-        {
-            SegmentIndex index = await chain.ReadIndexAsync(segment.Owner, segment.Number, backup.Size, token);
-            await LoadSegmentAsync(chain, segment.Number, index, buffer, token);
-
-            long segmentOffset = segment.Number * SegmentMap.Bytes;
-            foreach ((int offset, int length) in ListDataRanges(index))
-            {
-                byte[] data = buffer.Slice(offset, length).ToArray();
-                yield return ExtentBatch.FromData(segmentOffset + offset, data);
-            }
-        }
-    }
-
-    /// <summary>Identifies a pack or an index within a chain.</summary>
-    /// <param name="Number">The number of the pack, or <see cref="Index"/>.</param>
-    private readonly record struct ChainObject(string Owner, long Segment, int Number)
-    {
-        public const int Index = -1;
+        return findings.Problem;
     }
 }

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Cairn.Backups.Operations;
+using Cairn.Backups.Verification;
 using Cairn.Common;
 using Cairn.Control;
 using Cairn.Maps.Commands;
@@ -16,7 +17,7 @@ namespace Cairn.Backups;
 /// The scheduler regularly lists a job for each policy and volume, and queues those that are due. A worker takes the
 /// job's lock, checks that no other scheduler has run it meanwhile, runs it, and records the result. If the process
 /// dies before that record, the job is still due, and its next run replaces the queued operation. The workers also
-/// continue the manual operations that have been left to the service.
+/// continue the manual operations that have been left to the service. Other workers read the backups back.
 /// </remarks>
 /// <param name="pool">The pool <see cref="BackupCatalog.PoolName"/>.</param>
 /// <param name="keyring">Provides the key with which the targets' credentials and keys are sealed.</param>
@@ -47,6 +48,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     /// </summary>
     private volatile Dictionary<string, ConcurrentQueue<Work>> _due = [];
 
+    private CheckScheduler Checks => field ??= new CheckScheduler(_catalog, time);
+
     /// <summary>Receives each completed backup.</summary>
     public Action<BackupResult> OnCompleted { get; init; } = static _ => { };
 
@@ -61,8 +64,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     /// <summary>Returns the state of every volume that a policy selects. It lists the volumes of their pools.</summary>
     public async Task<IReadOnlyList<BackupStatus>> GetStatusAsync(CancellationToken token = default)
     {
-        (List<Job> jobs, _) = await ListJobsAsync(token);
-        return [.. jobs.Select(Describe)];
+        Evaluation evaluation = await EvaluateAsync(token);
+        return Describe(evaluation);
     }
 
     /// <summary>Runs until it is canceled, or the pool is removed.</summary>
@@ -81,14 +84,19 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
                     // Each pass evaluates the policies, and puts the due jobs in _due, from which background workers
                     // take them. A status record is obsolete if it belongs to no job.
                     RemovalGuard guard = new(client, pool.PoolId);
-                    (List<Job> jobs, string[] obsoleteKeys) = await ListJobsAsync(token);
+                    Evaluation evaluation = await EvaluateAsync(token);
+                    List<Job> jobs = evaluation.Jobs;
                     intervalMs = GetIntervalMs(jobs);
                     List<OperationRecord> operations = await _catalog.ListOperationsAsync(token);
-                    _due = QueueByTarget([.. FindQueuedWork(operations), .. FindDueWork(jobs, guard)]);
+                    _due = QueueByTarget([
+                        .. FindQueuedWork(operations),
+                        .. FindDueWork(jobs, guard),
+                        .. FindDueChecks(evaluation),
+                    ]);
                     StartWorkers(workers, concurrency, token);
 
-                    await report([.. jobs.Select(Describe)]);
-                    await RemoveStatusRecordsAsync(obsoleteKeys, token);
+                    await report(Describe(evaluation));
+                    await RemoveStatusRecordsAsync(evaluation.ObsoleteKeys, token);
 
                     // Release 0.1 stored the secrets of targets in plain text. This encrypts them, even if no policy
                     // uses them.
@@ -152,17 +160,57 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         return Math.Min(MaxIntervalMs, shortestPeriodMs / EvaluationsPerPeriod);
     }
 
-    /// <summary>Returns whether a policy backs up a volume that is in one of its sources.</summary>
-    private static bool IsSelected(VolumeInfo volume, PolicyRecord policy, BackupConfig config)
+    /// <summary>Returns whether a policy is meant for a volume that is in one of its sources.</summary>
+    private static bool IsSelected(VolumeInfo volume, PolicyRecord policy) =>
+        volume.Operation != VolumeOperation.Import && policy.Labels.All(volume.Labels.Contains);
+
+    /// <summary>A volume that another cluster synchronizes is backed up only to directories and buckets.</summary>
+    private static bool CanBeBackedUp(VolumeInfo volume, TargetRecord target)
     {
-        if (volume.Operation == VolumeOperation.Import || !policy.Labels.All(volume.Labels.Contains))
+        bool isMirroredByOtherCluster = volume.MirrorRole != MirrorRole.None && volume.MirrorName == "";
+        return !isMirroredByOtherCluster || !BackupCatalog.IsCluster(target);
+    }
+
+    /// <summary>Returns a job that never runs, and only shows in the status why a volume is not backed up.</summary>
+    private static Job CreateGap(ActivePolicy policy, string path, string reason) =>
+        new(policy.Name, policy.Record, policy.Schedule, path, Volume: null, new StatusRecord()) { Gap = reason };
+
+    private static DateTimeOffset? ToTime(long unixMs) =>
+        unixMs == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(unixMs);
+
+    /// <summary>Adds what the service has found by reading a volume's backups to its status.</summary>
+    private static BackupStatus AddFindings(BackupStatus status, ChainEntry chain)
+    {
+        ChainRecord record = chain.Record;
+        status = status with { LastVerified = ToTime(record.VerifiedCreatedUnixMs) };
+        if (status.Error == "" && record.Error != "")
         {
-            return false;
+            status = status with { Error = PrintableText.Sanitize($"cannot read its backups: {record.Error}") };
         }
 
-        // A volume that another cluster synchronizes is backed up only to directories and buckets.
-        bool isMirroredByOtherCluster = volume.MirrorRole != MirrorRole.None && volume.MirrorName == "";
-        return !isMirroredByOtherCluster || !BackupCatalog.IsCluster(config.Targets[policy.Target]);
+        if (record.DamagedBackups.Count == 0)
+        {
+            return status;
+        }
+
+        ChainRecord.Types.DamagedBackup newest = record.DamagedBackups[^1];
+        string damage =
+            $"{record.DamagedBackups.Count} backup(s) in {chain.Key.Target} cannot be restored completely, "
+            + $"the newest being {chain.Key.Chain}-{newest.Name}: {newest.Problem}";
+        return status with { Damage = PrintableText.Sanitize(damage) };
+    }
+
+    /// <summary>Returns the entries of the chains in the targets that exist.</summary>
+    private static Dictionary<ChainKey, ChainEntry> ParseChains(Dictionary<string, byte[]> records, BackupConfig config)
+    {
+        IEnumerable<ChainKey> keys = records.Keys.Select(ChainKey.Parse).OfType<ChainKey>().Distinct();
+        return keys.Where(HasRepository).ToDictionary(static key => key, key => ChainEntry.Parse(records, key));
+
+        bool HasRepository(ChainKey key)
+        {
+            TargetRecord? target = config.Targets.GetValueOrDefault(key.Target);
+            return target is not null && target.Id == key.TargetId && !BackupCatalog.IsCluster(target);
+        }
     }
 
     /// <summary>Returns the status of a source whose volumes cannot be listed.</summary>
@@ -214,24 +262,34 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         return [.. distinct.OrderBy(static job => (job.Name, job.Path))];
     }
 
-    /// <summary>Returns a job of one policy for each volume, with the status that is recorded for it.</summary>
+    /// <summary>Returns a job for each volume of a source that a policy selects, with its recorded status.</summary>
     private static IEnumerable<Job> CreateJobs(
-        string policyName,
-        PolicyRecord policy,
-        BackupSchedule schedule,
+        ActivePolicy policy,
         IEnumerable<VolumeInfo> volumes,
         Dictionary<string, byte[]> statusRecords
     )
     {
-        foreach (VolumeInfo volume in volumes)
+        foreach (VolumeInfo volume in volumes.Where(volume => IsSelected(volume, policy.Record)))
         {
-            StatusRecord status = ParseStatus(statusRecords, GetStatusKey(policy, volume));
-            yield return new Job(policyName, policy, schedule, Path: $"{volume}", volume, status);
+            if (CanBeBackedUp(volume, policy.Target))
+            {
+                StatusRecord status = ParseStatus(statusRecords, GetStatusKey(policy.Record, volume));
+                bool hasChain = !BackupCatalog.IsCluster(policy.Target);
+                yield return new Job(policy.Name, policy.Record, policy.Schedule, Path: $"{volume}", volume, status)
+                {
+                    Chain = hasChain ? ChainKey.Of(policy.Record.Target, policy.Target, volume.OriginalId) : null,
+                };
+            }
+            else if (volume.MirrorRole == MirrorRole.Primary)
+            {
+                // A standby is not reported, because its primary copy protects it.
+                yield return CreateGap(policy, $"{volume}", ProtectionGaps.DescribeForeignMirror(volume));
+            }
         }
     }
 
     private static Dictionary<string, ConcurrentQueue<Work>> QueueByTarget(List<Work> all) =>
-        all.GroupBy(static work => work.Target)
+        all.GroupBy(static work => work.Queue)
             .ToDictionary(static group => group.Key, static group => new ConcurrentQueue<Work>(group));
 
     /// <summary>Returns the manual operations that are waiting for a backup service.</summary>
@@ -302,30 +360,88 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
     }
 
+    /// <summary>Returns the checks that are due. They have workers of their own, so that they delay no backup.</summary>
+    private IEnumerable<Work> FindDueChecks(Evaluation evaluation)
+    {
+        foreach ((string name, TargetRecord target) in evaluation.Repositories)
+        {
+            string queue = $"{name}/checks";
+            if (Checks.IsSurveyDue(name, target))
+            {
+                yield return new Work(queue, $"list the backups in {name}", token =>
+                    Checks.SurveyAsync(name, target, evaluation.Chains.Keys, token)
+                );
+            }
+
+            // The chains that have no restore point yet come first.
+            var due = evaluation.Chains.Values.Where(entry => entry.Key.Target == name && Checks.IsDue(entry, target));
+            foreach (ChainEntry entry in due.OrderBy(static entry => entry.Record.VerifiedCreatedUnixMs))
+            {
+                yield return new Work(queue, $"read the backups {entry.Key.Chain} in {name}", token =>
+                    Checks.RunIfStillDueAsync(entry.Key, target, token)
+                );
+            }
+        }
+    }
+
+    /// <summary>Returns the status of each job, and of each other chain that is damaged or cannot be read.</summary>
+    private List<BackupStatus> Describe(Evaluation evaluation)
+    {
+        List<BackupStatus> statuses = [];
+        HashSet<ChainKey> described = [];
+        foreach (Job job in evaluation.Jobs)
+        {
+            BackupStatus status = Describe(job);
+            if (job.Chain is null)
+            {
+                statuses.Add(status with { LastVerified = status.LastSuccess });
+                continue;
+            }
+
+            described.Add(job.Chain.Value);
+            ChainEntry? chain = evaluation.Chains.GetValueOrDefault(job.Chain.Value);
+            statuses.Add(chain is null ? status : AddFindings(status, chain));
+        }
+
+        foreach (ChainEntry chain in evaluation.Chains.Values.Where(entry => !described.Contains(entry.Key)))
+        {
+            string volume = chain.Record.Volume == "" ? chain.Key.Chain : PrintableText.Sanitize(chain.Record.Volume);
+            BackupStatus status = new(
+                Policy: "",
+                chain.Key.Target,
+                volume,
+                LastSuccess: null,
+                LastBackup: "",
+                IsLate: false,
+                Error: ""
+            );
+            status = AddFindings(status, chain);
+            if (status.NeedsAttention)
+            {
+                statuses.Add(status);
+            }
+        }
+
+        // Several removed volumes can have had the same name. The next one is reported once the first is dealt with.
+        return [.. statuses.DistinctBy(static status => (status.Policy, status.Target, status.Volume))];
+    }
+
     /// <summary>Returns the status of a job for users, including how long ago it last succeeded.</summary>
     private BackupStatus Describe(Job job)
     {
         StatusRecord status = job.Status;
-
-        bool isLate = job.Schedule.IsLate(GetWaitingSinceMs(job), NowMs);
-
-        DateTimeOffset? lastSuccess = null;
-        long? lagSeconds = null;
-        if (status.SuccessUnixMs != 0)
-        {
-            lastSuccess = DateTimeOffset.FromUnixTimeMilliseconds(status.SuccessUnixMs);
-            lagSeconds = Math.Max(0, NowMs - status.SuccessUnixMs) / 1000;
-        }
-
+        bool isLate = job.Gap == "" && job.Schedule.IsLate(GetWaitingSinceMs(job), NowMs);
+        DateTimeOffset? lastSuccess = ToTime(status.SuccessUnixMs);
+        long? lagSeconds = lastSuccess is null ? null : Math.Max(0, NowMs - status.SuccessUnixMs) / 1000;
         return new BackupStatus(job.Name, job.Policy.Target, job.Path, lastSuccess, status.Backup, isLate, status.Error)
         {
             LagSeconds = lagSeconds,
+            Gap = job.Gap,
         };
     }
 
-    /// <summary>Lists a job for each policy and volume, and for each source that cannot be listed.</summary>
-    /// <returns>The jobs, and the keys of the status records that belong to none.</returns>
-    private async Task<(List<Job> Jobs, string[] ObsoleteKeys)> ListJobsAsync(CancellationToken token)
+    /// <summary>Reads the configuration and the status, and lists the volumes of the policies.</summary>
+    private async Task<Evaluation> EvaluateAsync(CancellationToken token)
     {
         // The status records are read before the volumes. Otherwise the record of a volume that was created in between
         // would look obsolete.
@@ -334,38 +450,158 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
         // This also refreshes the map, which is needed because a new policy may refer to a new pool.
         BackupApprovals approvals = await _catalog.GetApprovalsAsync(token);
-
         List<Job> jobs = [];
+        List<ActivePolicy> fullyListed = [];
 
         // Several sources can be in one pool, so the listing of each pool is cached by its ID.
         Dictionary<long, Task<List<VolumeInfo>>> poolListings = [];
-        foreach ((string name, PolicyRecord policy) in config.Policies)
+        foreach ((string name, PolicyRecord record) in config.Policies)
         {
-            string? suspension = approvals.GetSuspensionReason(config, name, policy);
+            string? suspension = approvals.GetSuspensionReason(config, name, record);
             if (suspension is not null)
             {
-                jobs.Add(CreateSuspendedJob(name, policy, suspension));
+                jobs.Add(CreateSuspendedJob(name, record, suspension));
                 continue;
             }
 
-            BackupSchedule schedule = new(policy.Rules);
-            foreach (PolicyRecord.Types.Source source in policy.Sources)
+            ActivePolicy policy = new(name, record, new BackupSchedule(record.Rules), config.Targets[record.Target]);
+            List<Job> policyJobs = await ListJobsAsync(policy, records, poolListings, token);
+            jobs.AddRange(policyJobs);
+
+            // The volumes of a source that cannot be listed have not left the policy.
+            bool hasFailedSource = policyJobs.Any(static job => job.Volume is null && job.Gap == "");
+            if (!hasFailedSource)
             {
-                try
-                {
-                    List<VolumeInfo> volumes = await ListSourceAsync(source, poolListings, token);
-                    IEnumerable<VolumeInfo> selected = volumes.Where(volume => IsSelected(volume, policy, config));
-                    jobs.AddRange(CreateJobs(name, policy, schedule, selected, records));
-                }
-                catch (CairnException e)
-                {
-                    // A job without a volume never runs. It only shows the failure in the status.
-                    jobs.Add(new Job(name, policy, schedule, source.Name, Volume: null, CreateSourceFailure(e)));
-                }
+                fullyListed.Add(policy);
             }
         }
 
-        return (SortWithoutDuplicates(jobs), FindObsoleteKeys(records.Keys, jobs));
+        HashSet<string> selectedIds = [.. jobs.Select(static job => job.Volume?.OriginalId).OfType<string>()];
+        foreach (ActivePolicy policy in fullyListed)
+        {
+            jobs.AddRange(await FindDeparturesAsync(policy, records, selectedIds, token));
+        }
+
+        Dictionary<ChainKey, ChainEntry> chains = ParseChains(records, config);
+        IEnumerable<string> chainKeys = chains.Keys.SelectMany(static key =>
+            new[] { key.Record, key.Request, key.ScrubRequest }
+        );
+        string[] obsoleteKeys = FindObsoleteKeys(records.Keys.Except(chainKeys), jobs);
+        Dictionary<string, TargetRecord> repositories = config
+            .Targets.Where(entry => !BackupCatalog.IsCluster(entry.Value) && approvals.Includes(entry.Key, entry.Value))
+            .ToDictionary();
+        return new Evaluation(SortWithoutDuplicates(jobs), chains, repositories, obsoleteKeys);
+    }
+
+    /// <summary>Lists a job for each volume of a policy, for each source that cannot be listed, and for each gap.</summary>
+    private async Task<List<Job>> ListJobsAsync(
+        ActivePolicy policy,
+        Dictionary<string, byte[]> records,
+        Dictionary<long, Task<List<VolumeInfo>>> poolListings,
+        CancellationToken token
+    )
+    {
+        List<Job> jobs = [];
+        List<(string Name, VolumeInfo Volume)> renamed = [];
+        foreach (PolicyRecord.Types.Source source in policy.Record.Sources)
+        {
+            try
+            {
+                List<VolumeInfo> volumes = await ListSourceAsync(source, poolListings, token);
+                jobs.AddRange(CreateJobs(policy, volumes, records));
+                if (source.VolumeId != "" && $"{volumes[0]}" != source.Name)
+                {
+                    renamed.Add((source.Name, volumes[0]));
+                }
+            }
+            catch (CairnException e)
+            {
+                // A job without a volume never runs. It only shows the failure in the status.
+                StatusRecord failure = CreateSourceFailure(e);
+                jobs.Add(new Job(policy.Name, policy.Record, policy.Schedule, source.Name, Volume: null, failure));
+            }
+        }
+
+        foreach ((string name, VolumeInfo followed) in renamed)
+        {
+            bool isReported = jobs.Any(job => job.Path == name);
+            if (!isReported && await ExistsAsync(name, token))
+            {
+                jobs.Add(CreateGap(policy, name, ProtectionGaps.DescribeReusedName(followed)));
+            }
+        }
+
+        if (jobs.Count == 0)
+        {
+            string sources = string.Join(' ', policy.Record.Sources.Select(static source => source.Name));
+            jobs.Add(CreateGap(policy, sources, ProtectionGaps.DescribeEmptyPolicy(policy.Name)));
+        }
+
+        return jobs;
+    }
+
+    /// <summary>
+    /// Returns a gap for each volume that a policy has backed up since it was last saved, and that no policy selects now.
+    /// </summary>
+    /// <param name="selectedIds">The original IDs of the volumes that some policy backs up.</param>
+    private async Task<List<Job>> FindDeparturesAsync(
+        ActivePolicy policy,
+        Dictionary<string, byte[]> records,
+        HashSet<string> selectedIds,
+        CancellationToken token
+    )
+    {
+        List<Job> gaps = [];
+        string prefix = GetStatusKey(policy.Record, volume: null);
+        foreach (string key in records.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal)))
+        {
+            if (selectedIds.Contains(key[prefix.Length..]))
+            {
+                continue;
+            }
+
+            StatusRecord status = ParseStatus(records, key);
+            if (status.VolumeId == "" || status.SuccessUnixMs < policy.Record.CreatedUnixMs)
+            {
+                continue;
+            }
+
+            try
+            {
+                (_, VolumeInfo volume) = await VolumePool.FindAsync(client, status.Pool, status.VolumeId, token);
+                gaps.Add(CreateGap(policy, $"{volume}", ProtectionGaps.DescribeDeparture()));
+            }
+            catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
+            {
+                // A volume that has been removed needs no more backups.
+            }
+            catch (CairnException e)
+            {
+                // The volume may have been moved to a pool that this client cannot read.
+                string reason = $"{ProtectionGaps.DescribeDeparture()}; {e.Message}";
+                gaps.Add(CreateGap(policy, PrintableText.Sanitize(status.VolumeId), PrintableText.Sanitize(reason)));
+            }
+        }
+
+        return gaps;
+    }
+
+    /// <summary>Returns whether a volume with this POOL/NAME exists.</summary>
+    private async Task<bool> ExistsAsync(string path, CancellationToken token)
+    {
+        string[] parts = path.Split('/', 2);
+        try
+        {
+            VolumePool volumes = await VolumePool.OpenAsync(client, parts[0], token);
+            VolumeInfo volume = await volumes.GetAsync(parts[1], token);
+
+            // A volume that has been moved is still found under its former name.
+            return $"{volume}" == path;
+        }
+        catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
+        {
+            return false;
+        }
     }
 
     /// <summary>Returns the one volume of a source, or all volumes in its pool.</summary>
@@ -432,7 +668,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             {
                 await work.RunAsync(token);
             }
-            catch (IOException e) when (!token.IsCancellationRequested)
+            catch (Exception e) when (!token.IsCancellationRequested)
             {
                 OnFailed(work.Description, e);
             }
@@ -521,7 +757,13 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         // The catalog calls this before it removes old backups. The new status clears all earlier failures.
         void RecordSuccess(IReadOnlyList<BackupResult> results)
         {
-            status = new StatusRecord { SuccessUnixMs = startedMs, Backup = results[^1].Backup.Id };
+            status = new StatusRecord
+            {
+                SuccessUnixMs = startedMs,
+                Backup = results[^1].Backup.Id,
+                Pool = volume.PoolId,
+                VolumeId = volume.Id,
+            };
             ReportCompleted(results);
         }
     }
@@ -557,12 +799,26 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         status.Error = e.Message.Length > MaxErrorLength ? e.Message[..MaxErrorLength] : e.Message;
     }
 
+    /// <summary>A policy that is approved, with its parsed rules and its target.</summary>
+    private sealed record ActivePolicy(string Name, PolicyRecord Record, BackupSchedule Schedule, TargetRecord Target);
+
+    /// <summary>What one pass over the configuration, the status and the volumes has found.</summary>
+    /// <param name="Repositories">The approved targets that are directories or buckets, by name.</param>
+    /// <param name="ObsoleteKeys">The keys of the status records that belong to no job and no target.</param>
+    private sealed record Evaluation(
+        List<Job> Jobs,
+        Dictionary<ChainKey, ChainEntry> Chains,
+        Dictionary<string, TargetRecord> Repositories,
+        string[] ObsoleteKeys
+    );
+
     /// <summary>A task that runs the due jobs of one target.</summary>
     private readonly record struct Worker(string Target, Task Task);
 
-    /// <summary>A due job or a queued operation.</summary>
+    /// <summary>A due job, a due check or a queued operation.</summary>
+    /// <param name="Queue">The name of its queue, which for a job or an operation is that of the target.</param>
     /// <param name="Description">What is attempted, for the message if it fails.</param>
-    private sealed record Work(string Target, string Description, Func<CancellationToken, Task> RunAsync);
+    private sealed record Work(string Queue, string Description, Func<CancellationToken, Task> RunAsync);
 
     /// <summary>The work of one policy for one volume.</summary>
     /// <param name="Name">The name of the policy.</param>
@@ -579,6 +835,12 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     )
     {
         public string Key => GetStatusKey(Policy, Volume);
+
+        /// <summary>The volume's backups in the target. Null if there is no volume, or the target is a cluster.</summary>
+        public ChainKey? Chain { get; init; }
+
+        /// <summary>See <see cref="BackupStatus.Gap"/>.</summary>
+        public string Gap { get; init; } = "";
 
         public long LastAttemptMs => Math.Max(Status.SuccessUnixMs, Status.FailureUnixMs);
 

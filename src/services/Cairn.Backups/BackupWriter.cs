@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Backups.Format;
+using Cairn.Backups.Verification;
 using Cairn.Common;
 using Cairn.Volumes.Copying;
 
@@ -23,10 +24,16 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     /// <summary>The future manifest, by segment number. It starts as the parent's.</summary>
     private readonly ConcurrentDictionary<long, SegmentObjects> _manifestSegments = [];
 
+    /// <summary>The parent's segments that are damaged, and are therefore stored again entirely, in ascending order.</summary>
+    private readonly Queue<long> _damagedSegments = [];
+
     private long _storedBytes;
 
     /// <summary>The snapshot of the parent, or null for a full backup.</summary>
     public required Volume? ParentSnapshot { get; init; }
+
+    /// <summary>The objects that the new backup may inherit only if they can be read or repaired.</summary>
+    public SuspectObjects Suspects { get; init; } = SuspectObjects.None;
 
     /// <summary>Writes a backup under a new name.</summary>
     /// <remarks>
@@ -138,10 +145,68 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         if (parent is not null)
         {
             IEnumerable<SegmentObjects> inherited = await ReadParentOrAbandonAsync(name, parent, token);
-            AddToManifest(inherited);
+            await InheritAsync(inherited, token);
         }
 
         AddToManifest(adopted.Values);
+    }
+
+    /// <summary>Enters the parent's segments in the future manifest, except those with damage that cannot be repaired.</summary>
+    private async Task InheritAsync(IEnumerable<SegmentObjects> segments, CancellationToken token)
+    {
+        PackRepairer repairer = new(chain, ParentSnapshot!, Suspects);
+        foreach (SegmentObjects segment in segments)
+        {
+            bool isIntact = Suspects.IsEmpty || await repairer.TryRepairAsync(segment, token);
+            if (isIntact)
+            {
+                AddToManifest([segment]);
+            }
+            else if (segment.Number * SegmentMap.Bytes < source.Size)
+            {
+                _damagedSegments.Enqueue(segment.Number);
+            }
+        }
+    }
+
+    /// <summary>Lists the changed and the damaged segments in ascending order. All data of a damaged one counts as changed.</summary>
+    private async IAsyncEnumerable<ChangedSegment> ListSegmentsToStoreAsync(
+        [EnumeratorCancellation] CancellationToken token
+    )
+    {
+        await foreach (ChangedSegment changed in ListChangesAsync(token))
+        {
+            bool isDamaged = false;
+            while (_damagedSegments.Count > 0 && _damagedSegments.Peek() <= changed.Number)
+            {
+                long number = _damagedSegments.Dequeue();
+                isDamaged = number == changed.Number;
+                yield return await MapWholeSegmentAsync(number, token);
+            }
+
+            if (!isDamaged)
+            {
+                yield return changed;
+            }
+        }
+
+        while (_damagedSegments.Count > 0)
+        {
+            yield return await MapWholeSegmentAsync(_damagedSegments.Dequeue(), token);
+        }
+    }
+
+    private async Task<ChangedSegment> MapWholeSegmentAsync(long number, CancellationToken token)
+    {
+        long offset = number * SegmentMap.Bytes;
+        long length = Math.Min(SegmentMap.Bytes, source.Size - offset);
+        List<VolumeExtent> extents = await source
+            .MapChangesAsync(since: null, offset, length, token)
+            .ToListAsync(token);
+        return new ChangedSegment(
+            number,
+            [.. extents.Select(extent => extent with { Offset = extent.Offset - offset })]
+        );
     }
 
     /// <summary>Stores each changed segment that has not been adopted, and enters it in the future manifest.</summary>
@@ -179,7 +244,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         Queue<Task<SegmentDraft>> pending = [];
         try
         {
-            await foreach (ChangedSegment segment in ListChangesAsync(token))
+            await foreach (ChangedSegment segment in ListSegmentsToStoreAsync(token))
             {
                 if (!adopted.ContainsKey(segment.Number))
                 {

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Cairn.Backups.Verification;
 using Cairn.Common;
 using Cairn.Maps.Commands;
 using Cairn.Volumes.Copying;
@@ -32,6 +33,9 @@ internal sealed class VolumeBackup(
 
     /// <summary>Returns the cluster's unfinished restores, whose backups stay even if they have expired.</summary>
     public Func<CancellationToken, Task<List<OperationRecord>>>? ListRestoresAsync { get; set; }
+
+    /// <summary>What the service has found by reading the volume's backups.</summary>
+    public ChainRecord Findings { get; init; } = new();
 
     /// <summary>Returns whether the name of a snapshot shows that a backup to a target has created it.</summary>
     public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot)
@@ -75,7 +79,9 @@ internal sealed class VolumeBackup(
 
         // An incremental backup stores the changes since its parent's snapshot, so the volume must still have that.
         BackupInfo? newestUsableParent = backups.LastOrDefault(backup =>
-            backup.CanBeParent && HasSnapshot(backup, snapshots)
+            backup.CanBeParent
+            && HasSnapshot(backup, snapshots)
+            && !CheckPolicy.HasDamagedRecords(Findings, backup.Name)
         );
 
         // At most one interrupted backup is resumed.
@@ -117,6 +123,9 @@ internal sealed class VolumeBackup(
             BackupInfo[] backups = await chain.ListAsync(token);
             expired = schedule.FindExpiredBackups(backups, policy);
         }
+
+        // The newer backups may all be damaged, so the newest one that has been read back stays until another has been.
+        expired = [.. expired.Where(backup => backup.Name != Findings.VerifiedBackup)];
 
         if (expired.Length > 0 && ListRestoresAsync is not null)
         {
@@ -216,6 +225,10 @@ internal sealed class VolumeBackup(
             CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(),
             Policy = policy,
             Parent = parent?.Name ?? "",
+            Labels = { volume.Labels.ToDictionary() },
+            OperationsPerSecond = volume.Limits.OperationsPerSecond,
+            BytesPerSecond = volume.Limits.BytesPerSecond,
+            StrictLock = volume.HasStrictLock,
         };
     }
 
@@ -284,7 +297,7 @@ internal sealed class VolumeBackup(
         CancellationToken token
     )
     {
-        // The parent's snapshot is not read, but must not be removed in the meantime.
+        // The parent's snapshot is read only to repair packs, but must not be removed in the meantime.
         await using Volume? parentSnapshot = parent is null
             ? null
             : await OpenSnapshotAsync(snapshots, parent.Snapshot, token);
@@ -292,7 +305,11 @@ internal sealed class VolumeBackup(
         _source = source;
         try
         {
-            BackupWriter writer = new(chain, source, parent, engine) { ParentSnapshot = parentSnapshot };
+            BackupWriter writer = new(chain, source, parent, engine)
+            {
+                ParentSnapshot = parentSnapshot,
+                Suspects = new SuspectObjects(Findings),
+            };
             string name = BackupChain.CreateName(backups);
             return await writer.RunAsync(name, record, interrupted, token);
         }

@@ -36,12 +36,14 @@ public sealed class BackupAdmin
     /// Writes a backup to a file, device or stream, as a raw image. A file is replaced only when the image is complete.
     /// </summary>
     /// <param name="path">The file or device, which is used if there is no stream.</param>
+    /// <param name="skippedDamage">If set, damaged data is written as zeros and recorded here.</param>
     public static async Task RestoreAsync(
         BackupRepository target,
         BackupInfo backup,
         string path,
         Stream? stream,
         TransferCounter count,
+        LostRanges? skippedDamage = null,
         CancellationToken cancellationToken = default
     )
     {
@@ -51,12 +53,12 @@ public sealed class BackupAdmin
         count.TotalBytes = backup.Size;
         if (stream is not null)
         {
-            await target.RestoreAsync(backup, stream, count.CountImage(), cancellationToken);
+            await target.RestoreAsync(backup, stream, count.CountImage(), skippedDamage, cancellationToken);
             return;
         }
 
         await using ExportFileStream file = ExportFileStream.Open(path, backup.Size);
-        await target.RestoreAsync(backup, file, count.CountImage(), cancellationToken);
+        await target.RestoreAsync(backup, file, count.CountImage(), skippedDamage, cancellationToken);
         file.Commit();
     }
 
@@ -65,24 +67,24 @@ public sealed class BackupAdmin
     /// process can run that. If the backup cannot be read, the volume is removed.
     /// </summary>
     /// <param name="source">It must stay open until the operation has run.</param>
-    /// <param name="needsSuccessor">Whether to refuse unless the cluster can continue the operation.</param>
     public static async Task<StartedOperation<VolumeInfo>> BeginRestoreAsync(
         BackupRepository source,
         string backup,
         VolumePool pool,
         string name,
-        bool needsSuccessor = false,
+        RestoreOptions? options = null,
         CancellationToken cancellationToken = default
     )
     {
-        BackupOperations.RefuseIfSuccessorIsNeeded(needsSuccessor, BackupOperations.NotATarget);
+        options ??= new RestoreOptions();
+        BackupOperations.RefuseIfSuccessorIsNeeded(options.NeedsSuccessor, BackupOperations.NotATarget);
         OperationRequest request = new() { Kind = OperationKind.BackupRestore, Backup = backup };
         BackupInfo found = await source.GetAsync(backup, cancellationToken);
         RunningJob job = await RestoreJob.BeginAsync(request, found, pool, name, cancellationToken);
         return new StartedOperation<VolumeInfo>(job.Run.Id, RunAsync, job.CloseAsync) { HasSuccessor = false };
 
         async Task<VolumeInfo> RunAsync(TransferCounter count, CancellationToken token) =>
-            pool.ToInfo(await RestoreJob.RunAsync(job, source, found, count.CountData(), token));
+            pool.ToInfo(await RestoreJob.RunAsync(job, pool, source, found, options, count.CountData(), token));
     }
 
     /// <summary>Prepares to verify the backups in a location. That needs no cluster, so its ID is 0.</summary>
@@ -121,18 +123,18 @@ public sealed class BackupAdmin
     }
 
     /// <summary>Begins to create a volume from a backup. If the backup is damaged, the volume is removed.</summary>
-    /// <param name="needsSuccessor">Whether to refuse unless the cluster can continue the operation.</param>
     public async Task<StartedOperation<VolumeInfo>> BeginRestoreAsync(
         string target,
         string backup,
         VolumePool pool,
         string name,
-        bool needsSuccessor = false,
+        RestoreOptions? options = null,
         CancellationToken cancellationToken = default
     )
     {
-        BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor, cancellationToken);
-        return await operations.BeginRestoreAsync(backup, pool, name, cancellationToken);
+        options ??= new RestoreOptions();
+        BackupOperations operations = await OpenOperationsAsync(target, options.NeedsSuccessor, cancellationToken);
+        return await operations.BeginRestoreAsync(backup, pool, name, options, cancellationToken);
     }
 
     /// <summary>

@@ -108,12 +108,17 @@ internal sealed class BackupOperations(
         string id,
         VolumePool pool,
         string name,
+        RestoreOptions options,
         CancellationToken token
     )
     {
         // The backup service is never the successor, because it may not create volumes.
         OperationRequest request = BackupRequests.ForRestore(target, record, id);
-        if (BackupCatalog.IsBucket(record))
+        if (options.SkippedDamage is not null)
+        {
+            RefuseIfSuccessorIsNeeded(NeedsSuccessor, "only this command can list the ranges that are skipped");
+        }
+        else if (BackupCatalog.IsBucket(record))
         {
             request.Successor = OperationSuccessor.Worker;
         }
@@ -142,7 +147,9 @@ internal sealed class BackupOperations(
         {
             using (source)
             {
-                return pool.ToInfo(await RestoreJob.RunAsync(job, source, backup, count.CountData(), stopping));
+                return pool.ToInfo(
+                    await RestoreJob.RunAsync(job, pool, source, backup, options, count.CountData(), stopping)
+                );
             }
         }
 
@@ -166,7 +173,14 @@ internal sealed class BackupOperations(
         (VolumePool pool, VolumeInfo volume) = await catalog.FindVolumeAsync(request, token);
         if (request.Kind == OperationKind.BackupRestore)
         {
-            StartedOperation<VolumeInfo> restore = await BeginRestoreAsync(request.Backup, pool, volume.Name, token);
+            RestoreOptions options = new() { Notify = monitors.Notify };
+            StartedOperation<VolumeInfo> restore = await BeginRestoreAsync(
+                request.Backup,
+                pool,
+                volume.Name,
+                options,
+                token
+            );
             await restore.RunAsync(count, token);
             return;
         }

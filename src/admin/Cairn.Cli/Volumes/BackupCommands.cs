@@ -93,6 +93,11 @@ internal static class BackupCommands
             Value("location", $"Where to store the backups: {LocationHelp}", ParseLocation),
             KeyFile,
             DutyCycle,
+            Duration(
+                "--verify-period",
+                "How often the service reads all data in the target, or 0 to read only new data. Default: 30d.",
+                "30d"
+            ),
             ReplaceTarget,
             AddTargetAsync
         );
@@ -103,12 +108,13 @@ internal static class BackupCommands
         string url,
         string? keyFile,
         int dutyCycle,
+        TimeSpan verifyPeriod,
         bool replace
     )
     {
         BackupLocation location = GetLocation(url, keyFile);
         BackupCatalog catalog = await cli.Admin.Backups.OpenAsync(create: true, cli.Token);
-        BackupTarget target = await catalog.AddTargetAsync(name, location, dutyCycle, replace, cli.Token);
+        BackupTarget target = await catalog.AddTargetAsync(name, location, dutyCycle, replace, verifyPeriod, cli.Token);
 
         string keyReminder = target.IsEncrypted ? "; keep a copy of the key, because a restore needs it" : "";
         await cli.Show(target, _ => [$"added target {target.Name}{keyReminder}"]);
@@ -244,7 +250,7 @@ internal static class BackupCommands
         await cli.Admin.Backups.AddPolicyAsync(policy, replace, cli.Token);
 
         IReadOnlyList<BackupStatus> statuses = await cli.Admin.Backups.GetStatusAsync(cli.Token);
-        int volumeCount = statuses.Count(status => status.Policy == name);
+        int volumeCount = statuses.Count(status => status.Policy == name && status.Gap == "");
         string volumes = Pluralize(volumeCount, "volume");
         await Show(cli, $"added policy {name} for {volumes} at present; it needs the service cairn-backup");
     }
@@ -348,33 +354,31 @@ internal static class BackupCommands
     }
 
     private static Command DefineStatus() =>
-        Define("status", "Show the last backup of each volume that a policy selects.", cli =>
-            cli.ShowAsync(cli.Admin.Backups.GetStatusAsync(cli.Token), FormatStatuses)
+        Define(
+            "status",
+            "Show the newest restore point of each volume that a policy selects, or why it has none.",
+            cli => cli.ShowAsync(cli.Admin.Backups.GetStatusAsync(cli.Token), FormatStatuses)
         );
 
     private static IEnumerable<string> FormatStatuses(IReadOnlyList<BackupStatus> statuses) =>
-        TextTable.Format("VOLUME|POLICY|TARGET|LAST BACKUP|>LAG|ID|STATE", statuses, GetStatusCells);
+        TextTable.Format("VOLUME|POLICY|TARGET|LAST BACKUP|>LAG|ID|VERIFIED|STATE", statuses, GetStatusCells);
 
     private static object?[] GetStatusCells(BackupStatus status)
     {
         string lastSuccess = FormatTime(status.LastSuccess);
         string lag = status.LagSeconds is { } seconds ? FormatDuration(TimeSpan.FromSeconds(seconds)) : "";
-        return [status.Volume, status.Policy, status.Target, lastSuccess, lag, status.LastBackup, FormatState(status)];
-    }
-
-    private static string FormatState(BackupStatus status)
-    {
-        if (status.Error != "")
-        {
-            return $"failed: {status.Error}";
-        }
-
-        if (status.IsLate)
-        {
-            return "late";
-        }
-
-        return status.LastSuccess is null ? "pending" : "ok";
+        string verified = FormatTime(status.LastVerified);
+        return
+        [
+            status.Volume,
+            status.Policy,
+            status.Target,
+            lastSuccess,
+            lag,
+            status.LastBackup,
+            verified,
+            status.Summary,
+        ];
     }
 
     private static Command DefineList() =>
@@ -468,6 +472,10 @@ internal static class BackupCommands
                 "--file FILE",
                 "File or block device to write, or - for standard output. A file is replaced only on success."
             ),
+            Flag(
+                "--skip-damaged",
+                "Restore what is intact, list the ranges that are lost, and then exit with an error."
+            ),
             OperationCommands.NoWait,
             RestoreAsync
         );
@@ -479,6 +487,7 @@ internal static class BackupCommands
         string id,
         VolumePath? volume,
         string? file,
+        bool skipsDamage,
         bool noWait
     )
     {
@@ -494,16 +503,47 @@ internal static class BackupCommands
             throw Usage("--no-wait applies only to --volume, because the cluster cannot write a local file");
         }
 
+        LostRanges? skipped = skipsDamage ? new LostRanges() : null;
         if (volume is not null)
         {
-            await RestoreToVolumeAsync(cli, repository, id, volume, noWait);
+            RestoreOptions options = new()
+            {
+                SkippedDamage = skipped,
+                NeedsSuccessor = noWait,
+                Notify = cli.Notify,
+            };
+            await RestoreToVolumeAsync(cli, repository, id, volume, options);
         }
         else if (file is not null)
         {
             using BackupRepository source = await OpenRepositoryAsync(cli, repository);
             BackupInfo backup = await source.GetAsync(id, cli.Token);
-            await RestoreToFileAsync(cli, source, backup, id, file);
+            await RestoreToFileAsync(cli, source, backup, skipped, file);
         }
+
+        ReportLostRanges(cli, id, skipped?.ToList() ?? []);
+    }
+
+    /// <summary>Lists the ranges that a restore has skipped, and fails if there are any.</summary>
+    /// <remarks>The list goes to standard error, because the image may go to standard output.</remarks>
+    private static void ReportLostRanges(Invocation cli, string id, IReadOnlyList<LostRange> ranges)
+    {
+        if (ranges.Count == 0)
+        {
+            return;
+        }
+
+        foreach (LostRange range in ranges)
+        {
+            cli.Notify($"lost {range.Length} bytes at offset {range.Offset}: {PrintableText.Sanitize(range.Cause)}");
+        }
+
+        string total = FormatBytes(ranges.Sum(static range => range.Length));
+        throw new BackupException(
+            ErrorCode.DataCorrupt,
+            $"backup {id} is damaged: {total} in {Pluralize(ranges.Count, "range")} could not be restored, "
+                + "and read as zeros; everything else has been restored"
+        );
     }
 
     private static async Task RestoreToVolumeAsync(
@@ -511,15 +551,15 @@ internal static class BackupCommands
         RepositoryArguments repository,
         string id,
         VolumePath volume,
-        bool noWait
+        RestoreOptions options
     )
     {
         using BackupRepository? location = await OpenIfLocationAsync(cli, repository);
         VolumePool pool = await VolumeCommands.OpenAsync(cli, volume);
         StartedOperation<VolumeInfo> restore = location is null
-            ? await cli.Admin.Backups.BeginRestoreAsync(repository.Target, id, pool, volume.Name, noWait, cli.Token)
-            : await BackupAdmin.BeginRestoreAsync(location, id, pool, volume.Name, noWait, cli.Token);
-        await OperationCommands.RunAsync(cli, id, restore, noWait, (_, moved) =>
+            ? await cli.Admin.Backups.BeginRestoreAsync(repository.Target, id, pool, volume.Name, options, cli.Token)
+            : await BackupAdmin.BeginRestoreAsync(location, id, pool, volume.Name, options, cli.Token);
+        await OperationCommands.RunAsync(cli, id, restore, options.NeedsSuccessor, (_, moved) =>
             VolumeTransferCommands.ShowTransfer(cli, moved, $"restored backup {id} to {volume}: {moved.Throughput}")
         );
     }
@@ -529,21 +569,21 @@ internal static class BackupCommands
         Invocation cli,
         BackupRepository source,
         BackupInfo backup,
-        string id,
+        LostRanges? skipped,
         string file
     )
     {
         // Without a stream, the library opens the file itself.
         bool isStandardOutput = StandardOutput.IsStandardOutputPath(file);
         await using Stream? standardOutput = isStandardOutput ? new StandardOutput() : null;
-        TransferView moved = await TransferProgress.RunAsync(cli, id, progress =>
-            BackupAdmin.RestoreAsync(source, backup, file, standardOutput, progress, cli.Token)
+        TransferView moved = await TransferProgress.RunAsync(cli, backup.Id, progress =>
+            BackupAdmin.RestoreAsync(source, backup, file, standardOutput, progress, skipped, cli.Token)
         );
 
         // If the image goes to standard output, a summary would corrupt it.
         if (!isStandardOutput)
         {
-            string message = $"restored backup {id} to {file}: {moved.Throughput}";
+            string message = $"restored backup {backup.Id} to {file}: {moved.Throughput}";
             await VolumeTransferCommands.ShowTransfer(cli, moved, message);
         }
     }

@@ -1,3 +1,4 @@
+using Cairn.Backups.Verification;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Operations;
 using Cairn.Volumes.Operations;
@@ -163,7 +164,8 @@ internal sealed class BackupAttempt(
         CancellationToken token
     )
     {
-        using BackupRepository repository = await OpenTargetAsync(token);
+        TargetRecord target = await ReadTargetAsync(token);
+        using BackupRepository repository = await catalog.OpenTargetAsync(request.BackupTarget, target, token);
         string[] ids = BackupRequests.GetVerifiedIds(request);
         try
         {
@@ -187,8 +189,30 @@ internal sealed class BackupAttempt(
         run.Outcome = $"{results.Count - failures.Count} of {results.Count} backup(s) can be restored";
         if (failures.Count > 0)
         {
+            await RequestScrubsAsync(target, failures, token);
             BackupVerification first = failures[0];
             throw new VerdictException(ErrorCode.DataCorrupt, $"{run.Outcome}; {first.Backup.Id}: {first.Problem}");
+        }
+    }
+
+    /// <summary>Has the service read the chains with damage that it does not know of, so that it can repair them.</summary>
+    private async Task RequestScrubsAsync(
+        TargetRecord target,
+        List<BackupVerification> failures,
+        CancellationToken token
+    )
+    {
+        IEnumerable<BackupInfo> damaged = failures
+            .Select(static failure => failure.Backup)
+            .Where(static backup => backup.IsComplete);
+        foreach (var backups in damaged.GroupBy(backup => ChainKey.Of(request.BackupTarget, target, backup.Id)))
+        {
+            ChainEntry entry = await catalog.Chains.ReadAsync(backups.Key, token);
+            IEnumerable<string> known = entry.Record.DamagedBackups.Select(static backup => backup.Name);
+            if (backups.Select(static backup => backup.Name).Except(known).Any())
+            {
+                await catalog.Chains.RequestScrubAsync(entry.Key, token);
+            }
         }
     }
 
@@ -200,7 +224,7 @@ internal sealed class BackupAttempt(
         BackupInfo backup = await repository.GetAsync(request.Backup, stopping);
         (VolumePool pool, _) = await catalog.FindVolumeAsync(request, stopping);
         RunningJob job = await RunningJob.ContinueAsync(pool, request.Volume, run, stopping);
-        await RestoreJob.RunAsync(job, repository, backup, progress: null, token);
+        await RestoreJob.RunAsync(job, pool, repository, backup, new RestoreOptions(), progress: null, token);
     }
 
     /// <summary>A verification has read everything, and its result is negative.</summary>

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using Cairn.Backups.Verification;
 using Cairn.Maps.Commands;
 
 namespace Cairn.Backups.Operations;
@@ -67,6 +68,17 @@ internal static class BackupRequests
         request.Backup = ids.Count == 1 ? list : "";
         request.Key = $"{name}/{Convert.ToHexStringLower(digest)}";
         request.AddOption(BackupsOption, list);
+        return request;
+    }
+
+    /// <summary>The service's check of one chain. Its key never replaces a manual verification.</summary>
+    public static OperationRequest ForCheck(ChainKey chain, TargetRecord target)
+    {
+        OperationRequest request = Create(OperationKind.BackupVerify, chain.Target, target);
+        request.Backup = chain.Chain;
+        request.Key = $"{chain.Target}/{chain.Chain}";
+        request.Successor = OperationSuccessor.Service;
+        request.Expendable = true;
         return request;
     }
 

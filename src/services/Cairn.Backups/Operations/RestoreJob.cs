@@ -35,17 +35,19 @@ internal static class RestoreJob
     /// <summary>Copies what earlier attempts have not, and records how the attempt has ended.</summary>
     public static Task<VolumeReply> RunAsync(
         RunningJob job,
+        VolumePool pool,
         BackupRepository repository,
         BackupInfo backup,
+        RestoreOptions options,
         IProgress<CopyProgress>? progress,
         CancellationToken token
     )
     {
         return job.RunAsync(FillAsync, token);
 
-        Task<VolumeReply> FillAsync(CancellationToken stopping)
+        async Task<VolumeReply> FillAsync(CancellationToken stopping)
         {
-            ExtentSource source = repository.CreateSource(backup, job.StartOffset);
+            ExtentSource source = repository.CreateSource(backup, job.StartOffset, options.SkippedDamage);
             if (source.Size != job.Volume.Size)
             {
                 throw new BackupException(
@@ -54,7 +56,45 @@ internal static class RestoreJob
                 );
             }
 
-            return VolumeOperations.FillAsync(job, source, progress, stopping);
+            // The settings come first, so that no kill can leave a usable volume that its policy does not select.
+            await RestoreSettingsAsync(pool, job.Volume.Info, backup.Record!, options, stopping);
+            return await VolumeOperations.FillAsync(job, source, progress, stopping);
+        }
+    }
+
+    /// <summary>Gives a volume the labels, the limits and the lock mode that are stored in a backup.</summary>
+    private static async Task RestoreSettingsAsync(
+        VolumePool pool,
+        VolumeInfo volume,
+        StartRecord record,
+        RestoreOptions options,
+        CancellationToken token
+    )
+    {
+        if (record.Labels.Count > 0)
+        {
+            await pool.UpdateAsync(volume, new VolumeSettings { Labels = record.Labels }, token);
+        }
+
+        if (record is { OperationsPerSecond: 0, BytesPerSecond: 0, StrictLock: false })
+        {
+            return;
+        }
+
+        VolumeSettings limitsAndLockMode = new()
+        {
+            OperationsPerSecond = record.OperationsPerSecond,
+            BytesPerSecond = record.BytesPerSecond,
+            HasStrictLock = record.StrictLock,
+        };
+        try
+        {
+            await pool.UpdateAsync(volume, limitsAndLockMode, token);
+        }
+        catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied)
+        {
+            // A client that may create volumes but not manage them must still get its data back.
+            options.Notify($"the limits and the lock mode of the backup are not restored: {e.Message}");
         }
     }
 

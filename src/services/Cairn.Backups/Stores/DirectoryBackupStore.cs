@@ -11,6 +11,9 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
 {
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
+    /// <summary>EIO, which the framework reports as the HResult of an exception.</summary>
+    private const int InputOutputErrno = 5;
+
     /// <summary>Whether the header has been seen. A directory that is being prepared has none yet.</summary>
     private volatile bool _isPrepared;
 
@@ -55,6 +58,19 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
         {
             return null;
         }
+    }
+
+    private static ErrorCode Classify(Exception error, string verb, string path)
+    {
+        if (error is not IOException)
+        {
+            return ErrorCode.FileAccessDenied;
+        }
+
+        // A bad sector in a pack or an index is damage like any other, which can be skipped or repaired.
+        bool isBadSector = error.HResult == InputOutputErrno && verb == "read";
+        bool isData = path.StartsWith("data/", StringComparison.Ordinal) && Path.GetFileName(path) != ChainState.Marker;
+        return isBadSector && isData ? ErrorCode.DataCorrupt : ErrorCode.IoError;
     }
 
     /// <summary>Creates a file, and syncs its content.</summary>
@@ -208,7 +224,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                ErrorCode code = e is IOException ? ErrorCode.IoError : ErrorCode.FileAccessDenied;
+                ErrorCode code = Classify(e, verb, path);
                 throw new BackupException(code, $"cannot {verb} {path} in {root}: {e.Message}", e);
             }
         }

@@ -7,7 +7,16 @@ import { Page } from "../components/Page";
 import { formatAge } from "../format";
 import { linkColumn, statusColumn, type Column } from "../table/columns";
 import { Table } from "../table/Table";
-import type { Status } from "../tone";
+import type { Status, Tone } from "../tone";
+
+const STATE_TONES: Record<Api["BackupStatus"]["state"], Tone> = {
+  ok: "ok",
+  pending: "off",
+  late: "warn",
+  failed: "bad",
+  damaged: "bad",
+  unprotected: "warn",
+};
 
 /** Shows the latest backup of each volume, and the policies and targets that produce them. */
 export function BackupsPage() {
@@ -38,6 +47,11 @@ function VolumesCard({ status }: Api["BackupOverview"]) {
       value: (row) => row.last_success ?? "",
       render: (row) => (row.last_success ? formatAge(row.last_success) : "never"),
     },
+    {
+      title: "Verified restore point",
+      value: (row) => row.last_verified ?? "",
+      render: (row) => (row.last_verified ? formatAge(row.last_verified) : "none"),
+    },
   ];
 
   function renderActions(selected: Api["BackupStatus"][]) {
@@ -50,7 +64,7 @@ function VolumesCard({ status }: Api["BackupOverview"]) {
         name="backed-up volumes"
         rows={status}
         columns={columns}
-        getId={(row) => `${row.policy} ${row.volume}`}
+        getId={(row) => `${row.policy} ${row.target} ${row.volume}`}
         actions={renderActions}
         emptyText="No policy selects a volume."
       />
@@ -59,16 +73,7 @@ function VolumesCard({ status }: Api["BackupOverview"]) {
 }
 
 function getBackupStatus(row: Api["BackupStatus"]): Status {
-  if (row.error) {
-    return { tone: "bad", text: `failed: ${row.error}` };
-  }
-  if (row.is_late) {
-    return { tone: "warn", text: "late" };
-  }
-  if (row.last_success) {
-    return { tone: "ok", text: "ok" };
-  }
-  return { tone: "off", text: "pending" };
+  return { tone: STATE_TONES[row.state], text: row.summary };
 }
 
 function PoliciesCard({ policies, targets }: Api["BackupOverview"]) {

@@ -1,4 +1,4 @@
-namespace Cairn.Backups;
+namespace Cairn.Backups.Verification;
 
 /// <summary>
 /// Estimates how much of a verification is done. The amount of data is not known in advance, so all backups count

@@ -1,0 +1,17 @@
+namespace Cairn.Backups;
+
+/// <summary>How a backup is restored to a volume.</summary>
+public sealed record RestoreOptions
+{
+    /// <summary>
+    /// If set, damaged data is skipped and recorded here. The cluster cannot continue such a restore, because the caller
+    /// would not learn what was skipped afterward.
+    /// </summary>
+    public LostRanges? SkippedDamage { get; init; }
+
+    /// <summary>Whether to refuse unless the cluster can continue the operation.</summary>
+    public bool NeedsSuccessor { get; init; }
+
+    /// <summary>Receives a message for each setting of the volume that could not be restored.</summary>
+    public Action<string> Notify { get; init; } = static _ => { };
+}
