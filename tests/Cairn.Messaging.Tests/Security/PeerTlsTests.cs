@@ -55,7 +55,7 @@ public sealed class PeerTlsTests : IDisposable
     private static X509Certificate2 CreateCertificate(string issuerUrl)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        CertificateRequest request = new("CN=client.stranger", key, HashAlgorithmName.SHA256);
+        CertificateRequest request = new("CN=client.unknown", key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509AuthorityInformationAccessExtension(ocspUris: null, [issuerUrl]));
         using X509Certificate2 certificate = request.Create(
             new X500DistinguishedName("CN=unknown CA"),

@@ -4,7 +4,7 @@ using Cairn.Maps.Losses;
 
 namespace Cairn.Backups.Verification;
 
-/// <summary>The backups of one volume in one target. The target's ID tells it from a later one of the same name.</summary>
+/// <summary>The backups of one volume in one target. The target's ID distinguishes it from a later namesake.</summary>
 internal readonly record struct ChainKey(string Target, string TargetId, string Chain)
 {
     /// <summary>The omap key of the <see cref="ChainRecord"/>, which only a check writes.</summary>

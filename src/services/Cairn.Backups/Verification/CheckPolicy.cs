@@ -53,9 +53,9 @@ internal static class CheckPolicy
     {
         // Sequence numbers are used again after the newest backups have been removed. Names then do not show what is new.
         bool hasCheckedOrLater = backups.Any(backup => string.CompareOrdinal(backup.Name, record.CheckedBackup) >= 0);
-        bool hasReusedNumber = backups.Any(backup =>
-            WasChecked(record, backup.Name) && backup.Record?.CreatedUnixMs > record.CheckedCreatedUnixMs
-        );
+        HashSet<uint> listed = [.. record.ListedBackups];
+        IEnumerable<BackupInfo> seeminglyChecked = backups.Where(backup => WasChecked(record, backup.Name));
+        bool hasReusedNumber = seeminglyChecked.Any(backup => !listed.Contains(GetRandomPart(backup)));
         bool isUsable = hasCheckedOrLater && !hasReusedNumber && !isScrubDue;
         return isUsable ? record : new ChainRecord();
     }
@@ -100,7 +100,7 @@ internal static class CheckPolicy
         // The data of a backup whose records are damaged has not been read, so it does not count as checked.
         BackupInfo? lastRead = backups.LastOrDefault(backup => !HasDamagedRecords(record, backup.Name));
         record.CheckedBackup = lastRead?.Name ?? "";
-        record.CheckedCreatedUnixMs = lastRead?.Record?.CreatedUnixMs ?? 0;
+        record.ListedBackups.AddRange(backups.Select(GetRandomPart));
         record.Volume = backups.LastOrDefault(static backup => backup.Record is not null)?.Volume ?? "";
 
         HashSet<string> damaged = [.. failures.Select(static found => found.Backup.Name)];
@@ -124,6 +124,9 @@ internal static class CheckPolicy
 
     public static string Shorten(string message) =>
         message.Length > MaxMessageLength ? message[..MaxMessageLength] : message;
+
+    private static uint GetRandomPart(BackupInfo backup) =>
+        Convert.ToUInt32(backup.Name[(BackupChain.SequenceDigits + 1)..], fromBase: 16);
 
     private static ChainRecord.Types.DamagedBackup Describe(BackupFindings failure) =>
         new()
