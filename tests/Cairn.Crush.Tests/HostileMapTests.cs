@@ -163,4 +163,32 @@ public sealed class HostileMapTests
         };
         ErrorAssert.Is(ErrorCode.CrushMapInvalid, Assert.Throws<CrushException>(map.Validate), "'other'");
     }
+
+    [Fact]
+    public void A_shadow_bucket_with_the_name_of_a_regular_bucket_is_rejected()
+    {
+        CrushMap map = CreateMapWithClass();
+        CrushBucket shadow = map.Tree.FindBucket("default~ssd")!;
+        map = map with { Buckets = map.Buckets.SetItem(shadow.Id, shadow with { Name = "other" }) };
+
+        ErrorAssert.Is(ErrorCode.CrushMapInvalid, Assert.Throws<CrushException>(map.Validate), "'other'");
+    }
+
+    [Fact]
+    public void A_shadow_bucket_cannot_be_renamed()
+    {
+        var editor = new CrushEditor(CreateMapWithClass());
+
+        CrushException refusal = Assert.Throws<CrushException>(() => editor.Rename("default~ssd", "other"));
+
+        ErrorAssert.Is(ErrorCode.InvalidArgument, refusal, "shadow bucket");
+    }
+
+    private static CrushMap CreateMapWithClass()
+    {
+        var editor = new CrushEditor(CrushMap.CreateDefault());
+        editor.SetDevice(0, 0x10000, CrushLocation.ParseAll("root=default host=a"));
+        editor.Classes.Set(0, "ssd");
+        return editor.ToMap();
+    }
 }

@@ -45,6 +45,9 @@ public sealed record CrushBucket
         }
     }
 
+    /// <summary>Whether the name has the form of a shadow bucket's, such as <c>default~ssd</c>.</summary>
+    internal bool HasShadowName => Name.Contains('~', StringComparison.Ordinal);
+
     /// <summary>Returns the index in <see cref="Items"/> of the item with this id, or -1.</summary>
     public int IndexOf(int item)
     {

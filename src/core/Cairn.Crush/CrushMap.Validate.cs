@@ -143,6 +143,12 @@ public sealed partial record CrushMap
                 $"invalid shadow bucket {shadow} for bucket {key.Bucket} and class {key.Class}: the shadow bucket, "
                     + $"the bucket or the class does not exist"
             );
+
+            // A rebuild of the shadow trees would take a bucket with any other name for a regular one, and keep it.
+            Require(
+                Buckets[shadow].HasShadowName,
+                $"shadow bucket '{Buckets[shadow].Name}' has no '~' in its name; expected a name such as 'default~ssd'"
+            );
         }
 
         RequireNoShadowsInRegularBuckets(shadows);

@@ -88,6 +88,14 @@ public sealed partial class CrushEditor
         int id = _draft.GetItemId(from);
         RequireUnusedName(to);
 
+        if (_draft.Tree.IsShadow(id))
+        {
+            throw new CrushException(
+                ErrorCode.InvalidArgument,
+                $"cannot rename '{from}': it is a shadow bucket, named after its original bucket and device class"
+            );
+        }
+
         if (id >= 0)
         {
             _draft.AddOrUpdate(_draft.Devices[id] with { Name = to });

@@ -178,7 +178,7 @@ internal sealed class ShadowTreeBuilder
             _reservedIds.Add(id);
 
             // If a regular bucket has this id, it stays, and building the shadow bucket reports the conflict.
-            if (_map.Buckets.TryGetValue(id, out CrushBucket? bucket) && HasShadowName(bucket))
+            if (_map.Buckets.TryGetValue(id, out CrushBucket? bucket) && bucket.HasShadowName)
             {
                 _buckets.Remove(id);
             }
@@ -189,8 +189,6 @@ internal sealed class ShadowTreeBuilder
             _chooseArgs[set] = args with { Buckets = args.Buckets.RemoveRange(_map.Shadows.Values) };
         }
     }
-
-    private static bool HasShadowName(CrushBucket bucket) => bucket.Name.Contains('~', StringComparison.Ordinal);
 
     /// <summary>Removes the shadow buckets of the given buckets, and reserves their ids.</summary>
     private void DiscardShadowsOf(SortedSet<int> stale)

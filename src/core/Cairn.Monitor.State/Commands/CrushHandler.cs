@@ -195,15 +195,6 @@ internal static class CrushHandler
             return ChangeResult.NotFound(ErrorCode.CrushItemNotFound, $"bucket '{command.Bucket}' does not exist");
         }
 
-        if (tree.IsShadow(bucket.Id))
-        {
-            return ChangeResult.Refused(
-                ErrorCode.InvalidArgument,
-                $"cannot rename '{command.Bucket}': "
-                    + "it is a shadow bucket, named after its original bucket and device class"
-            );
-        }
-
         CrushEditor editor = new(draft.Map.Crush);
         editor.Rename(command.Bucket, command.NewName);
 
