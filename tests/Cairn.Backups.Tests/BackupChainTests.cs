@@ -524,11 +524,12 @@ public sealed class BackupChainTests(BackupFixture cluster) : IClassFixture<Back
 
     private async Task<IReadOnlyList<BackupResult>> BackUpAsync(Func<int, Task>? before = null, bool isFull = false)
     {
-        VolumeBackup backup = new(Open(before).GetChain(_volume.Id), Pool, _volume, "t", new CopyEngine());
+        VolumeBackup member = new(Open(before).GetChain(_volume.Id), Pool, _volume, "t", new CopyEngine());
+        GroupBackup backup = new([member]) { IsFull = isFull };
         try
         {
-            IReadOnlyList<BackupResult> results = await backup.RunAsync("", isFull, default);
-            await backup.PruneAsync("", schedule: null, default);
+            IReadOnlyList<BackupResult> results = await backup.RunAsync(default);
+            await backup.PruneAsync(new ExpiryRules(Policy: "", Schedule: null), default);
             return results;
         }
         finally

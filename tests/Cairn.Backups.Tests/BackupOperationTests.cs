@@ -65,7 +65,7 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
         BackupInfo stored = await source.ListAsync().SingleAsync();
         OperationRequest request = BackupRequests.ForRestore(_name, await ReadTargetAsync(), stored.Id);
         request.Successor = OperationSuccessor.Worker;
-        var job = await RestoreJob.BeginAsync(request, stored, fixture.Pool, $"{_name}-2", default);
+        var job = await RestoreJob.BeginAsync(request, stored, fixture.Pool, $"{_name}-2", new RestoreOptions(), default);
         await job.Volume.WriteAsync(0, _data);
         job.Run.SetCheckpoint(new OperationCheckpoint { Offset = SegmentMap.Bytes });
         ConcurrentQueue<string> read = new();
@@ -288,15 +288,15 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
     private async Task<string> RunPolicyAsync()
     {
         TargetRecord target = await ReadTargetAsync();
-        OperationRequest request = BackupRequests.ForPolicy(_name, _name, target, _volume);
-        BackupOrder order = new(_name, target, _volume) { Policy = _name };
+        BackupOrder order = new(_name, target, [_volume]) { Policy = _name };
+        OperationRequest request = BackupRequests.ForPolicy(order);
 
         IReadOnlyList<BackupResult> results = [];
         await using OperationRun run = await _catalog.Operations.StartAsync(request, default);
         await run.RunAsync(BackUpAsync, default);
         return Assert.Single(results).Backup.Id;
 
-        async Task BackUpAsync(CancellationToken token) => results = await _catalog.RunAsync(order, run, token);
+        async Task BackUpAsync(CancellationToken token) => results = await new BackupRun(_catalog, order, run).RunAsync(token);
     }
 
     private async Task<MemoryBucket> UseBucketAsync()
@@ -308,7 +308,7 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
 
     private async Task QueueBackupAsync(OperationSuccessor successor)
     {
-        OperationRequest request = BackupRequests.ForBackup(_name, await ReadTargetAsync(), _volume, isFull: false);
+        OperationRequest request = BackupRequests.ForBackup(new(_name, await ReadTargetAsync(), [_volume]));
         request.Successor = successor;
         OperationRun run = await _catalog.Operations.StartAsync(request, default);
         await run.DisposeAsync();

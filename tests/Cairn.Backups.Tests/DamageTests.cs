@@ -135,7 +135,7 @@ public sealed class DamageTests(BackupFixture cluster) : IClassFixture<BackupFix
         FlipBit($"{backups[2].Name}/0.0");
         await CheckAsync();
 
-        await CreateBackup().PruneAsync("p", new BackupSchedule(["monthly=1"]), default);
+        await new GroupBackup([CreateBackup()]).PruneAsync(new("p", new BackupSchedule(["monthly=1"])), default);
 
         Assert.Contains(await Chain.ListAsync(default), backup => backup.Id == backups[1].Id);
     }
@@ -191,7 +191,8 @@ public sealed class DamageTests(BackupFixture cluster) : IClassFixture<BackupFix
 
     private async Task<BackupInfo> BackUpAsync()
     {
-        BackupResult result = Assert.Single(await CreateBackup().RunAsync("p", isFull: false, default));
+        GroupBackup backup = new([CreateBackup()]) { Policy = "p" };
+        BackupResult result = Assert.Single(await backup.RunAsync(default));
         _expected[result.Backup.Name] = new Dictionary<long, byte>(_content);
         return result.Backup;
     }

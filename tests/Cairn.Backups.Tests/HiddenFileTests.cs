@@ -304,9 +304,9 @@ public sealed class HiddenFileTests
             _kept.RemoveAll(expired.Contains);
             _givenUp.AddRange(expired);
 
-            // Pruning does not use the cluster.
-            VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", engine: null!);
-            return backup.PruneAsync(Policy, new BackupSchedule([$"daily={Retained}"]), default);
+            PrunedChain chain = new(Chain, VerifiedBackup: "", HasUncollectedData: false);
+            ExpiryRules rules = new(Policy, new BackupSchedule([$"daily={Retained}"]));
+            return ChainPruner.RunAsync([chain], rules, default);
         }
 
         /// <summary>The user confirms only a list that has every backup.</summary>

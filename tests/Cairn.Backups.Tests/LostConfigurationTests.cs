@@ -60,10 +60,10 @@ public sealed class LostConfigurationTests(BackupFixture fixture) : IClassFixtur
     {
         VolumeInfo volume = await fixture.Pool.GetAsync("db");
         TargetRecord target = await catalog.ReadTargetAsync(Name, default);
-        BackupOrder order = new(Name, target, volume) { Policy = Name };
-        await using IObjectLock held = await catalog.LockAsync(Name, volume, static _ => { }, default);
-        OperationRun? run = await catalog.TryStartAsync(BackupRequests.ForPolicy(Name, Name, target, volume), default);
-        await run!.RunAsync(stopping => catalog.RunAsync(order, run, stopping), default);
+        BackupOrder order = new(Name, target, [volume]) { Policy = Name };
+        await using BackupLocks held = await catalog.LockAsync(order, static _ => { }, default);
+        OperationRun? run = await catalog.TryStartAsync(BackupRequests.ForPolicy(order), default);
+        await run!.RunAsync(new BackupRun(catalog, order, run).RunAsync, default);
 
         using BackupRepository repository = await catalog.OpenTargetAsync(Name);
         return await repository.ListAsync().CountAsync();

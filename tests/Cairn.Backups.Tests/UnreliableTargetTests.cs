@@ -198,9 +198,9 @@ public sealed class UnreliableTargetTests : IDisposable
         await Chain.StartAsync(GetName(2), new StartRecord { CreatedUnixMs = TimeSpan.MillisecondsPerDay }, default);
         _store.IsUnlisted = static path => path == Inventory || Path.GetExtension(path) == ".manifest";
         _store.IsUnreadable = _store.IsUnlisted;
-        VolumeBackup backup = new(Chain, pool: null!, volume: null!, "target", engine: null!);
+        PrunedChain chain = new(Chain, VerifiedBackup: "", HasUncollectedData: false);
 
-        await backup.PruneAsync(policy: "", new BackupSchedule(["daily=1"]), default);
+        await ChainPruner.RunAsync([chain], new ExpiryRules(Policy: "", new BackupSchedule(["daily=1"])), default);
 
         _store.IsUnreadable = static _ => false;
         await AssertRestorableAsync(1);

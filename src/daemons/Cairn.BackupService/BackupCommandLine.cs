@@ -31,6 +31,12 @@ internal static class BackupCommandLine
         DefaultValueFactory = static _ => 2,
     };
 
+    private static readonly Option<string> HookDirectory = new("--hook-dir")
+    {
+        Description = "Directory with the programs that policies can name as hooks.",
+        DefaultValueFactory = static _ => BackupScheduler.DefaultHookDirectory,
+    };
+
     public static RootCommand Build()
     {
         RootCommand root = new("Carry out the cluster's backup policies.")
@@ -38,6 +44,7 @@ internal static class BackupCommandLine
             Daemon.Options.Conf,
             Daemon.Options.TlsDirectory,
             Concurrency,
+            HookDirectory,
             Daemon.Options.Metrics,
             Daemon.Options.StateDirectory,
         };
@@ -61,7 +68,7 @@ internal static class BackupCommandLine
         PoolContext catalogPool = await client.OpenPoolAsync(BackupCatalog.PoolName, stopping);
         BackupStatusPublisher publisher = new(time);
         ServiceKeyring keyring = new(ServiceKeyOwner.Backup, () => new ServiceClient(cluster), time);
-        BackupScheduler scheduler = CreateScheduler(client, catalogPool, keyring, publisher, time, logger);
+        BackupScheduler scheduler = CreateScheduler(client, catalogPool, keyring, publisher, host);
 
         host.NotifyReady();
         logger.Started();
@@ -102,12 +109,13 @@ internal static class BackupCommandLine
         PoolContext catalogPool,
         ServiceKeyring keyring,
         BackupStatusPublisher publisher,
-        TimeProvider time,
-        ILogger logger
+        DaemonHost host
     )
     {
-        return new BackupScheduler(client, catalogPool, keyring, time)
+        ILogger logger = host.Logger;
+        return new BackupScheduler(client, catalogPool, keyring, host.Time)
         {
+            HookDirectory = Path.GetFullPath(host.Arguments.GetRequiredValue(HookDirectory)),
             OnCompleted = result =>
             {
                 publisher.AddStoredBytes(result.StoredBytes);

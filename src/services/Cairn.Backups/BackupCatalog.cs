@@ -1,4 +1,5 @@
 using Cairn.Backups.Conversion;
+using Cairn.Backups.Locking;
 using Cairn.Backups.Operations;
 using Cairn.Backups.Verification;
 using Cairn.Common;
@@ -7,8 +8,6 @@ using Cairn.Maps.Commands;
 using Cairn.Maps.Losses;
 using Cairn.Messaging.Operations;
 using Cairn.Volumes.Catalog;
-using Cairn.Volumes.Copying;
-using Cairn.Volumes.Operations;
 
 namespace Cairn.Backups;
 
@@ -37,6 +36,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
     internal OperationChannel Operations => CatalogClient.For(client).Operations;
 
+    internal CairnClient Client => client;
+
+    internal TimeProvider Time => time;
+
     internal ChainRecordTable Chains { get; } = new(pool);
 
     /// <summary>
@@ -44,23 +47,21 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// This requires the mon capability <c>allow *</c>.
     /// </summary>
     /// <param name="name">1 to 32 letters, digits, '-' and '_'.</param>
-    /// <param name="dutyCycle">See <see cref="BackupTarget.DutyCycle"/>: 1 to 100.</param>
-    /// <param name="verifyPeriod">How often the service reads all data: never if zero, and every 30 days if null.</param>
     public async Task<BackupTarget> AddTargetAsync(
         string name,
         BackupLocation location,
-        int dutyCycle = DefaultDutyCycle,
+        TargetOptions? options = null,
         bool replace = false,
-        TimeSpan? verifyPeriod = null,
         CancellationToken token = default
     )
     {
+        options ??= new TargetOptions();
         TargetRecord target = location.ToRecord();
-        target.DutyCycle = dutyCycle;
-        if (verifyPeriod is not null)
+        target.DutyCycle = options.DutyCycle;
+        if (options.VerifyPeriod is not null)
         {
-            ArgumentOutOfRangeException.ThrowIfLessThan(verifyPeriod.Value, TimeSpan.Zero);
-            target.VerifyPeriodMs = (long)verifyPeriod.Value.TotalMilliseconds;
+            ArgumentOutOfRangeException.ThrowIfLessThan(options.VerifyPeriod.Value, TimeSpan.Zero);
+            target.VerifyPeriodMs = (long)options.VerifyPeriod.Value.TotalMilliseconds;
         }
 
         TargetSecrets secrets = location.GetSecrets();
@@ -74,6 +75,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
         async Task PrepareAsync()
         {
+            target.LockRule = await BucketInspector.InspectAsync(location, options, time, token);
+
             BackupRepository repository = await BackupRepository.OpenAsync(location, time, create: true, token);
             repository.Dispose();
         }
@@ -88,7 +91,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// <param name="entity">
     /// The client to authenticate as, which needs the profiles volumes and volumes-backup for the pool.
     /// </param>
-    /// <inheritdoc cref="AddTargetAsync(string, BackupLocation, int, bool, TimeSpan?, CancellationToken)" path="/param"/>
+    /// <param name="dutyCycle">See <see cref="BackupTarget.DutyCycle"/>: 1 to 100.</param>
     public Task<BackupTarget> AddClusterTargetAsync(
         string name,
         string configFile,
@@ -394,13 +397,19 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         BackupConfig config = await ReadAsync(token);
         var sorted = config.Policies.OrderBy(static entry => entry.Key, StringComparer.Ordinal);
         BackupApprovals approvals = await GetApprovalsAsync(token);
-        IEnumerable<BackupPolicy> policies = sorted.Select(entry =>
-            Describe(entry.Key, entry.Value) with
+        List<BackupPolicy> policies = [];
+        foreach ((string name, PolicyRecord record) in sorted)
+        {
+            List<string> sources = [];
+            foreach (PolicyRecord.Types.Source source in record.Sources)
             {
-                IsApproved = approvals.Includes(entry.Key, entry.Value),
+                sources.Add(await GetPresentNameAsync(source, token));
             }
-        );
-        return [.. policies];
+
+            policies.Add(Describe(name, record, sources) with { IsApproved = approvals.Includes(name, record) });
+        }
+
+        return policies;
     }
 
     /// <summary>Returns the pools in which the volumes of the approved policies are now.</summary>
@@ -516,111 +525,74 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         return VolumePool.FindAsync(client, volume.Pool, volume.Id, token);
     }
 
-    /// <summary>
-    /// Takes the lock of a volume and target, or returns null if it is held. The lock only avoids duplicate work, so
-    /// its loss does not stop a backup.
-    /// </summary>
-    /// <remarks>
-    /// The key of an operation cannot replace the lock. It is free as soon as the operation is canceled, although the
-    /// runner writes to the target until it learns of that.
-    /// </remarks>
-    internal async Task<IObjectLock?> TryLockAsync(string target, VolumeInfo volume, CancellationToken token)
-    {
-        try
-        {
-            return await pool.TryLockAsync(LocksObject, GetLock(target, volume), token);
-        }
-        catch (ObjectNotFoundException)
-        {
-            // This is the cluster's first backup, or the object has been lost.
-            await pool.CreateAsync(LocksObject, exclusive: false, token);
-            return await pool.TryLockAsync(LocksObject, GetLock(target, volume), token);
-        }
-    }
-
-    /// <summary>Takes the lock of a volume and target.</summary>
-    /// <param name="onWaiting">Receives the reason if that has to wait.</param>
-    internal async Task<IObjectLock> LockAsync(
-        string target,
-        VolumeInfo volume,
-        Action<string> onWaiting,
+    /// <summary>Returns the order that an operation describes, with the volumes as they are now.</summary>
+    internal async Task<BackupOrder> ReadOrderAsync(
+        OperationRequest request,
+        TargetRecord target,
         CancellationToken token
     )
     {
-        IObjectLock? held = await TryLockAsync(target, volume, token);
-        if (held is not null)
+        List<VolumeInfo> volumes = [];
+        foreach (OperationVolume member in BackupRequests.GetVolumes(request))
         {
-            return held;
+            (_, VolumeInfo volume) = await VolumePool.FindAsync(client, member.Pool, member.Id, token);
+            volumes.Add(volume);
         }
 
-        onWaiting($"waiting for another backup of {volume} to {target}; see 'cairn operation ls'");
-        return await pool.LockAsync(LocksObject, GetLock(target, volume), token);
-    }
-
-    /// <summary>Backs up a volume, and removes the backups that have expired. The caller holds the lock.</summary>
-    /// <param name="run">Receives the progress, the reason for a wait and the outcome.</param>
-    /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
-    internal async Task<IReadOnlyList<BackupResult>> RunAsync(
-        BackupOrder order,
-        OperationRun run,
-        CancellationToken token
-    )
-    {
-        string poolName = client.OpenPool(order.Volume.PoolId).PoolName;
-        VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
-        if (IsCluster(order.Record))
+        BackupOrder order = new(request.BackupTarget, target, volumes)
         {
-            // The target is another cluster, which holds a copy of the volume (the standby). The backups are snapshots
-            // of that copy, and expire during the synchronization.
-            BackupResult result = await ClusterBackup.RunAsync(volumes, order, run, token);
-            run.Outcome = $"updated {result.Standby}";
-            order.OnCompleted([result]);
-            return [result];
-        }
-
-        // Any other target is a repository of files, in which each volume has a chain of backups.
-        using BackupRepository repository = await OpenTargetAsync(order.Target, order.Record, token);
-        BackupChain chain = repository.GetChain(order.Volume.OriginalId);
-        chain.OnStep = run.ReportStep;
-
-        // The next attempt finds the finished segments in the target, unless it may use nothing that is there. The
-        // checkpoints only show the monitors that interrupted attempts have achieved something.
-        OperationProgress progress = new(run, order.Progress) { SetsCheckpoints = !order.IsFull };
-        Pacer pacer = new(GetDutyCyclePercent(order.Record, order.Volume), time);
-        ChainKey chainKey = ChainKey.Of(order.Target, order.Record, order.Volume.OriginalId);
-        ChainEntry lastCheck = await Chains.ReadAsync(chainKey, token);
-        VolumeBackup backup = new(chain, volumes, order.Volume, order.Target, new CopyEngine(progress, pacer))
-        {
-            Findings = lastCheck.Record,
+            IsFull = BackupRequests.IsFull(request),
+            ExistingSnapshot = BackupRequests.GetExistingSnapshot(request),
         };
-        backup.ListRestoresAsync = ListRestoresAsync;
-        run.GetWaitReason = () => backup.WaitReason;
+        BackupRequests.RequireValid(order);
+        return order;
+    }
 
-        IReadOnlyList<BackupResult> results;
-        try
+    /// <summary>Takes the locks of some chains in a target, or returns null if one of them is held.</summary>
+    internal Task<BackupLocks?> TryLockAsync(string target, IEnumerable<string> chains, CancellationToken token) =>
+        BackupLocks.TakeAsync(chains, chain => TryLockChainAsync(target, chain, token));
+
+    /// <summary>Takes the locks of an order.</summary>
+    /// <param name="onWaiting">Receives the reason if that has to wait.</param>
+    internal async Task<BackupLocks> LockAsync(BackupOrder order, Action<string> onWaiting, CancellationToken token)
+    {
+        BackupLocks? locks = await BackupLocks.TakeAsync(order.Chains, LockChainAsync);
+        Invariant.Require(locks is not null, "waiting for a lock must yield it");
+        return locks;
+
+        async Task<IObjectLock?> LockChainAsync(string chain)
         {
-            results = await backup.RunAsync(order.Policy, order.IsFull, token);
+            IObjectLock? held = await TryLockChainAsync(order.Target, chain, token);
+            if (held is not null)
+            {
+                return held;
+            }
+
+            onWaiting($"waiting for another backup of {order.GetName(chain)} to {order.Target}; see 'cairn operation ls'");
+            return await pool.LockAsync(LocksObject, GetLock(order.Target, chain), token);
         }
-        catch (BackupException)
+    }
+
+    /// <summary>Returns which backups of a policy expire, or null if nothing may be removed at present.</summary>
+    internal async Task<ExpiryRules?> ReadExpiryRulesAsync(string target, string policy, CancellationToken token)
+    {
+        RemovalGuard guard = new(client, pool.PoolId);
+        BackupConfig config = await ReadAsync(token);
+        if (!await guard.AllowsRemovalAsync(token))
         {
-            // The target may be full of backups that have expired, so they are removed even after a failure.
-            await PruneAfterFailureAsync(backup, order.Target, order.Policy, token);
-            throw;
+            return null;
         }
 
-        run.Outcome = $"created backup {string.Join(" and ", results.Select(static result => result.Backup.Id))}";
-        order.OnCompleted(results);
-        try
+        PolicyRecord? current = config.Policies.GetValueOrDefault(policy);
+        BackupApprovals approvals = await GetApprovalsAsync(token);
+
+        BackupSchedule? schedule = null;
+        if (current?.Target == target && approvals.Includes(policy, current))
         {
-            await PruneAsync(backup, order.Target, order.Policy, token);
-        }
-        finally
-        {
-            // The check follows the removals, because a backup that is being removed looks damaged.
-            await Chains.RequestCheckAsync(chainKey, token);
+            schedule = new BackupSchedule(current.Rules);
         }
 
-        return results;
+        return new ExpiryRules(policy, schedule) { ListRestoredAsync = ListRestoredIdsAsync };
     }
 
     /// <summary>Returns a target, or throws if it does not exist or is not approved.</summary>
@@ -668,13 +640,6 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     )
     {
         BackupConfig config = await ReadAsync(token);
-
-        // The standby's name is empty if the target is not a cluster.
-        bool hasUpdatedStandby = result.Standby != "";
-        if (!hasUpdatedStandby)
-        {
-            return;
-        }
 
         // Even a policy that does not select the volume gets a record. The scheduler removes those later.
         StatusRecord status = new()
@@ -725,20 +690,23 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         new(name, target.Url, TargetSealing.IsEncrypted(target), target.DutyCycle)
         {
             Pool = target.ClusterPool,
+            LockDays = target.LockRule?.Days ?? 0,
             VerifyPeriodSeconds = IsCluster(target) ? 0 : CheckScheduler.GetPeriodMs(target) / 1000,
         };
 
-    private static BackupPolicy Describe(string name, PolicyRecord policy)
-    {
-        IReadOnlyList<string> sources = [.. policy.Sources.Select(static source => source.Name)];
-        return new BackupPolicy(name, policy.Target, policy.Rules, sources, policy.Labels);
-    }
+    private static BackupPolicy Describe(string name, PolicyRecord policy, List<string> sources) =>
+        new(name, policy.Target, policy.Rules, sources, policy.Labels)
+        {
+            IsGroup = policy.IsGroup,
+            GroupLabel = policy.GroupLabel,
+            Hook = policy.Hook,
+        };
 
-    /// <summary>Returns the options for the lock of a volume and target. Its name is TARGET/CHAIN.</summary>
-    private static LockOptions GetLock(string target, VolumeInfo volume) =>
+    /// <summary>Returns the options for the lock of a chain in a target. Its name is TARGET/CHAIN.</summary>
+    private static LockOptions GetLock(string target, string chain) =>
         new()
         {
-            Name = $"{target}/{BackupChain.GetChainId(volume.OriginalId)}",
+            Name = $"{target}/{chain}",
             Description = Environment.MachineName,
             Lease = LockLease,
         };
@@ -796,7 +764,7 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         return hasValidLength && hasValidCharacters;
     }
 
-    private static void RequireValidName(string kind, string name)
+    internal static void RequireValidName(string kind, string name)
     {
         if (!IsValidName(name))
         {
@@ -874,16 +842,6 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
 
         config.Targets[name] = added;
-    }
-
-    /// <summary>
-    /// Returns the percentage of time that a backup may spend reading. It is limited only if the reads compete with a
-    /// client that has the volume open for writing.
-    /// </summary>
-    private static int GetDutyCyclePercent(TargetRecord target, VolumeInfo volume)
-    {
-        bool hasWriter = volume.Users.Any(static user => user.IsWritable);
-        return hasWriter ? Math.Max(target.DutyCycle, 1) : Pacer.UnlimitedPercent;
     }
 
     /// <summary>Returns a target's location with its secrets. The first use of a target of 0.1 seals them.</summary>
@@ -974,8 +932,21 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             Target = policy.Target,
             Rules = { policy.Rules },
             Labels = { policy.Labels.ToDictionary() },
+            IsGroup = policy.IsGroup,
+            GroupLabel = policy.GroupLabel,
+            Hook = policy.Hook,
             CreatedUnixMs = time.GetUtcNow().ToUnixTimeMilliseconds(),
         };
+        if (policy.Hook != "")
+        {
+            RequireValidName("hook", policy.Hook);
+        }
+
+        if (policy.IsGroup && policy.GroupLabel != "")
+        {
+            throw new BackupException(ErrorCode.InvalidArgument, "a policy is either one group, or has groups by a label");
+        }
+
         if (policy.Sources.Count == 0)
         {
             throw new BackupException(ErrorCode.InvalidArgument, "a policy needs at least one pool or volume");
@@ -1013,6 +984,26 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             VolumeId = volumeId,
             Name = path,
         };
+    }
+
+    /// <summary>Returns the name that a source has now, or had when it was added if it cannot be found.</summary>
+    private async Task<string> GetPresentNameAsync(PolicyRecord.Types.Source source, CancellationToken token)
+    {
+        try
+        {
+            if (source.VolumeId == "")
+            {
+                return client.OpenPool(source.Pool).PoolName;
+            }
+
+            (_, VolumeInfo volume) = await VolumePool.FindAsync(client, source.Pool, source.VolumeId, token);
+            return $"{volume}";
+        }
+        catch (CairnException e) when (e is VolumeException or PoolNotFoundException)
+        {
+            // The policy's status reports why.
+            return source.Name;
+        }
     }
 
     /// <summary>Returns the name of the pool that a source is in now, or null if the source no longer exists.</summary>
@@ -1077,26 +1068,24 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         }
     }
 
-    /// <summary>Removes the expired backups of a policy, and frees space.</summary>
-    private async Task PruneAsync(VolumeBackup backup, string target, string policy, CancellationToken token)
+    private async Task<IObjectLock?> TryLockChainAsync(string target, string chain, CancellationToken token)
     {
-        // The policy is read again, because it may have changed during a long backup.
-        RemovalGuard guard = new(client, pool.PoolId);
-        BackupConfig config = await ReadAsync(token);
-        if (!await guard.AllowsRemovalAsync(token))
+        try
         {
-            return;
+            return await pool.TryLockAsync(LocksObject, GetLock(target, chain), token);
         }
-
-        PolicyRecord? current = config.Policies.GetValueOrDefault(policy);
-        BackupApprovals approvals = await GetApprovalsAsync(token);
-        BackupSchedule? schedule = null;
-        if (current?.Target == target && approvals.Includes(policy, current))
+        catch (ObjectNotFoundException)
         {
-            schedule = new BackupSchedule(current.Rules);
+            // This is the cluster's first backup, or the object has been lost.
+            await pool.CreateAsync(LocksObject, exclusive: false, token);
+            return await pool.TryLockAsync(LocksObject, GetLock(target, chain), token);
         }
+    }
 
-        await backup.PruneAsync(policy, schedule, token);
+    private async Task<HashSet<string>> ListRestoredIdsAsync(CancellationToken token)
+    {
+        List<OperationRecord> restores = await ListRestoresAsync(token);
+        return [.. restores.Select(static restore => restore.Request.Backup)];
     }
 
     /// <summary>Lists the unfinished restores from all targets. The ID of a backup is unique among them.</summary>
@@ -1105,23 +1094,6 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         List<OperationStatus> all = await Operations.ListAsync(new OperationQuery { Unfinished = true }, token);
         IEnumerable<OperationRecord> records = all.Select(static status => status.Record);
         return [.. records.Where(static record => record.Kind == OperationKind.BackupRestore)];
-    }
-
-    private async Task PruneAfterFailureAsync(
-        VolumeBackup backup,
-        string target,
-        string policy,
-        CancellationToken token
-    )
-    {
-        try
-        {
-            await PruneAsync(backup, target, policy, token);
-        }
-        catch (Exception e) when (e is not InvariantException)
-        {
-            // The error is ignored, so that the backup's own error is reported.
-        }
     }
 
     private async Task RemoveIfExistsAsync(string name, CancellationToken token)

@@ -20,7 +20,9 @@ namespace Cairn.Backups;
 internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec codec, string id)
 {
     public const int IdLength = 16;
-    public const int Concurrency = 8;
+
+    /// <summary>The most requests to the target that one step has in flight.</summary>
+    public const int MaxRequests = 8;
 
     /// <summary>Enough for at least 32 TiB of data.</summary>
     private const int MaxManifestBytes = IBackupStore.MaxObjectBytes - (2 << 20);
@@ -42,13 +44,20 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     private const string StartSuffix = ChainState.Start;
     private const string ManifestSuffix = ChainState.Manifest;
     private const string TombstoneSuffix = ChainState.Tombstone;
-    private const string InventoryFile = "inventory";
+
+    public const string InventoryFile = "inventory";
 
     /// <summary>The backups that this instance has removed while the target had no room for their tombstones.</summary>
     private readonly HashSet<string> _pendingTombstones = [];
 
     /// <summary>Is called for each object or backup that is read, listed or removed. Calls can be concurrent.</summary>
     public Action OnStep { get; set; } = static () => { };
+
+    public string Id => id;
+
+    /// <summary>Returns a number of random hexadecimal digits for a name. The simulator replaces it.</summary>
+    public Func<int, string> CreateRandomDigits { get; init; } =
+        static count => RandomNumberGenerator.GetHexString(count, lowercase: true);
 
     /// <summary>The directory of the inventory, the start records, the manifests and the tombstones.</summary>
     private string Records => $"backups/{id}";
@@ -69,11 +78,18 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     public static bool HasSeveralWriters(string path) =>
         Path.GetFileName(path) == InventoryFile || Path.GetExtension(path) == TombstoneSuffix;
 
-    public static ParallelOptions InParallel(CancellationToken token) =>
-        new() { MaxDegreeOfParallelism = Concurrency, CancellationToken = token };
+    /// <summary>Runs an action for each item, with up to <see cref="MaxRequests"/> in flight.</summary>
+    public static Task ForEachAsync<T>(
+        IEnumerable<T> items,
+        Func<T, CancellationToken, Task> action,
+        CancellationToken token
+    ) => Concurrency.ForEachAsync(items, MaxRequests, item => action(item, token), token);
+
+    /// <summary>Returns another chain in the same target.</summary>
+    public BackupChain GetSibling(string chain) => new(store, codec, chain) { OnStep = OnStep };
 
     /// <summary>Returns a new name that sorts after those of these backups.</summary>
-    public static string CreateName(IEnumerable<BackupInfo> backups)
+    public string CreateName(IEnumerable<BackupInfo> backups)
     {
         // A name is SEQUENCE-RANDOM. A backup whose record cannot be read is ignored, because its name may be forged.
         int lastSequence = 0;
@@ -91,7 +107,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
             );
         }
 
-        string random = RandomNumberGenerator.GetHexString(RandomDigits, lowercase: true);
+        string random = CreateRandomDigits(RandomDigits);
         return $"{lastSequence + 1:d8}-{random}";
     }
 
@@ -110,13 +126,15 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         HashSet<string> protectedNames = state.GetProtected();
 
         BackupInfo?[] backups = new BackupInfo?[names.Length];
-        await Parallel.ForAsync(0, names.Length, InParallel(token), async (i, innerToken) =>
-        {
-            string name = names[i];
-            BackupInfo backup = Describe(state, name, removed.Contains(name), protectedNames.Contains(name));
-            backups[i] = await AddStartRecordAsync(state, backup, innerToken);
-        });
+        await ForEachAsync(Enumerable.Range(0, names.Length), ReadBackupAsync, token);
         return [.. backups.OfType<BackupInfo>()];
+
+        async Task ReadBackupAsync(int position, CancellationToken innerToken)
+        {
+            string name = names[position];
+            BackupInfo backup = Describe(state, name, removed.Contains(name), protectedNames.Contains(name));
+            backups[position] = await AddStartRecordAsync(state, backup, innerToken);
+        }
     }
 
     /// <summary>Returns whether a backup's start record exists now.</summary>
@@ -342,12 +360,23 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
     /// <summary>
     /// Deletes files from a backup's data directory. Files that no backup can have written are left alone.
     /// </summary>
-    public Task DeleteDataAsync(string name, IEnumerable<string> files, CancellationToken token) =>
-        Parallel.ForEachAsync(files.Where(IsDataFile), InParallel(token), async (file, innerToken) =>
+    public Task DeleteDataAsync(string name, IEnumerable<string> files, CancellationToken token)
+    {
+        return ForEachAsync(files.Where(IsDataFile), DeleteAsync, token);
+
+        async Task DeleteAsync(string file, CancellationToken innerToken)
         {
             await store.DeleteAsync($"{GetDataDirectory(name)}/{file}", innerToken);
             OnStep();
-        });
+        }
+    }
+
+    /// <summary>Reads what the backups refer to. Unlike a collection, it accepts that they change meanwhile.</summary>
+    public async Task<(ChainState State, ChainReferences References)> ReadReferencesAsync(CancellationToken token)
+    {
+        ChainState state = await ReadStateAsync(token);
+        return (state, await ReadReferencesAsync(state, token));
+    }
 
     /// <summary>
     /// Deletes the objects that no backup needs. It deletes nothing if it cannot determine what one of them needs.
@@ -397,7 +426,8 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         bool hasValidSize = record.Size >= 0 && record.Size % SegmentMap.BlockBytes == 0;
         bool hasValidTime = record.CreatedUnixMs is >= 0 and < EndOfTimeUnixMs;
         bool hasValidLimits = record.OperationsPerSecond >= 0 && record.BytesPerSecond >= 0;
-        return hasValidSize && hasValidTime && hasValidLimits;
+        bool hasValidGroup = record.Group.Count <= GroupBackup.MaxVolumes && record.Group.Keys.All(IsChainId);
+        return hasValidSize && hasValidTime && hasValidLimits && hasValidGroup;
     }
 
     /// <summary>
@@ -628,15 +658,17 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
         }
 
         ConcurrentQueue<string> found = [];
-        await Parallel.ForEachAsync(files, InParallel(token), async (file, innerToken) =>
+        await ForEachAsync(files, TryReadAsync, token);
+        state.Unlisted.UnionWith(found);
+
+        async Task TryReadAsync(string file, CancellationToken innerToken)
         {
             byte[]? content = await store.ReadAsync($"{Records}/{file}", innerToken);
             if (content is not null)
             {
                 found.Enqueue(file);
             }
-        });
-        state.Unlisted.UnionWith(found);
+        }
     }
 
     /// <summary>Adds to the state the backups that seem unfinished, but whose marker shows that they are not.</summary>

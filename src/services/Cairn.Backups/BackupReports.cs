@@ -25,6 +25,9 @@ public sealed record BackupInfo(string Id, bool IsComplete)
     /// <summary>The policy that created it and will remove it, or an empty string.</summary>
     public string Policy => Record?.Policy ?? "";
 
+    /// <summary>The volumes that were backed up at the same instant, including its own. Empty if it was alone.</summary>
+    public IReadOnlyList<string> Group => [.. Record?.Group.Values.Order(StringComparer.Ordinal).AsEnumerable() ?? []];
+
     /// <summary>Why its records cannot be used, or an empty string.</summary>
     public string Damage { get; init; } = "";
 
@@ -48,6 +51,31 @@ public sealed record BackupInfo(string Id, bool IsComplete)
 
     /// <summary>The part of the ID that identifies the backup among those of its volume.</summary>
     internal string Name => BackupChain.GetName(Id);
+
+    /// <summary>The part of the ID that identifies its volume.</summary>
+    internal string Chain => BackupChain.GetChainId(Id);
+
+    /// <summary>The chains of the volumes in <see cref="Group"/>.</summary>
+    internal ICollection<string> GroupChains => Record?.Group.Keys ?? [];
+
+    /// <summary>The cluster that created it, or null if that is unknown.</summary>
+    internal Guid? Cluster => Guid.TryParse(Record?.Cluster, out Guid id) ? id : null;
+
+    /// <summary>Returns whether it was taken from a snapshot.</summary>
+    /// <remarks>The original ID is compared, because a snapshot's present ID does not survive a move.</remarks>
+    internal bool IsOf(VolumeSnapshot snapshot) =>
+        Record is not null
+        && snapshot.Name == Record.Snapshot
+        && snapshot.OriginalId == Record.SnapshotId
+        && snapshot.Created == Created;
+
+    /// <summary>Returns whether it belongs to the same restore point of a group as another backup.</summary>
+    internal bool IsInGroupOf(BackupInfo other) =>
+        GroupChains.Count > 0
+        && Record!.SnapshotId == other.Record?.SnapshotId
+        && Created == other.Created
+        && GroupChains.Count == other.GroupChains.Count
+        && GroupChains.All(other.GroupChains.Contains);
 
     /// <summary>Returns why its records do not allow a restore, or null if they do.</summary>
     internal string? FindDefect()
@@ -117,8 +145,27 @@ public sealed record BackupTarget(string Name, string Url, bool IsEncrypted, int
     /// <summary>How often the service reads all data in the target, in seconds. If 0, it reads only new data.</summary>
     public long VerifyPeriodSeconds { get; init; }
 
+    /// <summary>The default retention of its bucket's object lock in days, or 0 if no locks are extended.</summary>
+    public int LockDays { get; init; }
+
     /// <summary>False if it cannot be used, because it was altered, or was added before the last lockout.</summary>
     public bool IsApproved { get; init; } = true;
+}
+
+/// <summary>The settings of a target that is a directory or a bucket.</summary>
+public sealed record TargetOptions
+{
+    /// <summary>See <see cref="BackupTarget.DutyCycle"/>: 1 to 100.</summary>
+    public int DutyCycle { get; init; } = BackupCatalog.DefaultDutyCycle;
+
+    /// <summary>How often the service reads all data: never if zero, and every 30 days if null.</summary>
+    public TimeSpan? VerifyPeriod { get; init; }
+
+    /// <summary>Whether to accept a bucket with versioning whose versions the credentials can delete.</summary>
+    public bool AllowsUnprotectedVersions { get; init; }
+
+    /// <summary>Receives what the user should know about the protection of a bucket.</summary>
+    public Action<string> Notify { get; init; } = static _ => { };
 }
 
 /// <summary>Selects the volumes to back up to a target, and says how often and how many backups to keep.</summary>
@@ -137,6 +184,36 @@ public sealed record BackupPolicy(
     /// False if it does not run, because it was written to the pool directly. It is ignored in a request.
     /// </summary>
     public bool IsApproved { get; init; } = true;
+
+    /// <summary>Whether all of its volumes, up to 100, are backed up at one instant.</summary>
+    public bool IsGroup { get; init; }
+
+    /// <summary>The label whose value groups its volumes, or an empty string. A volume without it is alone.</summary>
+    public string GroupLabel { get; init; } = "";
+
+    /// <summary>The program in the service's hook directory that runs around each snapshot, or an empty string.</summary>
+    public string Hook { get; init; } = "";
+
+    internal static BackupPolicy From(PolicyDescription policy) =>
+        new(policy.Name, policy.Target, policy.Rules, policy.Sources, policy.Labels)
+        {
+            IsGroup = policy.IsGroup,
+            GroupLabel = policy.GroupLabel,
+            Hook = policy.Hook,
+        };
+
+    internal PolicyDescription ToDescription() =>
+        new()
+        {
+            Name = Name,
+            Target = Target,
+            Rules = { Rules },
+            Sources = { Sources },
+            Labels = { Labels.ToDictionary() },
+            IsGroup = IsGroup,
+            GroupLabel = GroupLabel,
+            Hook = Hook,
+        };
 }
 
 /// <summary>Whether a volume could be restored from a target. Status, health, metrics and the console all show this.</summary>

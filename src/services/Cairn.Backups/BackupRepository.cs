@@ -3,6 +3,8 @@ using System.Runtime.ExceptionServices;
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Backups.Format;
+using Cairn.Backups.Locking;
+using Cairn.Backups.Recovery;
 using Cairn.Backups.Stores;
 using Cairn.Backups.Verification;
 using Cairn.Maps.Commands;
@@ -97,6 +99,40 @@ public sealed class BackupRepository : IDisposable
         RequireValidId(id);
         BackupInfo[] backups = await GetChain(id).ListAsync(cancellationToken);
         return backups.FirstOrDefault(backup => backup.Id == id) ?? throw CreateNotFound(id);
+    }
+
+    /// <summary>Finds the backups of all members of a backup's group, from the same instant.</summary>
+    /// <exception cref="BackupException">The backup is not of a group, or that of a member is not complete.</exception>
+    public async Task<IReadOnlyList<BackupInfo>> GetGroupAsync(string id, CancellationToken cancellationToken = default)
+    {
+        BackupInfo backup = await GetAsync(id, cancellationToken);
+        RequireRestorable(backup);
+        if (backup.GroupChains.Count == 0)
+        {
+            throw new BackupException(
+                ErrorCode.InvalidArgument,
+                $"backup {id} is of a single volume; restore it with 'cairn backup restore'"
+            );
+        }
+
+        RestorePoints points = await RestorePoints.ReadAsync([GetChain(id)], cancellationToken);
+        List<BackupInfo> members = [];
+        foreach ((string chain, string volume) in backup.Record!.Group)
+        {
+            BackupInfo? member = points.FindMember(backup, chain);
+            if (member is null)
+            {
+                throw new BackupException(
+                    ErrorCode.NotFound,
+                    $"{volume} has no complete backup from the instant of {id}; "
+                        + "choose another one, or restore the volumes separately"
+                );
+            }
+
+            members.Add(member);
+        }
+
+        return members;
     }
 
     /// <summary>Writes a backup to a stream as a raw image.</summary>
@@ -263,6 +299,12 @@ public sealed class BackupRepository : IDisposable
     /// <param name="id">The ID of a volume, a chain or a backup.</param>
     internal BackupChain GetChain(string id) => new(_store, _codec, BackupChain.GetChainId(id));
 
+    internal DescriptionHistory GetDescriptions(Guid cluster) => new(_store, _codec, cluster);
+
+    /// <returns>Null if the target has no object locks.</returns>
+    internal LockKeeper? CreateLockKeeper(LockRule? rule) =>
+        rule is not null && _store is IVersionedStore bucket ? new LockKeeper(bucket, _codec, rule) : null;
+
     /// <summary>Returns the source that reads and checks the data of a backup. Everything else is zero.</summary>
     /// <param name="startOffset">See <see cref="ExtentSource.StartOffset"/>.</param>
     /// <inheritdoc cref="RequireRestorable" path="/exception"/>
@@ -313,7 +355,7 @@ public sealed class BackupRepository : IDisposable
     /// Runs an action for each chain. Failures are reported at the end, so that one volume does not keep the space of
     /// the others from being freed.
     /// </summary>
-    private static async Task ForEachChainAsync<T>(IEnumerable<T> chains, Func<T, Task> action)
+    internal static async Task ForEachChainAsync<T>(IEnumerable<T> chains, Func<T, Task> action)
     {
         List<BackupException> failures = [];
         foreach (T chain in chains)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Cairn.Backups.Operations;
+using Cairn.Backups.Recovery;
 using Cairn.Backups.Verification;
 using Cairn.Common;
 using Cairn.Control;
@@ -23,6 +24,8 @@ namespace Cairn.Backups;
 /// <param name="keyring">Provides the key with which the targets' credentials and keys are sealed.</param>
 public sealed class BackupScheduler(CairnClient client, PoolContext pool, ServiceKeyring keyring, TimeProvider time)
 {
+    public const string DefaultHookDirectory = "/etc/cairn/backup-hooks";
+
     private const int MaxErrorLength = 1000;
 
     /// <summary>The number of obsolete status records that one evaluation removes at most.</summary>
@@ -38,6 +41,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
     private const int EvaluationsPerPeriod = 10;
 
+    /// <summary>The end of the name of the queue in which a target's description is updated.</summary>
+    private const string DescriptionQueue = "/description";
+
     internal static readonly string StatusObject = ServiceObject.BackupStatus.Name;
 
     private readonly BackupCatalog _catalog = new(client, pool, keyring, time);
@@ -49,6 +55,11 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     private volatile Dictionary<string, ConcurrentQueue<Work>> _due = [];
 
     private CheckScheduler Checks => field ??= new CheckScheduler(_catalog, time);
+
+    private ClusterDescriber Describer => field ??= new ClusterDescriber(_catalog);
+
+    /// <summary>The directory with the programs that policies can name as their hooks.</summary>
+    public string HookDirectory { get; init; } = DefaultHookDirectory;
 
     /// <summary>Receives each completed backup.</summary>
     public Action<BackupResult> OnCompleted { get; init; } = static _ => { };
@@ -92,6 +103,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
                         .. FindQueuedWork(operations),
                         .. FindDueWork(jobs, guard),
                         .. FindDueChecks(evaluation),
+                        .. ListDescriptionUpdates(evaluation),
                     ]);
                     StartWorkers(workers, concurrency, token);
 
@@ -185,7 +197,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         status = status with { LastVerified = ToTime(record.VerifiedCreatedUnixMs) };
         if (status.Error == "" && record.Error != "")
         {
-            status = status with { Error = PrintableText.Sanitize($"cannot read its backups: {record.Error}") };
+            status = status with { Error = PrintableText.Sanitize($"cannot check its backups: {record.Error}") };
         }
 
         if (record.DamagedBackups.Count == 0)
@@ -313,23 +325,37 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     {
         var schedules = jobs.ToLookup(static job => (job.Policy.Target, job.Volume?.Id), static job => job.Schedule);
 
-        List<Job> due = [];
-        foreach (Job job in jobs)
+        // A group is due if any of its members is.
+        IEnumerable<Job> runnable = jobs.Where(static job => job.Volume is not null);
+        IEnumerable<Job[]> groups = runnable.GroupBy(static job => job.GroupKey).Select(static group => group.ToArray());
+        IEnumerable<Job[]> due = groups.Where(group => group.Any(job => job.IsDue(job.Status, NowMs)));
+
+        foreach (Job[] group in due.OrderBy(static group => group.Min(static job => job.LastAttemptMs)))
         {
-            if (job.Volume is not null && job.IsDue(job.Status, NowMs))
-            {
-                // A job without retention rules creates its backup, but lets none expire.
-                BackupSchedule[] retention = guard.IsSuspended
-                    ? []
-                    : [.. schedules[(job.Policy.Target, job.Volume.Id)]];
-                due.Add(job with { Retention = retention });
-            }
+            // A job without retention rules creates its backup, but lets none expire.
+            Job first = group[0];
+            BackupSchedule[] retention = guard.IsSuspended ? [] : [.. schedules[(first.Policy.Target, first.Volume!.Id)]];
+
+            yield return new Work(first.Policy.Target, $"schedule the backup of {first.Path}", token =>
+                RunIfStillDueAsync(group, retention, token)
+            );
+        }
+    }
+
+    /// <summary>Returns the work that brings each target's description of the cluster up to date.</summary>
+    private IEnumerable<Work> ListDescriptionUpdates(Evaluation evaluation)
+    {
+        Dictionary<string, string> names = [];
+        foreach (Job job in evaluation.Jobs.Where(static job => job.Chain is not null))
+        {
+            names[job.Chain!.Value.Chain] = job.Path;
         }
 
-        foreach (Job job in due.OrderBy(static job => job.LastAttemptMs))
+        foreach ((string name, TargetRecord target) in evaluation.Repositories)
         {
-            yield return new Work(job.Policy.Target, $"schedule the backup of {job.Path}", token =>
-                RunIfStillDueAsync(job, token)
+            ChainEntry[] chains = [.. evaluation.Chains.Values.Where(entry => entry.Key.Target == name)];
+            yield return new Work(name + DescriptionQueue, $"describe the cluster in {name}", token =>
+                Describer.UpdateAsync(name, target, names, chains, token)
             );
         }
     }
@@ -342,8 +368,10 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         workers.RemoveAll(static worker => worker.Task.IsCompleted);
         foreach (string target in _due.Keys)
         {
+            // Two descriptions that are written at the same time could end up in the wrong order.
+            int slots = target.EndsWith(DescriptionQueue, StringComparison.Ordinal) ? 1 : concurrency;
             int running = workers.Count(worker => worker.Target == target);
-            for (int i = running; i < concurrency; i++)
+            for (int i = running; i < slots; i++)
             {
                 Task work = WorkAsync(target, token);
                 workers.Add(new Worker(target, work));
@@ -698,79 +726,118 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     }
 
     /// <summary>
-    /// Runs a job and records the result, unless it is running elsewhere or has run since it was listed.
+    /// Runs the jobs of a volume or a group and records the result, unless one of them is running elsewhere, or they
+    /// have run since they were listed.
     /// </summary>
-    private async Task RunIfStillDueAsync(Job job, CancellationToken token)
+    private async Task RunIfStillDueAsync(Job[] group, BackupSchedule[] retention, CancellationToken token)
     {
-        VolumeInfo volume = job.Volume ?? throw new InvalidOperationException($"job {job.Path} has no volume");
-        await using IObjectLock? held = await _catalog.TryLockAsync(job.Policy.Target, volume, token);
-        StatusRecord status = await ReadStatusAsync(job.Key, token);
-        if (held is null || !job.IsDue(status, NowMs))
+        // A group that is too large fails without using a chain, and its locks could exceed the limit of their object.
+        IEnumerable<string> chains = group.Take(GroupBackup.MaxVolumes).Select(static job => job.ChainId);
+        await using BackupLocks? held = await _catalog.TryLockAsync(group[0].Policy.Target, chains, token);
+        if (held is null)
         {
             return;
         }
 
-        StatusRecord next = await RunJobAsync(job, volume, status.Clone(), token);
-        if (!next.Equals(status))
+        List<StatusRecord> statuses = [];
+        foreach (Job job in group)
         {
-            await pool.SetOmapAsync(StatusObject, [new(job.Key, next.ToByteArray())], token);
+            statuses.Add(await ReadStatusAsync(job.Key, token));
+        }
+
+        if (!group.Zip(statuses).Any(member => member.First.IsDue(member.Second, NowMs)))
+        {
+            return;
+        }
+
+        RunOutcome outcome = await RunJobsAsync(group, retention, token);
+        foreach ((Job job, StatusRecord status) in group.Zip(statuses))
+        {
+            StatusRecord next = GetNextStatus(job, status, outcome);
+            if (!next.Equals(status))
+            {
+                await pool.SetOmapAsync(StatusObject, [new(job.Key, next.ToByteArray())], token);
+            }
         }
     }
 
-    /// <summary>
-    /// Backs up a volume, and returns its new status. If the backup succeeds but the removal of old backups then fails,
-    /// the status records both the success and the failure.
-    /// </summary>
-    private async Task<StatusRecord> RunJobAsync(
-        Job job,
-        VolumeInfo volume,
-        StatusRecord status,
-        CancellationToken token
-    )
+    private async Task<RunOutcome> RunJobsAsync(Job[] group, BackupSchedule[] retention, CancellationToken token)
     {
-        long startedMs = NowMs;
+        Job first = group[0];
+        RunOutcome outcome = new(StartedMs: NowMs);
         try
         {
-            TargetRecord target = await _catalog.ReadTargetAsync(job.Policy.Target, token);
-            BackupOrder order = new(job.Policy.Target, target, volume)
+            TargetRecord target = await _catalog.ReadTargetAsync(first.Policy.Target, token);
+            VolumeInfo[] volumes = [.. group.Select(static job => job.Volume).OfType<VolumeInfo>()];
+            BackupOrder order = new(first.Policy.Target, target, volumes)
             {
-                Policy = job.Name,
-                Retention = job.Retention,
+                Policy = first.Name,
+                Retention = retention,
                 OnCompleted = RecordSuccess,
             };
+            if (first.Policy.Hook != "")
+            {
+                order = order with { AroundSnapshot = new FreezeHook(HookDirectory, first.Policy.Hook, volumes).RunAsync };
+            }
+
             await RunAsOperationAsync(order, token);
+            return outcome;
         }
         catch (VolumeException e) when (e.Reason == ErrorCode.OperationCanceled)
         {
-            status.CanceledUnixMs = NowMs;
+            return outcome with { IsCanceled = true };
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
-            // No failure of one volume may stop the backups of the others. The failure is added to the old status, or
-            // to the new one if RecordSuccess has already replaced it.
-            RecordFailure(status, e);
-            OnFailed($"back up {job.Path} to {job.Policy.Target}", e);
+            // No failure of one volume or group may stop the backups of the others.
+            OnFailed($"back up {string.Join(' ', group.Select(static job => job.Path))} to {first.Policy.Target}", e);
+            return outcome with { Failure = e };
         }
 
-        return status;
-
-        // The catalog calls this before it removes old backups. The new status clears all earlier failures.
+        // This is called before old backups are removed.
         void RecordSuccess(IReadOnlyList<BackupResult> results)
         {
-            status = new StatusRecord
-            {
-                SuccessUnixMs = startedMs,
-                Backup = results[^1].Backup.Id,
-                Pool = volume.PoolId,
-                VolumeId = volume.Id,
-            };
+            outcome = outcome with { Results = results };
             ReportCompleted(results);
         }
     }
 
+    /// <summary>
+    /// Returns the status of a job after a run. If the backup has succeeded but the removal of old backups has then
+    /// failed, the status records both.
+    /// </summary>
+    private StatusRecord GetNextStatus(Job job, StatusRecord status, RunOutcome outcome)
+    {
+        // A success clears all earlier failures.
+        StatusRecord next = status.Clone();
+        BackupResult? result = outcome.Results.LastOrDefault(result => result.Backup.Volume == job.Path);
+        if (result is not null)
+        {
+            next = new StatusRecord
+            {
+                SuccessUnixMs = outcome.StartedMs,
+                Backup = result.Backup.Id,
+                Pool = job.Volume?.PoolId ?? 0,
+                VolumeId = job.Volume?.Id ?? "",
+            };
+        }
+
+        if (outcome.IsCanceled)
+        {
+            next.CanceledUnixMs = NowMs;
+        }
+
+        if (outcome.Failure is not null)
+        {
+            RecordFailure(next, outcome.Failure);
+        }
+
+        return next;
+    }
+
     private async Task RunAsOperationAsync(BackupOrder order, CancellationToken token)
     {
-        OperationRequest request = BackupRequests.ForPolicy(order.Policy, order.Target, order.Record, order.Volume);
+        OperationRequest request = BackupRequests.ForPolicy(order);
         OperationRun? run = await _catalog.TryStartAsync(request, token);
         if (run is null)
         {
@@ -780,7 +847,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
         // The status reports a failure, and the schedule repeats the run. A failed operation would be a second warning.
         run.ClassifyError = static _ => OperationPhase.Aborted;
-        await run.RunAsync(stopping => _catalog.RunAsync(order, run, stopping), token);
+        await run.RunAsync(new BackupRun(_catalog, order, run).RunAsync, token);
     }
 
     private void ReportCompleted(IReadOnlyList<BackupResult> results)
@@ -811,6 +878,16 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         Dictionary<string, TargetRecord> Repositories,
         string[] ObsoleteKeys
     );
+
+    /// <summary>How the run of a volume or a group has ended. Without any of these, it was not started.</summary>
+    private sealed record RunOutcome(long StartedMs)
+    {
+        public IReadOnlyList<BackupResult> Results { get; init; } = [];
+
+        public bool IsCanceled { get; init; }
+
+        public Exception? Failure { get; init; }
+    }
 
     /// <summary>A task that runs the due jobs of one target.</summary>
     private readonly record struct Worker(string Target, Task Task);
@@ -844,8 +921,23 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
         public long LastAttemptMs => Math.Max(Status.SuccessUnixMs, Status.FailureUnixMs);
 
-        /// <summary>The rules of all policies that back up this volume to this target.</summary>
-        public BackupSchedule[] Retention { get; init; } = [];
+        /// <summary>The ID of the chain, which names the lock even if the target is a cluster.</summary>
+        public string ChainId => BackupChain.GetChainId(Volume!.OriginalId);
+
+        /// <summary>It is equal for the jobs that run together.</summary>
+        public (string Policy, string Group) GroupKey
+        {
+            get
+            {
+                if (Policy.IsGroup)
+                {
+                    return (Name, "");
+                }
+
+                string? label = Volume?.Labels.GetValueOrDefault(Policy.GroupLabel);
+                return (Name, label is null ? Key : $"label {label}");
+            }
+        }
 
         /// <summary>Returns whether the job should run, given its current status.</summary>
         public bool IsDue(StatusRecord status, long nowMs)

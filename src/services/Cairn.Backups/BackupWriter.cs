@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using Cairn.Backups.Format;
 using Cairn.Backups.Verification;
 using Cairn.Common;
+using Cairn.Messaging;
 using Cairn.Volumes.Copying;
 
 namespace Cairn.Backups;
@@ -266,7 +267,7 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         {
             // After a failure, the other reads must still end. Only the first error is reported.
             Task remaining = Task.WhenAll(pending);
-            await remaining.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await remaining.NoContext(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -438,14 +439,16 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         CancellationToken token
     )
     {
-        return Parallel.ForEachAsync(files, BackupChain.InParallel(token), async (file, innerToken) =>
+        return BackupChain.ForEachAsync(files, AddIfFinishedAsync, token);
+
+        async Task AddIfFinishedAsync(string file, CancellationToken innerToken)
         {
             SegmentObjects? segment = await TryReadFinishedSegmentAsync(attempt, file, files, innerToken);
             if (segment is not null)
             {
                 finished[segment.Number] = segment;
             }
-        });
+        }
     }
 
     /// <summary>

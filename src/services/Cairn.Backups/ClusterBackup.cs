@@ -29,7 +29,7 @@ internal static class ClusterBackup
     )
     {
         // The mirror has the name of its target.
-        (string name, TargetRecord target, VolumeInfo volume) = order;
+        (string name, TargetRecord target, VolumeInfo volume) = (order.Target, order.Record, order.Volumes[0]);
         await using CairnClient remote = await ConnectAsync(target, token);
 
         // The duty cycle is the percentage of time spent on reading a copy that is open for writing. It cannot be 0.

@@ -12,6 +12,12 @@ public sealed record RestoreOptions
     /// <summary>Whether to refuse unless the cluster can continue the operation.</summary>
     public bool NeedsSuccessor { get; init; }
 
+    /// <summary>
+    /// Whether the volume gets the original ID and the snapshot of the backup, so that it keeps its serial number and
+    /// its next backup is incremental. That requires an administrator, and that the original no longer exists.
+    /// </summary>
+    public bool KeepsIdentity { get; init; }
+
     /// <summary>Receives a message for each setting of the volume that could not be restored.</summary>
     public Action<string> Notify { get; init; } = static _ => { };
 }

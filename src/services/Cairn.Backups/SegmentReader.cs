@@ -97,7 +97,10 @@ internal sealed class SegmentReader(BackupChain chain, BackupInfo backup, LostRa
     {
         ConcurrentDictionary<int, bool> loadedPacks = [];
         var extentsByPack = index.Extents.GroupBy(static extent => extent.Pack);
-        await Parallel.ForEachAsync(extentsByPack, BackupChain.InParallel(token), async (extents, innerToken) =>
+        await BackupChain.ForEachAsync(extentsByPack, LoadPackAsync, token);
+        return index.Extents.Where(extent => loadedPacks.ContainsKey(extent.Pack));
+
+        async Task LoadPackAsync(IGrouping<int, SegmentIndex.Types.Extent> extents, CancellationToken innerToken)
         {
             try
             {
@@ -113,8 +116,6 @@ internal sealed class SegmentReader(BackupChain chain, BackupInfo backup, LostRa
                     skipped.Add(new LostRange(offset, extent.Count * SegmentMap.BlockBytes, e.Message));
                 }
             }
-        });
-
-        return index.Extents.Where(extent => loadedPacks.ContainsKey(extent.Pack));
+        }
     }
 }

@@ -1,12 +1,13 @@
-using System.Security.Cryptography;
 using Cairn.Backups.Verification;
 using Cairn.Common;
-using Cairn.Maps.Commands;
 using Cairn.Volumes.Copying;
 
 namespace Cairn.Backups;
 
-/// <summary>Backs up one volume to one target, and maintains the snapshot that the next increment needs.</summary>
+/// <summary>
+/// Backs up snapshots of one volume to one target, and maintains the snapshot that the next increment needs.
+/// <see cref="GroupBackup"/> calls the steps in order.
+/// </summary>
 /// <remarks>
 /// That snapshot has a name, so schedules do not remove it. If a user does, the next backup is a full one.
 /// </remarks>
@@ -22,32 +23,38 @@ internal sealed class VolumeBackup(
     /// <summary>The number of random hexadecimal digits at the end of a snapshot's name.</summary>
     private const int SuffixDigits = 8;
 
-    /// <summary>Whether the last run found unfinished backups, whose data may now be garbage.</summary>
-    private bool _hasUncollectedData;
+    /// <summary>The backups that the target has shown, and those that have been written since.</summary>
+    private readonly List<BackupInfo> _backups = [];
+
+    /// <summary>The snapshots that the volume had at the start, and those that have been backed up since.</summary>
+    private readonly List<VolumeSnapshot> _snapshots = [];
 
     /// <summary>The snapshot that is being read, or was read last.</summary>
     private volatile Volume? _source;
 
+    public BackupChain Chain => chain;
+
+    public VolumePool Pool => pool;
+
+    public VolumeInfo Volume => volume;
+
     /// <summary>Why reading from the cluster is waiting, or null. Any thread may ask.</summary>
     public string? WaitReason => _source?.WaitReason;
-
-    /// <summary>Returns the cluster's unfinished restores, whose backups stay even if they have expired.</summary>
-    public Func<CancellationToken, Task<List<OperationRecord>>>? ListRestoresAsync { get; set; }
 
     /// <summary>What the service has found by reading the volume's backups.</summary>
     public ChainRecord Findings { get; init; } = new();
 
-    /// <summary>Returns whether the name of a snapshot shows that a backup to a target has created it.</summary>
-    public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot)
-    {
-        string name = snapshot.Name;
-        if (name is not { Length: > SuffixDigits })
-        {
-            return false;
-        }
+    /// <summary>What each new start record says about the cluster.</summary>
+    public StartRecord Origin { get; init; } = new();
 
-        return name[..^SuffixDigits] == GetPrefix(target) && name[^SuffixDigits..].All(char.IsAsciiHexDigitLower);
-    }
+    /// <summary>Whether this run has found unfinished backups, whose data may now be garbage.</summary>
+    public bool HasUncollectedData { get; private set; }
+
+    /// <summary>The newest backup that has both of its records, or null.</summary>
+    public BackupInfo? Newest => _backups.LastOrDefault(static backup => backup.CanBeParent);
+
+    /// <summary>Returns whether the name of a snapshot shows that a backup to a target has created it.</summary>
+    public static bool IsSnapshotFor(string target, VolumeSnapshot snapshot) => IsSnapshotFor(target, snapshot.Name);
 
     /// <summary>Removes snapshots, except those that are open or have clones. The next backup tries again.</summary>
     public static async Task RemoveSnapshotsAsync(
@@ -69,96 +76,87 @@ internal sealed class VolumeBackup(
         }
     }
 
-    /// <summary>Completes an interrupted backup, if there is one, and then backs up the present content.</summary>
-    /// <param name="isFull">Whether to use nothing of earlier backups.</param>
-    /// <returns>The backups that were completed.</returns>
-    public async Task<IReadOnlyList<BackupResult>> RunAsync(string policy, bool isFull, CancellationToken token)
+    /// <summary>Returns a new name for a snapshot that only this target uses.</summary>
+    public string CreateSnapshotName() => GetPrefix(target) + chain.CreateRandomDigits(SuffixDigits);
+
+    /// <summary>Reads the volume's backups and snapshots. It must precede the other steps.</summary>
+    public async Task LoadAsync(CancellationToken token)
     {
-        List<BackupInfo> backups = [.. await chain.ListAsync(token)];
-        IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
+        _backups.AddRange(await chain.ListAsync(token));
+        _snapshots.AddRange(await pool.Snapshots.ListAsync(volume, token));
+    }
 
-        // An incremental backup stores the changes since its parent's snapshot, so the volume must still have that.
-        BackupInfo? newestUsableParent = backups.LastOrDefault(backup =>
-            backup.CanBeParent
-            && HasSnapshot(backup, snapshots)
-            && !CheckPolicy.HasDamagedRecords(Findings, backup.Name)
-        );
+    /// <summary>Removes all interrupted backups.</summary>
+    public Task DiscardInterruptedAsync(CancellationToken token) => RemoveUnfinishedAsync(except: null, token);
 
-        // At most one interrupted backup is resumed.
-        BackupInfo[] unfinished = [.. backups.Where(static backup => backup.IsUnfinished)];
-        BackupInfo? resumable = isFull ? null : FindResumable(unfinished, newestUsableParent, snapshots);
-        await RemoveUnfinishedAsync(unfinished, except: resumable, token);
-
-        List<BackupResult> results = [];
-        if (resumable is not null)
+    /// <summary>Completes the last interrupted backup under a new name if it can, and removes the others.</summary>
+    /// <returns>The completed backup, or null.</returns>
+    public async Task<BackupResult?> ResumeInterruptedAsync(CancellationToken token)
+    {
+        BackupInfo? interrupted = FindResumable();
+        await RemoveUnfinishedAsync(except: interrupted, token);
+        if (interrupted is null)
         {
-            BackupResult resumed = await ResumeAsync(backups, snapshots, resumable, newestUsableParent, token);
-            results.Add(resumed);
-            backups.Add(resumed.Backup);
-            newestUsableParent = resumed.Backup;
+            return null;
         }
 
-        // Each attempt creates a snapshot. Removing the old ones first keeps them from piling up if attempts keep
-        // failing early.
-        await RemoveOtherSnapshotsAsync(kept: newestUsableParent, token);
+        // The writer fills the list again, with the attempts whose segments it adopts.
+        StartRecord record = interrupted.Record!.Clone();
+        record.Resumes.Clear();
 
-        BackupInfo? parent = isFull ? null : newestUsableParent;
-        BackupResult result = await BackUpNewSnapshotAsync(backups, snapshots, policy, parent, token);
-        results.Add(result);
-
-        // The next increment needs only the snapshot of the new backup.
-        await RemoveOtherSnapshotsAsync(kept: result.Backup, token);
-        return results;
+        VolumeSnapshot snapshot = FindSnapshot(interrupted)!;
+        return await WriteAsync(snapshot, record, FindParent(snapshot), interrupted, token);
     }
 
     /// <summary>
-    /// Removes a policy's expired backups, and frees their space. A damaged backup stays as long as it would if intact.
+    /// Returns the snapshot with which this volume belongs to another volume's backup, if it has not been backed up.
     /// </summary>
-    /// <param name="schedule">The policy's rules, or null if no backup expires.</param>
-    public async Task PruneAsync(string policy, BackupSchedule? schedule, CancellationToken token)
+    public VolumeSnapshot? FindOmittedSnapshot(BackupInfo other)
     {
-        BackupInfo[] expired = [];
-        if (schedule is not null)
+        bool isMember = other.Record is not null && other.Record.Group.ContainsKey(chain.Id);
+        if (!isMember || _backups.Any(backup => backup.CanBeParent && backup.IsInGroupOf(other)))
         {
-            BackupInfo[] backups = await chain.ListAsync(token);
-            expired = schedule.FindExpiredBackups(backups, policy);
+            return null;
         }
 
-        // The newer backups may all be damaged, so the newest one that has been read back stays until another has been.
-        expired = [.. expired.Where(backup => backup.Name != Findings.VerifiedBackup)];
+        VolumeSnapshot? snapshot = FindSnapshot(other);
+        return snapshot is { Volume.IsOlderThanLoss: false } ? snapshot : null;
+    }
 
-        if (expired.Length > 0 && ListRestoresAsync is not null)
-        {
-            List<OperationRecord> restores = await ListRestoresAsync(token);
-            HashSet<string> neededIds = [.. restores.Select(static restore => restore.Request.Backup)];
-            expired = [.. expired.Where(backup => !neededIds.Contains(backup.Id))];
-        }
+    /// <summary>Backs up a snapshot of the volume.</summary>
+    /// <param name="plan">The policy, the group and whether to use nothing of earlier backups.</param>
+    public Task<BackupResult> BackUpAsync(VolumeSnapshot snapshot, BackupPlan plan, CancellationToken token)
+    {
+        _snapshots.Add(snapshot);
 
-        foreach (BackupInfo backup in expired)
-        {
-            await chain.RemoveAsync(backup.Name, token);
-        }
+        BackupInfo? parent = plan.IsFull ? null : FindParent(snapshot);
+        StartRecord record = CreateStartRecord(snapshot, plan, parent);
+        return WriteAsync(snapshot, record, parent, interrupted: null, token);
+    }
 
-        // Collecting reads every manifest, so it is skipped if nothing can have become garbage.
-        if (expired.Length == 0 && !_hasUncollectedData)
-        {
-            return;
-        }
+    /// <summary>Removes the volume's snapshots for this target, except the newest on which a backup can build.</summary>
+    /// <remarks>That one stays even after the backup of a user's newer snapshot, which the user may remove.</remarks>
+    public async Task RemoveObsoleteSnapshotsAsync(CancellationToken token)
+    {
+        IEnumerable<VolumeSnapshot> bases = ListParents().Select(static parent => parent.Snapshot);
+        VolumeSnapshot? kept = bases.LastOrDefault(snapshot => IsSnapshotFor(target, snapshot));
 
-        // CollectAsync deletes unused data. If an object that a backup needs is missing, it returns that path.
-        string? missingPath = await chain.CollectAsync(token);
-        if (missingPath is not null)
-        {
-            throw new BackupException(
-                ErrorCode.DataCorrupt,
-                $"backups are damaged: {missingPath} is missing; "
-                    + $"run 'cairn backup create {target} {volume} --full' unless you have, and "
-                    + $"remove those that fail 'cairn backup verify {target}'"
-            );
-        }
+        IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
+        var obsolete = snapshots.Where(snapshot => IsSnapshotFor(target, snapshot) && snapshot.Name != kept?.Name);
+        await RemoveSnapshotsAsync(pool, obsolete, token);
     }
 
     private static string GetPrefix(string target) => $"cairn-backup-{target}-";
+
+    private static bool IsSnapshotFor(string target, string name)
+    {
+        if (name.Length <= SuffixDigits)
+        {
+            return false;
+        }
+
+        return name[..^SuffixDigits] == GetPrefix(target) && name[^SuffixDigits..].All(char.IsAsciiHexDigitLower);
+    }
 
     private static bool IsStillNeeded(VolumeException refusal) =>
         ErrorCodes.FromName(refusal.Code)
@@ -166,64 +164,74 @@ internal sealed class VolumeBackup(
                 or ErrorCode.VolumeHasClones
                 or ErrorCode.VolumeIncomplete;
 
-    /// <summary>Returns whether the volume still has the snapshot that a backup was taken from.</summary>
-    private static bool HasSnapshot(BackupInfo backup, IReadOnlyList<VolumeSnapshot> snapshots)
+    /// <summary>Returns the snapshot that a backup was taken from, or null if the volume no longer has it.</summary>
+    private VolumeSnapshot? FindSnapshot(BackupInfo backup) => _snapshots.Find(backup.IsOf);
+
+    /// <summary>Lists the backups on which a new one can build, in the order of their snapshots.</summary>
+    /// <remarks>An increment stores the changes since its parent's snapshot, so the volume must still have that.</remarks>
+    private IEnumerable<(BackupInfo Backup, VolumeSnapshot Snapshot)> ListParents()
     {
-        StartRecord? record = backup.Record;
-        if (record is null)
+        List<(BackupInfo Backup, VolumeSnapshot Snapshot)> parents = [];
+        foreach (BackupInfo backup in _backups.Where(static backup => backup.CanBeParent))
         {
-            return false;
+            VolumeSnapshot? snapshot = FindSnapshot(backup);
+            if (snapshot is not null && !CheckPolicy.HasDamagedRecords(Findings, backup.Name))
+            {
+                parents.Add((backup, snapshot));
+            }
         }
 
-        // The original ID is compared, because neither the volume's ID nor the snapshot's present ID survives a move.
-        return snapshots.Any(snapshot =>
-            snapshot.Name == record.Snapshot
-            && snapshot.OriginalId == record.SnapshotId
-            && snapshot.Created == backup.Created
-        );
+        return parents.OrderBy(static parent => parent.Snapshot.Id);
     }
 
+    /// <summary>Returns the backup on which that of a snapshot builds. Changes can only be listed forward in time.</summary>
+    private BackupInfo? FindParent(VolumeSnapshot snapshot) =>
+        ListParents()
+            .Where(parent => parent.Snapshot.Id <= snapshot.Id)
+            .Select(static parent => parent.Backup)
+            .LastOrDefault();
+
     /// <summary>
-    /// Returns the last interrupted backup if its snapshot and its parent are still usable, or else null.
+    /// Returns the last interrupted backup if its snapshot is still usable, and its parent is the one that a new backup
+    /// would have. A full backup that does not fit into the target therefore does not block the increments.
     /// </summary>
-    /// <param name="newest">The newest backup that can be a parent.</param>
-    private static BackupInfo? FindResumable(
-        BackupInfo[] unfinished,
-        BackupInfo? newest,
-        IReadOnlyList<VolumeSnapshot> snapshots
-    )
+    private BackupInfo? FindResumable()
     {
-        BackupInfo? last = unfinished.LastOrDefault(static backup => backup.CanBeResumed);
-        if (last is null || !HasSnapshot(last, snapshots))
+        BackupInfo? last = _backups.LastOrDefault(static backup => backup.CanBeResumed);
+        VolumeSnapshot? snapshot = last is null ? null : FindSnapshot(last);
+        if (last is null || snapshot is null)
         {
             return null;
         }
 
         // The part that was stored before a loss would not match the rest.
-        VolumeSnapshot snapshot = snapshots.First(candidate => candidate.Name == last.Snapshot);
         if (snapshot.Volume.IsOlderThanLoss)
         {
             return null;
         }
 
-        string parentName = last.Record!.Parent;
-        bool hasUsableParent = parentName == "" || parentName == newest?.Name;
-        return hasUsableParent ? last : null;
+        string parentName = FindParent(snapshot)?.Name ?? "";
+        return last.Record!.Parent == parentName ? last : null;
     }
 
-    private StartRecord CreateStartRecord(VolumeSnapshot snapshot, string policy, BackupInfo? parent)
+    private StartRecord CreateStartRecord(VolumeSnapshot snapshot, BackupPlan plan, BackupInfo? parent)
     {
-        return new StartRecord
+        return new StartRecord(Origin)
         {
             Pool = volume.Pool,
             Volume = volume.Name,
             VolumeId = volume.Id,
+            OriginalPool = volume.Identity.Pool,
+            OriginalId = volume.Identity.Id,
             Size = snapshot.Volume.Size,
             ObjectSize = volume.ObjectSize,
-            SnapshotId = snapshot.Id,
+            SnapshotId = snapshot.OriginalId,
             Snapshot = snapshot.Name,
             CreatedUnixMs = snapshot.Created.ToUnixTimeMilliseconds(),
-            Policy = policy,
+            IsOfExistingSnapshot = !IsSnapshotFor(target, snapshot),
+            Target = target,
+            Policy = plan.Policy,
+            Group = { plan.Group },
             Parent = parent?.Name ?? "",
             Labels = { volume.Labels.ToDictionary() },
             OperationsPerSecond = volume.Limits.OperationsPerSecond,
@@ -233,64 +241,40 @@ internal sealed class VolumeBackup(
     }
 
     /// <summary>Removes interrupted backups. The next pruning frees their space.</summary>
-    private async Task RemoveUnfinishedAsync(BackupInfo[] unfinished, BackupInfo? except, CancellationToken token)
+    private async Task RemoveUnfinishedAsync(BackupInfo? except, CancellationToken token)
     {
-        _hasUncollectedData = unfinished.Length > 0;
+        BackupInfo[] unfinished = [.. _backups.Where(static backup => backup.IsUnfinished)];
+        HasUncollectedData = unfinished.Length > 0;
+
         foreach (BackupInfo abandoned in unfinished.Where(backup => backup != except))
         {
             await chain.RemoveAsync(abandoned.Name, token);
+
+            // A full backup may have filled the target. No other backup can have used its data.
+            if (except is null && abandoned.Record?.Parent == "" && Newest is not null)
+            {
+                await TryCollectAsync(token);
+            }
         }
     }
 
-    /// <summary>Removes the volume's snapshots for this target, except that of one backup.</summary>
-    private async Task RemoveOtherSnapshotsAsync(BackupInfo? kept, CancellationToken token)
+    private async Task TryCollectAsync(CancellationToken token)
     {
-        IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
-        var others = snapshots.Where(snapshot => IsSnapshotFor(target, snapshot) && snapshot.Name != kept?.Snapshot);
-        await RemoveSnapshotsAsync(pool, others, token);
-    }
-
-    /// <summary>Creates a snapshot of the volume, and backs it up.</summary>
-    /// <param name="parent">The backup to build on, or null for a full one.</param>
-    private async Task<BackupResult> BackUpNewSnapshotAsync(
-        List<BackupInfo> backups,
-        IReadOnlyList<VolumeSnapshot> snapshots,
-        string policy,
-        BackupInfo? parent,
-        CancellationToken token
-    )
-    {
-        string snapshotName = GetPrefix(target) + RandomNumberGenerator.GetHexString(SuffixDigits, lowercase: true);
-        VolumeSnapshot snapshot = await pool.Snapshots.CreateAsync(volume, snapshotName, token);
-
-        StartRecord start = CreateStartRecord(snapshot, policy, parent);
-        return await WriteAsync(backups, [snapshot, .. snapshots], start, parent, interrupted: null, token);
-    }
-
-    /// <summary>Completes an interrupted backup under a new name.</summary>
-    private Task<BackupResult> ResumeAsync(
-        List<BackupInfo> backups,
-        IReadOnlyList<VolumeSnapshot> snapshots,
-        BackupInfo interrupted,
-        BackupInfo? newest,
-        CancellationToken token
-    )
-    {
-        // The writer fills the list again, with the attempts whose segments it adopts.
-        StartRecord record = interrupted.Record!.Clone();
-        record.Resumes.Clear();
-
-        BackupInfo? parent = record.Parent == "" ? null : newest;
-        return WriteAsync(backups, snapshots, record, parent, interrupted, token);
+        try
+        {
+            await chain.CollectAsync(token);
+        }
+        catch (BackupException)
+        {
+            // The pruning after the backup tries again, and reports the error.
+        }
     }
 
     /// <summary>Opens the snapshots that a start record needs, and writes its backup.</summary>
-    /// <param name="backups">The existing backups, after which the new name must sort.</param>
     /// <param name="parent">The backup to build on, or null for a full one.</param>
     /// <param name="interrupted">The attempt to resume, or null.</param>
     private async Task<BackupResult> WriteAsync(
-        List<BackupInfo> backups,
-        IReadOnlyList<VolumeSnapshot> snapshots,
+        VolumeSnapshot snapshot,
         StartRecord record,
         BackupInfo? parent,
         BackupInfo? interrupted,
@@ -298,11 +282,10 @@ internal sealed class VolumeBackup(
     )
     {
         // The parent's snapshot is read only to repair packs, but must not be removed in the meantime.
-        await using Volume? parentSnapshot = parent is null
-            ? null
-            : await OpenSnapshotAsync(snapshots, parent.Snapshot, token);
-        await using Volume source = await OpenSnapshotAsync(snapshots, record.Snapshot, token);
+        await using Volume? parentSnapshot = parent is null ? null : await OpenAsync(FindSnapshot(parent)!, token);
+        await using Volume source = await OpenAsync(snapshot, token);
         _source = source;
+
         try
         {
             BackupWriter writer = new(chain, source, parent, engine)
@@ -310,8 +293,10 @@ internal sealed class VolumeBackup(
                 ParentSnapshot = parentSnapshot,
                 Suspects = new SuspectObjects(Findings),
             };
-            string name = BackupChain.CreateName(backups);
-            return await writer.RunAsync(name, record, interrupted, token);
+            BackupResult result = await writer.RunAsync(chain.CreateName(_backups), record, interrupted, token);
+
+            _backups.Add(result.Backup with { CanBeParent = true });
+            return result;
         }
         catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
         {
@@ -326,13 +311,12 @@ internal sealed class VolumeBackup(
     /// <summary>
     /// Opens a snapshot by its ID, because its name may have been given to another one since it was checked.
     /// </summary>
-    private Task<Volume> OpenSnapshotAsync(
-        IReadOnlyList<VolumeSnapshot> snapshots,
-        string snapshotName,
-        CancellationToken token
-    )
-    {
-        VolumeSnapshot snapshot = snapshots.First(candidate => candidate.Name == snapshotName);
-        return pool.Snapshots.OpenAsync(volume, $"{snapshot.Id}", token);
-    }
+    private Task<Volume> OpenAsync(VolumeSnapshot snapshot, CancellationToken token) =>
+        pool.Snapshots.OpenAsync(volume, $"{snapshot.Id}", token);
 }
+
+/// <summary>What the backups of all members of a group have in common.</summary>
+/// <param name="Policy">The name of the policy, or an empty string for a backup that is created by hand.</param>
+/// <param name="Group">The POOL/NAME of each member by the ID of its chain. It is empty for a single volume.</param>
+/// <param name="IsFull">Whether to use nothing of earlier backups.</param>
+internal sealed record BackupPlan(string Policy, IDictionary<string, string> Group, bool IsFull);

@@ -6,6 +6,7 @@ using Cairn.Admin.Pools;
 using Cairn.Backups;
 using Cairn.Backups.Operations;
 using Cairn.Backups.Records;
+using Cairn.Backups.Recovery;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
@@ -80,7 +81,7 @@ public sealed class BackupAdmin
         BackupOperations.RefuseIfSuccessorIsNeeded(options.NeedsSuccessor, BackupOperations.NotATarget);
         OperationRequest request = new() { Kind = OperationKind.BackupRestore, Backup = backup };
         BackupInfo found = await source.GetAsync(backup, cancellationToken);
-        RunningJob job = await RestoreJob.BeginAsync(request, found, pool, name, cancellationToken);
+        RunningJob job = await RestoreJob.BeginAsync(request, found, pool, name, options, cancellationToken);
         return new StartedOperation<VolumeInfo>(job.Run.Id, RunAsync, job.CloseAsync) { HasSuccessor = false };
 
         async Task<VolumeInfo> RunAsync(TransferCounter count, CancellationToken token) =>
@@ -119,8 +120,67 @@ public sealed class BackupAdmin
     )
     {
         BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor, cancellationToken);
-        return await operations.BeginBackupAsync(volume, isFull, cancellationToken);
+        return await operations.BeginBackupAsync(operations.CreateOrder([volume]) with { IsFull = isFull }, cancellationToken);
     }
+
+    /// <summary>Begins to back up several volumes at one instant, or an existing snapshot of one or more.</summary>
+    /// <param name="volumes">1 to 100 volumes. If one of them names a snapshot, that snapshot of all is backed up.</param>
+    /// <inheritdoc cref="BeginBackupAsync" path="/param"/>
+    public async Task<StartedOperation<IReadOnlyList<BackupResult>>> BeginGroupBackupAsync(
+        string target,
+        IReadOnlyList<VolumePath> volumes,
+        bool isFull = false,
+        bool needsSuccessor = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentOutOfRangeException.ThrowIfZero(volumes.Count);
+        string[] snapshots = [.. volumes.Select(static path => path.Snapshot).OfType<string>().Distinct()];
+        if (snapshots.Length > 1)
+        {
+            throw new AdminException(ErrorCode.Usage, "the volumes of a group must all have the same snapshot");
+        }
+
+        List<(VolumePool Pool, VolumeInfo Volume)> members = [];
+        foreach (VolumePath path in volumes)
+        {
+            VolumePool pool = await new VolumeAdmin(_monitors).OpenPoolAsync(path.Pool, cancellationToken);
+            members.Add((pool, await pool.GetAsync(path.Name, cancellationToken)));
+        }
+
+        BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor, cancellationToken);
+        BackupOrder order = operations.CreateOrder([.. members.Select(static member => member.Volume)]);
+        if (snapshots.Length == 1)
+        {
+            // The ID keeps a later attempt from taking another snapshot of that name.
+            var found = await GroupBackup.FindSnapshotsAsync(members, snapshots[0], cancellationToken);
+            bool hasOneId = found.All(snapshot => snapshot.Id == found[0].Id);
+            order = order with { ExistingSnapshot = hasOneId ? $"{found[0].Id}" : snapshots[0] };
+        }
+
+        return await operations.BeginBackupAsync(order with { IsFull = isFull }, cancellationToken);
+    }
+
+    /// <summary>Restores all volumes of a backup's group from the same instant. It can be repeated after a kill.</summary>
+    /// <param name="target">The name of the target that <paramref name="source"/> is, or null for a location.</param>
+    /// <param name="getPath">Returns the new name of a volume from its old one.</param>
+    /// <returns>The new POOL/NAME of each volume.</returns>
+    public Task<IReadOnlyList<string>> RestoreGroupAsync(
+        BackupRepository source,
+        string? target,
+        string backup,
+        Func<VolumePath, VolumePath> getPath,
+        TransferCounter count,
+        CancellationToken cancellationToken = default
+    ) => new VolumeRestorer(_monitors, source, target).RestoreGroupAsync(backup, getPath, count, cancellationToken);
+
+    /// <summary>Plans the recovery of a cluster from a location into this one. The caller disposes the result.</summary>
+    /// <exception cref="BackupException">The location cannot be read, or has no backups of that cluster.</exception>
+    public Task<ClusterRecovery> PlanRecoveryAsync(
+        BackupLocation location,
+        RecoveryOptions options,
+        CancellationToken cancellationToken = default
+    ) => ClusterRecovery.PlanAsync(_monitors, location, options, cancellationToken);
 
     /// <summary>Begins to create a volume from a backup. If the backup is damaged, the volume is removed.</summary>
     public async Task<StartedOperation<VolumeInfo>> BeginRestoreAsync(

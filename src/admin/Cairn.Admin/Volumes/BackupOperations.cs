@@ -27,6 +27,9 @@ internal sealed class BackupOperations(
     /// <summary>Whether to refuse an operation that the cluster cannot continue.</summary>
     public bool NeedsSuccessor { get; init; }
 
+    /// <summary>Returns the order for a backup of some volumes to this target.</summary>
+    public BackupOrder CreateOrder(IReadOnlyList<VolumeInfo> volumes) => new(target, record, volumes);
+
     /// <summary>Refuses an operation that has no successor, if the caller needs one.</summary>
     public static void RefuseIfSuccessorIsNeeded(bool isNeeded, string obstacle)
     {
@@ -40,22 +43,23 @@ internal sealed class BackupOperations(
     }
 
     public async Task<StartedOperation<IReadOnlyList<BackupResult>>> BeginBackupAsync(
-        VolumeInfo volume,
-        bool isFull,
+        BackupOrder order,
         CancellationToken token
     )
     {
-        OperationRequest request = BackupRequests.ForBackup(target, record, volume, isFull);
-        request.Successor = await ChooseSuccessorAsync(volume, token);
+        OperationRequest request = BackupRequests.ForBackup(order);
+        request.Successor = await ChooseBackupSuccessorAsync(order, token);
 
         BackupStarter starter = new(catalog, request, monitors.Notify);
-        (OperationRun run, IObjectLock held) = await starter.StartBackupAsync(volume, token);
+        (OperationRun run, BackupLocks held) = await starter.StartBackupAsync(order, token);
+
+        // Each attempt takes a new snapshot.
+        string names = string.Join(' ', order.Chains.Select(order.GetName));
+        string warning = $"the backup can include later writes to {names}, so wait for it before a risky change";
         return new(run.Id, RunAsync, LeaveAsync)
         {
             HasSuccessor = request.Successor != OperationSuccessor.None,
-
-            // Each attempt takes a new snapshot.
-            WarningIfLeft = $"the backup can include later writes to {volume}, so wait for it before a risky change",
+            WarningIfLeft = order.ExistingSnapshot == "" ? warning : null,
         };
 
         async Task<IReadOnlyList<BackupResult>> RunAsync(TransferCounter count, CancellationToken stopping)
@@ -63,7 +67,7 @@ internal sealed class BackupOperations(
             await using (held)
             {
                 BackupAttempt attempt = new(catalog, request, run, BackupRunner.Caller);
-                return await attempt.BackUpAsync(volume, count.CountData(), stopping);
+                return await attempt.BackUpAsync(order with { Progress = count.CountData() }, stopping);
             }
         }
 
@@ -133,7 +137,7 @@ internal sealed class BackupOperations(
         try
         {
             backup = await source.GetAsync(id, token);
-            job = await RestoreJob.BeginAsync(request, backup, pool, name, token);
+            job = await RestoreJob.BeginAsync(request, backup, pool, name, options, token);
         }
         catch
         {
@@ -170,9 +174,9 @@ internal sealed class BackupOperations(
             return;
         }
 
-        (VolumePool pool, VolumeInfo volume) = await catalog.FindVolumeAsync(request, token);
         if (request.Kind == OperationKind.BackupRestore)
         {
+            (VolumePool pool, VolumeInfo volume) = await catalog.FindVolumeAsync(request, token);
             RestoreOptions options = new() { Notify = monitors.Notify };
             StartedOperation<VolumeInfo> restore = await BeginRestoreAsync(
                 request.Backup,
@@ -190,7 +194,8 @@ internal sealed class BackupOperations(
             throw new AdminException(ErrorCode.InvalidArgument, "this kind of operation cannot have a backup target");
         }
 
-        var backup = await BeginBackupAsync(volume, BackupRequests.IsFull(request), token);
+        BackupOrder order = await catalog.ReadOrderAsync(request, record, token);
+        var backup = await BeginBackupAsync(order, token);
         await backup.RunAsync(count, token);
     }
 
@@ -223,6 +228,23 @@ internal sealed class BackupOperations(
             using BackupRepository source = await catalog.OpenTargetAsync(target, record, token);
             return await source.VerifyAsync(ids, count, token).ToListAsync(token);
         }
+    }
+
+    private async Task<OperationSuccessor> ChooseBackupSuccessorAsync(BackupOrder order, CancellationToken token)
+    {
+        if (order.Volumes.Count == 1)
+        {
+            return await ChooseSuccessorAsync(order.Volumes[0], token);
+        }
+
+        // A worker acts with the owner's rights. The service would lend its own to a request that nobody has checked.
+        if (BackupCatalog.IsBucket(record))
+        {
+            return OperationSuccessor.Worker;
+        }
+
+        RefuseIfSuccessorIsNeeded(NeedsSuccessor, $"target '{target}' is not a bucket, and this is a group");
+        return OperationSuccessor.None;
     }
 
     /// <param name="volume">The volume to back up, or null for a verification.</param>

@@ -16,6 +16,8 @@ using Cairn.Admin.Status;
 using Cairn.Admin.Support;
 using Cairn.Admin.Web;
 using Cairn.Backups;
+using Cairn.Backups.Locking;
+using Cairn.Backups.Recovery;
 using Cairn.Bench;
 using Cairn.Cli.Commands;
 using Cairn.Cli.Volumes;
@@ -92,6 +94,8 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<BackupPolicy>))]
 [JsonSerializable(typeof(IReadOnlyList<BackupResult>))]
 [JsonSerializable(typeof(IReadOnlyList<BackupStatus>))]
+[JsonSerializable(typeof(IReadOnlyList<RecoveryStep>))]
+[JsonSerializable(typeof(RewindResult))]
 [JsonSerializable(typeof(IReadOnlyList<BackupTarget>))]
 [JsonSerializable(typeof(IReadOnlyList<BackupVerification>))]
 [JsonSerializable(typeof(BackupAdoption))]

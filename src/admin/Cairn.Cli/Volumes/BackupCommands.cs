@@ -11,7 +11,7 @@ namespace Cairn.Cli.Volumes;
 /// <summary>`cairn backup`.</summary>
 internal static class BackupCommands
 {
-    private const string LocationHelp =
+    public const string LocationHelp =
         "a directory such as /mnt/backups, or https://HOST/BUCKET[/PREFIX] with the credentials in AWS_ACCESS_KEY_ID "
         + "and AWS_SECRET_ACCESS_KEY. AWS_REGION and AWS_CA_BUNDLE also apply.";
 
@@ -19,7 +19,7 @@ internal static class BackupCommands
 
     private static Parameter<string> PolicyName => Text("policy", "Name of the policy.");
 
-    private static Parameter<string> KeyFile =>
+    public static Parameter<string> KeyFile =>
         LocalPath(
             "--key-file FILE",
             "Encryption key for a location, or - for standard input. Create one with 'openssl rand -hex 32'."
@@ -35,6 +35,66 @@ internal static class BackupCommands
         );
 
     private static Parameter<bool> ReplaceTarget => Flag("--replace", "Replace all settings of an existing target.");
+
+    private static Parameter<TargetOptions> TargetSettings
+    {
+        get
+        {
+            Parameter<int> dutyCycle = DutyCycle;
+            Parameter<TimeSpan> verifyPeriod = Duration(
+                "--verify-period",
+                "How often the service reads all data in the target, or 0 to read only new data. Default: 30d.",
+                "30d"
+            );
+            Parameter<bool> allowUnlocked = Flag(
+                "--allow-unlocked",
+                "Accept a bucket with versioning although the credentials can delete its versions."
+            );
+
+            return Combine([dutyCycle, verifyPeriod, allowUnlocked], cli => new TargetOptions
+            {
+                DutyCycle = dutyCycle.Get(cli),
+                VerifyPeriod = verifyPeriod.Get(cli),
+                AllowsUnprotectedVersions = allowUnlocked.Get(cli),
+                Notify = cli.Notify,
+            });
+        }
+    }
+
+    /// <summary>The options that select and group the volumes of a policy. The result lacks its name and its rules.</summary>
+    private static Parameter<BackupPolicy> PolicySettings
+    {
+        get
+        {
+            Parameter<string[]> sources = Texts(
+                "--from SOURCE",
+                "Back up this volume (POOL/NAME), or every volume of this pool. Can be repeated."
+            );
+            Parameter<KeyValuePair<string, string>[]> labels = Values(
+                "--label KEY=VALUE",
+                "Back up only volumes that have this label. Can be repeated.",
+                ParseSettings
+            );
+            Parameter<bool> group = Flag("--group", "Back up all of its volumes at one instant.");
+            Parameter<string> groupBy = Text(
+                "--group-by KEY",
+                "Back up the volumes that have the same value of this label at one instant."
+            );
+            Parameter<string> hook = Text(
+                "--hook NAME",
+                $"Run this program of {BackupScheduler.DefaultHookDirectory} before and after each snapshot."
+            );
+
+            return Combine([sources, labels, group, groupBy, hook], cli =>
+                new BackupPolicy(Name: "", Target: "", Rules: [], sources.Get(cli), ToLabels(labels.Get(cli)))
+                {
+                    IsGroup = group.Get(cli),
+                    GroupLabel = groupBy.Get(cli) ?? "",
+                    Hook = hook.Get(cli) ?? "",
+                }
+            );
+        }
+    }
 
     /// <summary>A location needs neither the cluster nor its configuration.</summary>
     private static Parameter<RepositoryArguments> Repository
@@ -81,6 +141,9 @@ internal static class BackupCommands
             DefineList(),
             DefineVerify(),
             DefineRestore(),
+            DefineRestoreGroup(),
+            BackupRecoveryCommands.DefineRecover(),
+            BackupRecoveryCommands.DefineRewind(),
             DefineRemove(),
             DefineAdopt()
         );
@@ -92,12 +155,7 @@ internal static class BackupCommands
             TargetName,
             Value("location", $"Where to store the backups: {LocationHelp}", ParseLocation),
             KeyFile,
-            DutyCycle,
-            Duration(
-                "--verify-period",
-                "How often the service reads all data in the target, or 0 to read only new data. Default: 30d.",
-                "30d"
-            ),
+            TargetSettings,
             ReplaceTarget,
             AddTargetAsync
         );
@@ -107,17 +165,17 @@ internal static class BackupCommands
         string name,
         string url,
         string? keyFile,
-        int dutyCycle,
-        TimeSpan verifyPeriod,
+        TargetOptions options,
         bool replace
     )
     {
         BackupLocation location = GetLocation(url, keyFile);
         BackupCatalog catalog = await cli.Admin.Backups.OpenAsync(create: true, cli.Token);
-        BackupTarget target = await catalog.AddTargetAsync(name, location, dutyCycle, replace, verifyPeriod, cli.Token);
+        BackupTarget target = await catalog.AddTargetAsync(name, location, options, replace, cli.Token);
 
         string keyReminder = target.IsEncrypted ? "; keep a copy of the key, because a restore needs it" : "";
-        await cli.Show(target, _ => [$"added target {target.Name}{keyReminder}"]);
+        string locks = target.LockDays > 0 ? $", whose objects are locked for {Pluralize(target.LockDays, "day")}" : "";
+        await cli.Show(target, _ => [$"added target {target.Name}{locks}{keyReminder}"]);
     }
 
     private static Command DefineTargetAddCluster() =>
@@ -181,7 +239,7 @@ internal static class BackupCommands
         BackupCatalog catalog = await OpenAsync(cli);
         IReadOnlyList<BackupTarget> targets = await catalog.ListTargetsAsync(cli.Token);
         await cli.Show(targets, static all =>
-            TextTable.Format("TARGET|LOCATION|ENCRYPTED|>DUTY CYCLE", all, GetTargetCells)
+            TextTable.Format("TARGET|LOCATION|ENCRYPTED|OBJECT LOCK|>DUTY CYCLE", all, GetTargetCells)
         );
     }
 
@@ -189,7 +247,8 @@ internal static class BackupCommands
     {
         string location = target.Pool == "" ? target.Url : $"pool {target.Pool} of {target.Url}";
         string encrypted = target.IsEncrypted ? "yes" : "no";
-        return [FormatName(target.Name, target.IsApproved), location, encrypted, $"{target.DutyCycle}%"];
+        string locks = target.LockDays > 0 ? Pluralize(target.LockDays, "day") : "no";
+        return [FormatName(target.Name, target.IsApproved), location, encrypted, locks, $"{target.DutyCycle}%"];
     }
 
     private static string FormatName(string name, bool isApproved) => isApproved ? name : $"{name} (not approved)";
@@ -218,8 +277,7 @@ internal static class BackupCommands
                 "rule",
                 "Period and number of backups to keep, as for snapshot schedules: hourly=24, daily=7, 15m=8."
             ),
-            Texts("--from SOURCE", "Back up this volume (POOL/NAME), or every volume of this pool. Can be repeated."),
-            Values("--label KEY=VALUE", "Back up only volumes that have this label. Can be repeated.", ParseSettings),
+            PolicySettings,
             Flag("--replace", "Replace an existing policy. Its new rules apply to its existing backups."),
             AddPolicyAsync
         );
@@ -230,29 +288,33 @@ internal static class BackupCommands
         string name,
         string target,
         string[] rules,
-        string[] sources,
-        KeyValuePair<string, string>[] labels,
+        BackupPolicy settings,
         bool replace
     )
     {
-        if (sources.Length == 0)
+        if (settings.Sources.Count == 0)
         {
             throw Usage("specify a pool or a volume with --from");
         }
 
-        bool hasRepeatedKey = labels.DistinctBy(static label => label.Key).Count() < labels.Length;
-        if (hasRepeatedKey)
-        {
-            throw Usage("a label can have only one value");
-        }
-
-        BackupPolicy policy = new(name, target, rules, sources, labels.ToDictionary());
+        BackupPolicy policy = settings with { Name = name, Target = target, Rules = rules };
         await cli.Admin.Backups.AddPolicyAsync(policy, replace, cli.Token);
 
         IReadOnlyList<BackupStatus> statuses = await cli.Admin.Backups.GetStatusAsync(cli.Token);
         int volumeCount = statuses.Count(status => status.Policy == name && status.Gap == "");
         string volumes = Pluralize(volumeCount, "volume");
         await Show(cli, $"added policy {name} for {volumes} at present; it needs the service cairn-backup");
+    }
+
+    private static Dictionary<string, string> ToLabels(KeyValuePair<string, string>[] labels)
+    {
+        bool hasRepeatedKey = labels.DistinctBy(static label => label.Key).Count() < labels.Length;
+        if (hasRepeatedKey)
+        {
+            throw Usage("a label can have only one value");
+        }
+
+        return labels.ToDictionary();
     }
 
     private static Command DefinePolicyList() => Define("ls", "List the policies.", ListPoliciesAsync);
@@ -262,7 +324,7 @@ internal static class BackupCommands
         BackupCatalog catalog = await OpenAsync(cli);
         IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(cli.Token);
         await cli.Show(policies, static all =>
-            TextTable.Format("POLICY|TARGET|RULES|FROM|LABELS", all, GetPolicyCells)
+            TextTable.Format("POLICY|TARGET|RULES|FROM|LABELS|GROUP|HOOK", all, GetPolicyCells)
         );
     }
 
@@ -271,7 +333,8 @@ internal static class BackupCommands
         string rules = string.Join(' ', policy.Rules);
         string sources = string.Join(' ', policy.Sources);
         string labels = string.Join(' ', policy.Labels.Select(static label => $"{label.Key}={label.Value}"));
-        return [FormatName(policy.Name, policy.IsApproved), policy.Target, rules, sources, labels];
+        string group = policy.GroupLabel == "" ? "" : $"by {policy.GroupLabel}";
+        return [FormatName(policy.Name, policy.IsApproved), policy.Target, rules, sources, labels, policy.IsGroup ? "all" : group, policy.Hook];
     }
 
     private static Command DefinePolicyRemove() =>
@@ -323,19 +386,20 @@ internal static class BackupCommands
     private static Command DefineCreate() =>
         Define(
             "create",
-            "Back up a volume now, even while it is in use. Only the changes since its last backup are transferred.",
+            "Back up volumes at one instant, even while they are in use. Only the changes are transferred.",
             TargetName,
-            VolumeCommands.Volume,
+            Texts("source", "Volumes as POOL/NAME. With @SNAPSHOT, that snapshot of all of them is backed up."),
             Flag("--full", "Use nothing of earlier backups, for example because they are damaged."),
             OperationCommands.NoWait,
             CreateAsync
         );
 
-    private static async Task CreateAsync(Invocation cli, string target, VolumePath path, bool isFull, bool noWait)
+    private static async Task CreateAsync(Invocation cli, string target, string[] sources, bool isFull, bool noWait)
     {
-        (_, VolumeInfo volume) = await FindAsync(cli, path);
-        var backup = await cli.Admin.Backups.BeginBackupAsync(target, volume, isFull, noWait, cli.Token);
-        await OperationCommands.RunAsync(cli, path.Name, backup, noWait, (results, _) =>
+        VolumePath[] paths = [.. sources.Select(static source => ParsePath(source, VolumePathKind.VolumeOrSnapshot))];
+        var backup = await cli.Admin.Backups.BeginGroupBackupAsync(target, paths, isFull, noWait, cli.Token);
+
+        await OperationCommands.RunAsync(cli, paths[0].Name, backup, noWait, (results, _) =>
             cli.Show(results, static all => all.Select(FormatResult))
         );
     }
@@ -350,7 +414,8 @@ internal static class BackupCommands
 
         string action = result.IsResumed ? "completed the interrupted" : "created the";
         string kind = result.IsFull ? "full" : "incremental";
-        return $"{action} {kind} backup {result.Backup.Id}: read {read}, stored {FormatBytes(result.StoredBytes)}";
+        string volume = result.Backup.Group.Count > 0 ? $" of {result.Backup.Volume}" : "";
+        return $"{action} {kind} backup {result.Backup.Id}{volume}: read {read}, stored {FormatBytes(result.StoredBytes)}";
     }
 
     private static Command DefineStatus() =>
@@ -398,12 +463,13 @@ internal static class BackupCommands
     }
 
     private static IEnumerable<string> FormatBackups(IReadOnlyList<BackupInfo> backups) =>
-        TextTable.Format("ID|VOLUME|CREATED|>SIZE|POLICY|STATE", backups, static backup =>
+        TextTable.Format("ID|VOLUME|CREATED|>SIZE|GROUP|POLICY|STATE", backups, static backup =>
             [
                 backup.Id,
                 PrintableText.Sanitize(backup.Volume),
                 FormatTime(backup.Created),
                 FormatBytes(backup.Size),
+                backup.Group.Count > 0 ? Pluralize(backup.Group.Count, "volume") : "",
                 PrintableText.Sanitize(backup.Policy),
                 FormatState(backup),
             ]
@@ -588,6 +654,36 @@ internal static class BackupCommands
         }
     }
 
+    private static Command DefineRestoreGroup() =>
+        Define(
+            "restore-group",
+            "Restore all volumes that were backed up at one instant. Can be repeated after an interruption.",
+            Repository,
+            Text("backup", "ID of the backup of any of the volumes."),
+            Text("--pool POOL", "Pool in which to create the volumes. Default: their original pools."),
+            Text("--suffix TEXT", "Text to append to their original names, as in --suffix .restored."),
+            RestoreGroupAsync
+        );
+
+    private static async Task RestoreGroupAsync(
+        Invocation cli,
+        RepositoryArguments repository,
+        string id,
+        string? pool,
+        string? suffix
+    )
+    {
+        using BackupRepository source = await OpenRepositoryAsync(cli, repository);
+        string? target = repository.IsLocation ? null : repository.Target;
+
+        (IReadOnlyList<string> volumes, TransferView moved) = await TransferProgress.RunForResultAsync(cli, id, count =>
+            cli.Admin.Backups.RestoreGroupAsync(source, target, id, GetPath, count, cli.Token)
+        );
+        await VolumeTransferCommands.ShowTransfer(cli, moved, $"restored {string.Join(", ", volumes)}: {moved.Throughput}");
+
+        VolumePath GetPath(VolumePath original) => new(pool ?? original.Pool, original.Name + suffix);
+    }
+
     private static Command DefineRemove() =>
         Define(
             "rm",
@@ -693,8 +789,7 @@ internal static class BackupCommands
     /// <returns>Null if the argument is the name of a target.</returns>
     private static async Task<BackupRepository?> OpenIfLocationAsync(Invocation cli, RepositoryArguments repository)
     {
-        bool isLocation = repository.Target.Contains('/', StringComparison.Ordinal);
-        if (isLocation)
+        if (repository.IsLocation)
         {
             BackupLocation location = GetLocation(repository.Target, repository.KeyFile);
             return await BackupRepository.OpenAsync(location, cli.Time, create: false, cli.Token);
@@ -711,21 +806,24 @@ internal static class BackupCommands
         return null;
     }
 
-    private static string ParseLocation(string text) =>
+    public static string ParseLocation(string text) =>
         text.Contains("://", StringComparison.Ordinal) ? text : ParseLocalPath(text);
 
-    private static BackupLocation GetLocation(string url, string? keyFile)
+    public static BackupLocation GetLocation(string url, string? keyFile)
     {
         string location = ParseLocation(url);
         byte[]? key = keyFile is null ? null : EncryptionCommands.ReadKey(keyFile);
         return BackupLocation.FromEnvironment(location, key);
     }
 
-    private static string FormatTime(DateTimeOffset? time) =>
+    public static string FormatTime(DateTimeOffset? time) =>
         time is null ? "" : FormatTimestamp(time.Value.ToUnixTimeMilliseconds());
 
     /// <summary>
     /// The arguments that select a backup repository: the name or location of a target, and --key-file.
     /// </summary>
-    private sealed record RepositoryArguments(string Target, string? KeyFile);
+    private sealed record RepositoryArguments(string Target, string? KeyFile)
+    {
+        public bool IsLocation => Target.Contains('/', StringComparison.Ordinal);
+    }
 }

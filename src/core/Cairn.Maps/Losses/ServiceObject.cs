@@ -55,6 +55,10 @@ public sealed record ServiceObject(
     /// <summary>Whether an administrator has to do anything after a loss of the object.</summary>
     public bool NeedsAdministrator { get; private init; } = true;
 
+    /// <summary>Whether an object is one that every backup has to write.</summary>
+    public static bool IsBackupState(string pool, string name) =>
+        pool == ServiceKeyOwner.Backup.Pool && (name == BackupStatus.Name || name == BackupLocks.Name);
+
     /// <summary>Whether the service that keeps its state in a pool must not remove anything by itself.</summary>
     public static bool IsRemovalSuspended(OsdMap map, long pool) =>
         map.Losses.Unacknowledged.Any(loss => loss.Pg.Pool == pool);

@@ -75,9 +75,10 @@ internal static class SnapshotHandler
     /// <summary>
     /// Returns the map with a new snapshot of these namespaces, whose ID is <see cref="OsdMap.NewestSnapshot"/>.
     /// </summary>
-    public static OsdMap Add(Draft draft, OsdMap map, IEnumerable<NamespaceId> ids)
+    /// <param name="createdUnixMs">The time of the snapshot's content, if that is not the present.</param>
+    public static OsdMap Add(Draft draft, OsdMap map, IEnumerable<NamespaceId> ids, long? createdUnixMs = null)
     {
-        var snapshot = new Snapshot(map.NewestSnapshot + 1, draft.StampUnixMs);
+        var snapshot = new Snapshot(map.NewestSnapshot + 1, createdUnixMs ?? draft.StampUnixMs);
         KeyValuePair<NamespaceId, SnapshotSet> AddTo(NamespaceId id) =>
             new(id, map.Snapshots.GetValueOrDefault(id, SnapshotSet.Empty).With(snapshot));
 

@@ -382,9 +382,9 @@ internal sealed class CatalogEditor : CatalogView
 
     /// <summary>Creates one snapshot of these volumes, without checking any limit.</summary>
     /// <returns>Its ID.</returns>
-    public ulong AddSnapshot(IEnumerable<CatalogVolume> volumes)
+    public ulong AddSnapshot(IEnumerable<CatalogVolume> volumes, long? createdUnixMs = null)
     {
-        Map = SnapshotHandler.Add(Draft, Map, volumes.Select(static v => v.Key.Namespace));
+        Map = SnapshotHandler.Add(Draft, Map, volumes.Select(static v => v.Key.Namespace), createdUnixMs);
         return Map.NewestSnapshot;
     }
 

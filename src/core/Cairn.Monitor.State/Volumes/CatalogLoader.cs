@@ -365,6 +365,7 @@ public static class CatalogLoader
         record.Former.Clear();
         record.LastLoss = null;
         record.Job?.MoveSource = null;
+        record.Job?.Origin = null;
     }
 
     /// <summary>Corrects the trash state of a loaded record in place.</summary>

@@ -153,7 +153,13 @@ internal static class VolumeJobHandler
             Kind = VolumeJobKind.Import,
             StartedUnixMs = editor.Draft.StampUnixMs,
             NewSnapshot = command.Create.Import.NewSnapshot,
+            Origin = command.Create.Import.Origin,
         };
+
+        if (job.Origin is not null)
+        {
+            VolumeOriginPolicy.RequireAllowed(editor, job.Origin);
+        }
         editor.RequireObjectAccess(volume, Access.Read | Access.Write);
         editor.RequireSnapshotName(volume, job.NewSnapshot);
         if (job.NewSnapshot.Length > 0)
@@ -333,6 +339,11 @@ internal static class VolumeJobHandler
     private static CatalogVolume FinishRecordedJob(CatalogEditor editor, CatalogVolume volume)
     {
         VolumeJob job = volume.Record.Job;
+        if (job.Origin is not null)
+        {
+            volume = VolumeOriginPolicy.Apply(editor, volume, job.Origin);
+        }
+
         SnapshotSet snapshots = editor.GetSnapshots(volume);
         volume = editor.Update(volume, record =>
         {
@@ -709,8 +720,9 @@ internal static class VolumeJobHandler
         editor.Reply.Snapshot = job.UndoSnapshot;
         if (job.NewSnapshot.Length > 0)
         {
-            ulong endSnapshot = editor.AddSnapshot([volume]);
-            volume = editor.Put(volume.WithSnapshot(endSnapshot, s => s.Name = job.NewSnapshot));
+            ulong endSnapshot = editor.AddSnapshot([volume], job.Origin?.SnapshotCreatedUnixMs);
+            volume = volume.WithSnapshot(endSnapshot, s => s.Name = job.NewSnapshot);
+            volume = editor.Put(volume.WithSnapshot(endSnapshot, s => s.Original = job.Origin?.Snapshot ?? 0));
             editor.Reply.Snapshot = endSnapshot;
         }
 

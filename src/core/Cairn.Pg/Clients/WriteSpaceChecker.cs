@@ -1,4 +1,6 @@
 using Cairn.Maps;
+using Cairn.Maps.Losses;
+using Cairn.Maps.Volumes;
 using Cairn.Objects;
 using Cairn.Objects.Operations;
 using Cairn.Pg.Inputs;
@@ -53,7 +55,7 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
             return null;
         }
 
-        if (NeedsNoSpace(op.Op.Steps, id))
+        if (NeedsNoSpace(op.Op.Steps, id) || IsBookkeepingOfBackups(op, id))
         {
             return null;
         }
@@ -61,6 +63,25 @@ internal sealed class WriteSpaceChecker(PgContext pg, WriteReplicator writeRepli
         bool hasQuota = pg.Pool.QuotaMaxBytes > 0 || pg.Pool.QuotaMaxObjects > 0;
         return isPoolFull && hasQuota ? QuotaExceededError : NoSpaceError;
     }
+
+    /// <summary>
+    /// Whether a write only records the state of backups, or is the monitors' copy of the volume catalog. Both are
+    /// needed most when the cluster is full, and may use the same allowance as the records of deletions.
+    /// </summary>
+    private bool IsBookkeepingOfBackups(WaitingOp op, ObjectId id)
+    {
+        if (id.Namespace != "" || !op.Op.Steps.All(IsMetadataStep))
+        {
+            return false;
+        }
+
+        bool isCatalogCopy = op.Client.IsMonitor && id.Name == VolumeDirectory.ObjectName;
+        bool isBackupState = ServiceObject.IsBackupState(pg.Pool.Name, id.Name);
+        return (isCatalogCopy || isBackupState) && !HasUsedMetadataAllowance();
+    }
+
+    private static bool IsMetadataStep(ObjectOp step) =>
+        !step.IsWrite || step is CreateOp or AcquireLeaseOp or OmapSetOp or OmapRemoveKeysOp;
 
     private bool NeedsNoSpace(IReadOnlyList<ObjectOp> steps, ObjectId id) =>
         steps.All(step => IsAllowedWhenFull(step, steps, id));

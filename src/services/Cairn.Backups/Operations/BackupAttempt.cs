@@ -44,16 +44,15 @@ internal sealed class BackupAttempt(
             _ => throw new InvalidOperationException($"an operation of kind {request.Kind} does not concern backups"),
         };
 
-    /// <summary>Backs up a volume whose lock the caller holds.</summary>
+    /// <summary>Carries out an order whose locks the caller holds.</summary>
     /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
     public async Task<IReadOnlyList<BackupResult>> BackUpAsync(
-        VolumeInfo volume,
-        IProgress<CopyProgress>? progress,
+        BackupOrder order,
         CancellationToken token
     )
     {
         IReadOnlyList<BackupResult> results = [];
-        await RunAsync(async stopping => results = await BackUpLockedAsync(volume, progress, stopping), token);
+        await RunAsync(async stopping => results = await BackUpLockedAsync(order, stopping), token);
         return results;
     }
 
@@ -129,31 +128,35 @@ internal sealed class BackupAttempt(
 
     private async Task LockAndBackUpAsync(CancellationToken token)
     {
-        (_, VolumeInfo volume) = await catalog.FindVolumeAsync(request, token);
-        await using IObjectLock held = await catalog.LockAsync(request.BackupTarget, volume, SetWaitReason, token);
+        BackupOrder order = await catalog.ReadOrderAsync(request, await ReadTargetAsync(token), token);
+
+        // The monitors have checked the owner's access only to the first volume, and the service has its own rights.
+        if (runner == BackupRunner.Service && order.Volumes.Count != 1)
+        {
+            throw new BackupException(ErrorCode.PermissionDenied, "the service continues only backups of one volume");
+        }
+
+        await using BackupLocks held = await catalog.LockAsync(order, SetWaitReason, token);
         SetWaitReason(null);
-        await BackUpLockedAsync(volume, progress: null, token);
+        await BackUpLockedAsync(order, token);
 
         void SetWaitReason(string? reason) => run.GetWaitReason = () => reason;
     }
 
-    private async Task<IReadOnlyList<BackupResult>> BackUpLockedAsync(
-        VolumeInfo volume,
-        IProgress<CopyProgress>? progress,
-        CancellationToken token
-    )
+    private async Task<IReadOnlyList<BackupResult>> BackUpLockedAsync(BackupOrder order, CancellationToken token)
     {
-        TargetRecord target = await ReadTargetAsync(token);
-        BackupOrder order = new(request.BackupTarget, target, volume)
-        {
-            IsFull = BackupRequests.IsFull(request),
-            Progress = progress,
-            OnCompleted = OnCompleted,
-        };
-        IReadOnlyList<BackupResult> results = await catalog.RunAsync(order, run, token);
+        // The target may have been changed during the wait for the locks.
+        order = order with { Record = await ReadTargetAsync(token), OnCompleted = OnCompleted };
+        IReadOnlyList<BackupResult> results = await new BackupRun(catalog, order, run).RunAsync(token);
 
-        // This applies only if the target is another cluster, which keeps a copy of the volume (the standby).
-        await catalog.RecordStandbyStatusAsync(order.Target, volume, results[^1], token);
+        if (BackupCatalog.IsCluster(order.Record))
+        {
+            foreach ((VolumeInfo volume, BackupResult result) in order.Volumes.Zip(results))
+            {
+                await catalog.RecordStandbyStatusAsync(order.Target, volume, result, token);
+            }
+        }
+
         return results;
     }
 

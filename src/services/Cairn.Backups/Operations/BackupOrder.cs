@@ -2,8 +2,18 @@ namespace Cairn.Backups.Operations;
 
 /// <summary>What one run backs up, and how.</summary>
 /// <param name="Record">The target's record. The run does not read it again, so its caller's checks stay true.</param>
-internal sealed record BackupOrder(string Target, TargetRecord Record, VolumeInfo Volume)
+/// <param name="Volumes">One volume, or the members of a group.</param>
+internal sealed record BackupOrder(string Target, TargetRecord Record, IReadOnlyList<VolumeInfo> Volumes)
 {
+    /// <summary>The IDs of the chains that the run writes.</summary>
+    public IReadOnlyList<string> Chains => [.. Volumes.Select(static volume => BackupChain.GetChainId(volume.OriginalId))];
+
+    /// <inheritdoc cref="GroupBackup.ExistingSnapshot"/>
+    public string ExistingSnapshot { get; init; } = "";
+
+    /// <inheritdoc cref="GroupBackup.AroundSnapshot"/>
+    public SnapshotWrapper AroundSnapshot { get; init; } = static (create, token) => create(token);
+
     /// <summary>The name of the policy, or an empty string for a backup that is created by hand.</summary>
     public string Policy { get; init; } = "";
 
@@ -17,4 +27,7 @@ internal sealed record BackupOrder(string Target, TargetRecord Record, VolumeInf
 
     /// <summary>Called before old backups are removed, which can fail by itself.</summary>
     public Action<IReadOnlyList<BackupResult>> OnCompleted { get; init; } = static _ => { };
+
+    /// <summary>Returns the name of what one of the chains is for.</summary>
+    public string GetName(string chain) => $"{Volumes.First(volume => BackupChain.GetChainId(volume.OriginalId) == chain)}";
 }

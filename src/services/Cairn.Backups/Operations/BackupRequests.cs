@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using Cairn.Backups.Verification;
@@ -17,23 +18,38 @@ internal static class BackupRequests
     private const string TargetIdOption = "target-id";
     private const string FullOption = "full";
     private const string BackupsOption = "backups";
+    private const string SnapshotOption = "snapshot";
 
-    /// <exception cref="BackupException">A full backup to a cluster was requested.</exception>
-    public static OperationRequest ForBackup(string name, TargetRecord target, VolumeInfo volume, bool isFull)
+    /// <summary>The members of a group after the first, each as POOL-ID/VOLUME-ID.</summary>
+    private const string MembersOption = "members";
+
+    /// <exception cref="BackupException">The order is invalid, or its target does not support it.</exception>
+    public static OperationRequest ForBackup(BackupOrder order)
     {
-        bool isMirror = BackupCatalog.IsCluster(target);
-        if (isMirror && isFull)
+        RequireValid(order);
+
+        bool isMirror = BackupCatalog.IsCluster(order.Record);
+        OperationRequest request = Create(isMirror ? OperationKind.Mirror : OperationKind.Backup, order.Target, order.Record);
+
+        VolumeInfo first = order.Volumes[0];
+        request.Volume = new OperationVolume { Pool = first.PoolId, Id = first.Id };
+        request.Key = $"{order.Target}/{first.OriginalId}";
+
+        // A request replaces an idle one with its key, which it may do only if it has the same result.
+        if (order.Volumes.Count > 1)
         {
-            throw new BackupException(
-                ErrorCode.InvalidArgument,
-                $"target '{name}' is a cluster; for a full copy, remove the standby there and omit --full"
-            );
+            string members = string.Join(' ', order.Volumes.Skip(1).Select(static v => $"{v.PoolId}/{v.Id}"));
+            request.AddOption(MembersOption, members);
+            request.Key += $"/{Digest(members)[..BackupChain.IdLength]}";
         }
 
-        OperationRequest request = Create(isMirror ? OperationKind.Mirror : OperationKind.Backup, name, target);
-        request.Volume = new OperationVolume { Pool = volume.PoolId, Id = volume.Id };
-        request.Key = $"{name}/{volume.OriginalId}";
-        if (isFull)
+        if (order.ExistingSnapshot != "")
+        {
+            request.AddOption(SnapshotOption, order.ExistingSnapshot);
+            request.Key += $"@{Digest(order.ExistingSnapshot)[..BackupChain.IdLength]}";
+        }
+
+        if (order.IsFull)
         {
             request.AddOption(FullOption, "true");
         }
@@ -42,10 +58,10 @@ internal static class BackupRequests
     }
 
     /// <summary>The key includes the policy, so that the run never replaces a queued or failed manual backup.</summary>
-    public static OperationRequest ForPolicy(string policy, string name, TargetRecord target, VolumeInfo volume)
+    public static OperationRequest ForPolicy(BackupOrder order)
     {
-        OperationRequest request = ForBackup(name, target, volume, isFull: false);
-        request.Key += $"/{policy}";
+        OperationRequest request = ForBackup(order);
+        request.Key += $"/{order.Policy}";
         request.Successor = OperationSuccessor.Service;
         request.Expendable = true;
         return request;
@@ -62,11 +78,10 @@ internal static class BackupRequests
         }
 
         string list = string.Join(' ', ids.Distinct().Order(StringComparer.Ordinal));
-        byte[] digest = SHA256.HashData(Encoding.ASCII.GetBytes(list));
 
         OperationRequest request = Create(OperationKind.BackupVerify, name, target);
         request.Backup = ids.Count == 1 ? list : "";
-        request.Key = $"{name}/{Convert.ToHexStringLower(digest)}";
+        request.Key = $"{name}/{Digest(list)}";
         request.AddOption(BackupsOption, list);
         return request;
     }
@@ -91,6 +106,27 @@ internal static class BackupRequests
 
     public static bool IsFull(OperationRequest request) => request.FindOption(FullOption) is not null;
 
+    public static string GetExistingSnapshot(OperationRequest request) => request.FindOption(SnapshotOption) ?? "";
+
+    /// <summary>Returns the volume of a request, followed by the other members of its group.</summary>
+    /// <exception cref="BackupException">The request is malformed.</exception>
+    public static List<OperationVolume> GetVolumes(OperationRequest request)
+    {
+        List<OperationVolume> volumes = [request.Volume ?? throw CreateMalformed()];
+        foreach (string member in request.FindOption(MembersOption)?.Split(' ') ?? [])
+        {
+            string[] parts = member.Split('/');
+            if (parts.Length != 2 || !long.TryParse(parts[0], CultureInfo.InvariantCulture, out long pool))
+            {
+                throw CreateMalformed();
+            }
+
+            volumes.Add(new OperationVolume { Pool = pool, Id = parts[1] });
+        }
+
+        return volumes;
+    }
+
     public static string[] GetVerifiedIds(OperationRequest request) =>
         request.FindOption(BackupsOption)?.Split(' ', StringSplitOptions.RemoveEmptyEntries) ?? [];
 
@@ -105,6 +141,44 @@ internal static class BackupRequests
             );
         }
     }
+
+    /// <exception cref="BackupException">The order is invalid, or its target does not support it.</exception>
+    public static void RequireValid(BackupOrder order)
+    {
+        if (order.Volumes.Count > GroupBackup.MaxVolumes)
+        {
+            throw new BackupException(
+                ErrorCode.LimitExceeded,
+                $"the group has {order.Volumes.Count} volumes, but at most {GroupBackup.MaxVolumes} are allowed"
+            );
+        }
+
+        if (order.Chains.Distinct().Count() < order.Chains.Count)
+        {
+            throw new BackupException(ErrorCode.InvalidArgument, "a volume is named twice");
+        }
+
+        if (BackupCatalog.IsCluster(order.Record) && order.IsFull)
+        {
+            throw new BackupException(
+                ErrorCode.InvalidArgument,
+                $"target '{order.Target}' is a cluster; for a full copy, remove the standby there and omit --full"
+            );
+        }
+
+        if (BackupCatalog.IsCluster(order.Record) && order.ExistingSnapshot != "")
+        {
+            throw new BackupException(
+                ErrorCode.NotSupported,
+                $"target '{order.Target}' is a cluster, whose standby follows the present content; omit the snapshot"
+            );
+        }
+    }
+
+    private static BackupException CreateMalformed() =>
+        new(ErrorCode.InvalidArgument, "the operation does not name its volumes");
+
+    private static string Digest(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
 
     private static OperationRequest Create(OperationKind kind, string name, TargetRecord target)
     {

@@ -12,12 +12,12 @@ internal sealed class BackupStarter(BackupCatalog catalog, OperationRequest requ
 
     private string _lastNotice = "";
 
-    /// <returns>The run, and the lock of the volume and target, which the caller releases after the run.</returns>
-    public async Task<(OperationRun Run, IObjectLock Lock)> StartBackupAsync(VolumeInfo volume, CancellationToken token)
+    /// <returns>The run, and the locks of the chains, which the caller releases after the run.</returns>
+    public async Task<(OperationRun Run, BackupLocks Locks)> StartBackupAsync(BackupOrder order, CancellationToken token)
     {
         while (true)
         {
-            IObjectLock held = await catalog.LockAsync(request.BackupTarget, volume, Announce, token);
+            BackupLocks held = await catalog.LockAsync(order, Announce, token);
             OperationRun? run = null;
             try
             {

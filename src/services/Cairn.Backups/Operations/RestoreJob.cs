@@ -15,6 +15,7 @@ internal static class RestoreJob
         BackupInfo backup,
         VolumePool pool,
         string name,
+        RestoreOptions options,
         CancellationToken token
     )
     {
@@ -26,6 +27,11 @@ internal static class RestoreJob
             force: false
         );
         create.Operation = request;
+        if (options.KeepsIdentity)
+        {
+            create.Create.Import.Origin = GetOrigin(backup, pool);
+            create.Create.Import.NewSnapshot = backup.Snapshot;
+        }
 
         RunningJob job = await pool.BeginJobAsync(name, create, token);
         job.Run.ClassifyError = e => IsBadInput(request, e) ? OperationPhase.Aborted : RunningJob.ClassifyError(e);
@@ -60,6 +66,21 @@ internal static class RestoreJob
             await RestoreSettingsAsync(pool, job.Volume.Info, backup.Record!, options, stopping);
             return await VolumeOperations.FillAsync(job, source, progress, stopping);
         }
+    }
+
+    private static VolumeOrigin GetOrigin(BackupInfo backup, VolumePool pool)
+    {
+        StartRecord record = backup.Record!;
+
+        // Release 0.1 stored only the volume's present ID. If it had been moved, the chain has the original's first half.
+        string storedId = record.OriginalId != "" ? record.OriginalId : record.VolumeId;
+        return new VolumeOrigin
+        {
+            Pool = record.OriginalPool > 0 ? record.OriginalPool : pool.Context.PoolId,
+            Id = backup.Chain + string.Concat(storedId.Skip(BackupChain.IdLength)),
+            Snapshot = (ulong)record.SnapshotId,
+            SnapshotCreatedUnixMs = record.CreatedUnixMs,
+        };
     }
 
     /// <summary>Gives a volume the labels, the limits and the lock mode that are stored in a backup.</summary>

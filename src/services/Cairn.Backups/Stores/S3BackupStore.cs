@@ -11,9 +11,10 @@ namespace Cairn.Backups.Stores;
 /// <summary>
 /// Stores objects in a bucket. It uses only the requests and encodings that every S3 implementation supports.
 /// </summary>
-internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
+internal sealed partial class S3BackupStore : HttpClientFactory
 {
     private const string DefaultRegion = "us-east-1";
+    private const string ContentType = "application/octet-stream";
 
     /// <summary>
     /// The timeout for a request with its retries. Four packs in flight need about 0.5 Mbit/s to finish within it.
@@ -74,7 +75,7 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
     }
 
     public override HttpClient CreateHttpClient(IClientConfig clientConfig) =>
-        new(_handler, disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
+        new(new ServerClock(this, _handler), disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
 
     public Task<byte[]?> ReadAsync(string path, CancellationToken token) =>
         RunAsync("read", path, token, limit => GetObjectAsync(path, limit));
@@ -253,7 +254,7 @@ internal sealed class S3BackupStore : HttpClientFactory, IBackupStore
         {
             BucketName = _bucket,
             Key = _prefix + path,
-            ContentType = "application/octet-stream",
+            ContentType = ContentType,
             UseChunkEncoding = false,
             InputStream = new MemoryStream(content.Array!, content.Offset, content.Count),
 

@@ -63,7 +63,7 @@ internal sealed record ChainEntry(ChainKey Key, ChainRecord Record, string Reque
             return new ChainRecord();
         }
 
-        long[] times = [record.VerifiedCreatedUnixMs, record.ScrubbedUnixMs, record.RepeatUnixMs];
+        long[] times = [record.VerifiedCreatedUnixMs, record.ScrubbedUnixMs, record.RepeatUnixMs, record.LockedUnixMs];
         long maxUnixMs = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
         return times.All(unixMs => unixMs >= 0 && unixMs <= maxUnixMs) ? record : new ChainRecord();
     }

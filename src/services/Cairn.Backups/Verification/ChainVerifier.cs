@@ -93,12 +93,10 @@ internal sealed class ChainVerifier(
 
         _results[indexObject] = null;
         var unread = index.Packs.Where(pack => MustBeRead(ChainObject.Of(segment.Number, pack))).ToArray();
-        await Parallel.ForEachAsync(unread, BackupChain.InParallel(token), (pack, innerToken) =>
-            VerifyPackAsync(segment.Number, pack, innerToken)
-        );
+        await BackupChain.ForEachAsync(unread, (pack, limit) => VerifyPackAsync(segment.Number, pack, limit), token);
     }
 
-    private async ValueTask VerifyPackAsync(long segment, SegmentIndex.Types.Pack pack, CancellationToken token)
+    private async Task VerifyPackAsync(long segment, SegmentIndex.Types.Pack pack, CancellationToken token)
     {
         ChainObject packObject = ChainObject.Of(segment, pack);
         try

@@ -20,7 +20,8 @@ internal static class CheckPolicy
     private const int RepeatDelayFactor = 100;
 
     /// <param name="periodMs">The time between scrubs, or 0 for none.</param>
-    public static bool IsDue(ChainEntry entry, long periodMs, long nowMs)
+    /// <param name="lockIntervalMs">The time between two extensions of the object locks, or 0 if there are none.</param>
+    public static bool IsDue(ChainEntry entry, long periodMs, long nowMs, long lockIntervalMs = 0)
     {
         ChainRecord record = entry.Record;
 
@@ -33,6 +34,11 @@ internal static class CheckPolicy
         }
 
         if (entry.Request != record.ServedRequest || IsScrubDue(entry, periodMs, nowMs))
+        {
+            return true;
+        }
+
+        if (lockIntervalMs > 0 && Math.Abs(nowMs - record.LockedUnixMs) >= lockIntervalMs)
         {
             return true;
         }
@@ -101,10 +107,14 @@ internal static class CheckPolicy
         BackupInfo? lastRead = backups.LastOrDefault(backup => !HasDamagedRecords(record, backup.Name));
         record.CheckedBackup = lastRead?.Name ?? "";
         record.ListedBackups.AddRange(backups.Select(GetRandomPart));
-        record.Volume = backups.LastOrDefault(static backup => backup.Record is not null)?.Volume ?? "";
+
+        BackupInfo? newest = backups.LastOrDefault(static backup => backup.Record is not null);
+        record.Volume = newest?.Volume ?? "";
+        record.OriginalPool = newest?.Record!.OriginalPool ?? 0;
+        record.OriginalId = newest?.Record!.OriginalId ?? "";
 
         HashSet<string> damaged = [.. failures.Select(static found => found.Backup.Name)];
-        BackupInfo? verified = backups.LastOrDefault(backup => !damaged.Contains(backup.Name));
+        BackupInfo? verified = RestorePoints.FindNewest(backups.Where(backup => !damaged.Contains(backup.Name)));
         record.VerifiedBackup = verified?.Name ?? "";
         record.VerifiedCreatedUnixMs = verified?.Record?.CreatedUnixMs ?? 0;
         return record;

@@ -1,0 +1,212 @@
+using Cairn.Admin.Connection;
+using Cairn.Admin.Pools;
+using Cairn.Backups;
+using Cairn.Backups.Records;
+using Cairn.Backups.Recovery;
+using Cairn.Client;
+using Cairn.Maps;
+using Cairn.Transfer;
+using Cairn.Volumes;
+
+namespace Cairn.Admin.Volumes;
+
+/// <summary>
+/// Restores a cluster's pools, volumes, buckets and policies from one target. <see cref="RecoveryPlanner"/> decides
+/// what, and this class carries it out.
+/// </summary>
+/// <remarks>A step that fails does not stop the others. Repeating the recovery tries it again.</remarks>
+public sealed class ClusterRecovery : IDisposable
+{
+    /// <summary>The number of volumes that are restored at the same time, which hides the latency of small ones.</summary>
+    private const int Concurrency = 4;
+
+    private readonly MonitorConnection _monitors;
+    private readonly BackupLocation _location;
+    private readonly BackupRepository _repository;
+    private readonly RecoveryOptions _options;
+    private readonly ClusterDescription? _description;
+
+    private ClusterRecovery(
+        MonitorConnection monitors,
+        BackupLocation location,
+        BackupRepository repository,
+        RecoveryOptions options,
+        ClusterDescription? description
+    )
+    {
+        _monitors = monitors;
+        _location = location;
+        _repository = repository;
+        _options = options;
+        _description = description;
+    }
+
+    /// <summary>The plan. Nothing has been changed until it is run.</summary>
+    public IReadOnlyList<RecoveryStep> Steps { get; private init; } = [];
+
+    /// <summary>Carries out the plan.</summary>
+    /// <param name="count">Receives the bytes that have been restored.</param>
+    /// <returns>The steps with their outcomes.</returns>
+    public async Task<IReadOnlyList<RecoveryStep>> RunAsync(TransferCounter count, CancellationToken cancellationToken)
+    {
+        RecoveryStep[] steps = [.. Steps];
+        foreach (RecoveryKind kind in Enum.GetValues<RecoveryKind>())
+        {
+            IEnumerable<int> positions = Enumerable.Range(0, steps.Length).Where(i => steps[i].Kind == kind);
+            ParallelOptions parallel = new()
+            {
+                MaxDegreeOfParallelism = kind is RecoveryKind.Volume or RecoveryKind.Bucket ? Concurrency : 1,
+                CancellationToken = cancellationToken,
+            };
+
+            await Parallel.ForEachAsync(positions, parallel, async (position, token) =>
+                steps[position] = await TryRunAsync(steps[position], steps, count, token)
+            );
+        }
+
+        return steps;
+    }
+
+    /// <summary>Closes the target.</summary>
+    public void Dispose() => _repository.Dispose();
+
+    internal static async Task<ClusterRecovery> PlanAsync(
+        MonitorConnection monitors,
+        BackupLocation location,
+        RecoveryOptions options,
+        CancellationToken token
+    )
+    {
+        OsdMap map = await monitors.GetMapAsync(token);
+        BackupRepository repository = await BackupRepository.OpenAsync(location, monitors.Time, create: false, token);
+        try
+        {
+            RecoverySource source = await RecoverySource.ReadAsync(
+                repository,
+                location.Url,
+                options,
+                map.Fsid,
+                monitors.Notify,
+                token
+            );
+            if (source.Description is null)
+            {
+                monitors.Notify(
+                    "the target has no description of the cluster from that time, because no backup service has "
+                        + "written one; only the backups and their pools are restored, including those of removed volumes"
+                );
+            }
+
+            ClusterContents contents = await ListContentsAsync(monitors, map, token);
+            return new ClusterRecovery(monitors, location, repository, options, source.Description?.Content)
+            {
+                Steps = new RecoveryPlanner(source, contents, options).Plan(),
+            };
+        }
+        catch
+        {
+            repository.Dispose();
+            throw;
+        }
+    }
+
+    private static async Task<ClusterContents> ListContentsAsync(
+        MonitorConnection monitors,
+        OsdMap map,
+        CancellationToken token
+    )
+    {
+        CairnClient client = await monitors.GetClientAsync(token);
+        HashSet<string> pools = [.. map.Pools.Values.Select(static pool => pool.Name)];
+
+        List<VolumeInfo> volumes = [];
+        foreach (string name in pools)
+        {
+            VolumePool pool = await VolumePool.OpenAsync(client, name, token);
+            volumes.AddRange(await pool.ListAsync(token).ToListAsync(token));
+        }
+
+        if (!pools.Contains(BackupCatalog.PoolName))
+        {
+            return new ClusterContents(pools, volumes, Targets: [], Policies: new HashSet<string>());
+        }
+
+        BackupCatalog catalog = await new BackupAdmin(monitors).OpenAsync(create: false, token);
+        IReadOnlyList<BackupTarget> targets = await catalog.ListTargetsAsync(token);
+        IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(token);
+        return new ClusterContents(pools, volumes, targets, policies.Select(static policy => policy.Name).ToHashSet());
+    }
+
+    private async Task<RecoveryStep> TryRunAsync(
+        RecoveryStep step,
+        RecoveryStep[] steps,
+        TransferCounter count,
+        CancellationToken token
+    )
+    {
+        if (step.State != RecoveryState.Planned)
+        {
+            return step;
+        }
+
+        try
+        {
+            string? note = await RunAsync(step, steps, count, token);
+            return step with { State = RecoveryState.Restored, Note = note ?? step.Note };
+        }
+        catch (Exception e) when (e is IOException or AdminException && !token.IsCancellationRequested)
+        {
+            return step with { State = RecoveryState.Failed, Note = e.Message };
+        }
+    }
+
+    /// <returns>What the user should know about the result, or null.</returns>
+    private async Task<string?> RunAsync(
+        RecoveryStep step,
+        RecoveryStep[] steps,
+        TransferCounter count,
+        CancellationToken token
+    )
+    {
+        switch (step.Kind)
+        {
+            case RecoveryKind.Pool:
+                return await new PoolRestorer(_monitors).RestoreAsync(step.Pool!, token);
+            case RecoveryKind.Target:
+                await AddTargetAsync(step.Name, token);
+                return null;
+            case RecoveryKind.Volume:
+                await CreateRestorer(steps).RestoreAsync(step.Backup!, step.Name, count, token);
+                return null;
+            default:
+                await new BackupAdmin(_monitors).AddPolicyAsync(step.Policy!, replace: false, token);
+                return null;
+        }
+    }
+
+    private VolumeRestorer CreateRestorer(RecoveryStep[] steps)
+    {
+        RecoveryStep? target = steps.FirstOrDefault(static step =>
+            step is { Kind: RecoveryKind.Target, State: RecoveryState.Restored }
+        );
+        target ??= steps.FirstOrDefault(static step => step is { Kind: RecoveryKind.Target, State: RecoveryState.Exists });
+        return new VolumeRestorer(_monitors, _repository, target?.Name) { KeepsIdentity = !_options.IsDrill };
+    }
+
+    private async Task AddTargetAsync(string name, CancellationToken token)
+    {
+        // The bucket was accepted as a target before, and a recovery must not fail because of its settings.
+        TargetOptions options = new() { AllowsUnprotectedVersions = true };
+        if (_description is not null)
+        {
+            options = options with
+            {
+                DutyCycle = Math.Clamp(_description.DutyCycle, 1, 100),
+                VerifyPeriod = TimeSpan.FromMilliseconds(Math.Max(_description.VerifyPeriodMs, 0)),
+            };
+        }
+
+        BackupCatalog catalog = await new BackupAdmin(_monitors).OpenAsync(create: true, token);
+        await catalog.AddTargetAsync(name, _location, options, replace: false, token);
+    }
+}

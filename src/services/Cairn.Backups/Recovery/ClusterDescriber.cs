@@ -1,0 +1,142 @@
+using System.Collections.Concurrent;
+using Cairn.Backups.Verification;
+using Cairn.Maps;
+
+namespace Cairn.Backups.Recovery;
+
+/// <summary>
+/// Keeps a description of the cluster in each target, with what a recovery needs besides the backups. It writes a new
+/// one whenever that has changed.
+/// </summary>
+internal sealed class ClusterDescriber(BackupCatalog catalog)
+{
+    /// <summary>How long it is believed that a volume without a policy exists, or does not.</summary>
+    private static readonly TimeSpan LookupLifetime = TimeSpan.FromHours(1);
+
+    /// <summary>The description that each target is known to have, by the target's ID.</summary>
+    private readonly ConcurrentDictionary<string, ClusterDescription> _stored = [];
+
+    private readonly ConcurrentDictionary<ChainKey, Lookup> _lookups = [];
+
+    public static PoolDescription DescribePool(Pool pool, OsdMap map) =>
+        new()
+        {
+            Name = pool.Name,
+            DataShards = pool.DataShards,
+            StripeUnitBytes = pool.StripeUnitBytes,
+            Settings = { PoolOptions.GetAll(pool, map).ToDictionary() },
+        };
+
+    /// <summary>Writes the present description to a target, unless it has that already.</summary>
+    /// <param name="selected">The present name of each volume and bucket that a policy selects, by its chain.</param>
+    /// <param name="chains">What the checks have found in this target.</param>
+    public async Task UpdateAsync(
+        string name,
+        TargetRecord target,
+        IReadOnlyDictionary<string, string> selected,
+        IReadOnlyList<ChainEntry> chains,
+        CancellationToken token
+    )
+    {
+        ClusterDescription description = await DescribeAsync(name, target, token);
+        foreach (ChainEntry chain in chains.OrderBy(static chain => chain.Key.Chain, StringComparer.Ordinal))
+        {
+            await AddChainAsync(description, chain, selected, token);
+        }
+
+        if (description.Equals(_stored.GetValueOrDefault(target.Id)))
+        {
+            return;
+        }
+
+        using BackupRepository repository = await catalog.OpenTargetAsync(name, target, token);
+        DescriptionHistory history = repository.GetDescriptions(catalog.Client.Map.Fsid);
+        await history.AddIfChangedAsync(description, catalog.Time.GetUtcNow(), token);
+        _stored[target.Id] = description;
+    }
+
+    private async Task<ClusterDescription> DescribeAsync(string name, TargetRecord target, CancellationToken token)
+    {
+        OsdMap map = catalog.Client.Map;
+        ClusterDescription description = new()
+        {
+            Target = name,
+            DutyCycle = target.DutyCycle,
+            VerifyPeriodMs = CheckScheduler.GetPeriodMs(target),
+        };
+
+        IEnumerable<Pool> pools = map.Pools.Values.Where(static pool => !pool.Name.StartsWith('.'));
+        description.Pools.AddRange(pools.Select(pool => DescribePool(pool, map)));
+
+        IReadOnlyList<BackupPolicy> policies = await catalog.ListPoliciesAsync(token);
+        foreach (BackupPolicy policy in policies.Where(static policy => policy.IsApproved))
+        {
+            description.Policies.Add(policy.ToDescription());
+        }
+
+        return description;
+    }
+
+    /// <summary>Records the present name of a chain's volume, or that the volume has been removed.</summary>
+    private async Task AddChainAsync(
+        ClusterDescription description,
+        ChainEntry chain,
+        IReadOnlyDictionary<string, string> selected,
+        CancellationToken token
+    )
+    {
+        string id = chain.Key.Chain;
+        if (selected.TryGetValue(id, out string? path))
+        {
+            _lookups.TryRemove(chain.Key, out _);
+            description.Names[id] = path;
+            return;
+        }
+
+        Lookup? lookup = _lookups.GetValueOrDefault(chain.Key);
+        if (lookup is null || catalog.Time.GetElapsedTime(lookup.Timestamp) >= LookupLifetime)
+        {
+            lookup = await LookUpAsync(chain, token);
+        }
+
+        if (lookup.IsRemoved)
+        {
+            description.RemovedChains.Add(id);
+        }
+        else if (lookup.Path != "")
+        {
+            description.Names[id] = lookup.Path;
+        }
+    }
+
+    private async Task<Lookup> LookUpAsync(ChainEntry chain, CancellationToken token)
+    {
+        Lookup lookup = new(catalog.Time.GetTimestamp());
+        ChainRecord record = chain.Record;
+        if (record.OriginalId == "")
+        {
+            // No check has read the chain yet, or its backups do not say which volume they are from.
+            return lookup;
+        }
+
+        try
+        {
+            (_, VolumeInfo volume) = await VolumePool.FindAsync(catalog.Client, record.OriginalPool, record.OriginalId, token);
+            lookup = lookup with { Path = $"{volume}" };
+        }
+        catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
+        {
+            lookup = lookup with { IsRemoved = true };
+        }
+        catch (CairnException e) when (e.Status == CairnStatus.PermissionDenied)
+        {
+            // The volume is in a pool that no policy has opened to the service, so a recovery assumes that it exists.
+        }
+
+        _lookups[chain.Key] = lookup;
+        return lookup;
+    }
+
+    /// <summary>What the monitors have said about the volume of a chain.</summary>
+    private sealed record Lookup(long Timestamp, string Path = "", bool IsRemoved = false);
+}

@@ -1,0 +1,95 @@
+using System.Text.Json.Serialization;
+
+namespace Cairn.Backups.Recovery;
+
+/// <summary>What a recovery restores.</summary>
+public sealed record RecoveryOptions
+{
+    /// <summary>The time whose state is restored, or null for the newest.</summary>
+    public DateTimeOffset? At { get; init; }
+
+    /// <summary>The ID of the lost cluster. It is needed only if several have used the target.</summary>
+    public Guid? Cluster { get; init; }
+
+    /// <summary>The pools, volumes (POOL/NAME) and buckets (s3://NAME) to restore. If empty, everything is.</summary>
+    public IReadOnlyList<string> Only { get; init; } = [];
+
+    /// <summary>Whether also to restore the volumes and buckets that had been removed.</summary>
+    public bool IncludesRemoved { get; init; }
+
+    /// <summary>
+    /// Whether to restore only data, and never to write to the target, because the original cluster still uses it.
+    /// </summary>
+    public bool IsDrill { get; init; }
+}
+
+/// <summary>The kinds of things that a recovery restores, in the order in which it does.</summary>
+[JsonConverter(typeof(JsonStringEnumConverter<RecoveryKind>))]
+public enum RecoveryKind
+{
+    [JsonStringEnumMemberName("pool")]
+    Pool,
+
+    [JsonStringEnumMemberName("target")]
+    Target,
+
+    [JsonStringEnumMemberName("volume")]
+    Volume,
+
+    [JsonStringEnumMemberName("user")]
+    User,
+
+    [JsonStringEnumMemberName("bucket")]
+    Bucket,
+
+    [JsonStringEnumMemberName("policy")]
+    Policy,
+}
+
+/// <summary>The state of one step of a recovery.</summary>
+[JsonConverter(typeof(JsonStringEnumConverter<RecoveryState>))]
+public enum RecoveryState
+{
+    /// <summary>The step has not been carried out yet.</summary>
+    [JsonStringEnumMemberName("planned")]
+    Planned,
+
+    [JsonStringEnumMemberName("restored")]
+    Restored,
+
+    /// <summary>The cluster has it already, and it is not changed.</summary>
+    [JsonStringEnumMemberName("exists")]
+    Exists,
+
+    /// <summary>It is left out on purpose.</summary>
+    [JsonStringEnumMemberName("skipped")]
+    Skipped,
+
+    /// <summary>It cannot be restored until a person has removed the cause.</summary>
+    [JsonStringEnumMemberName("failed")]
+    Failed,
+}
+
+/// <summary>One thing that a recovery restores.</summary>
+/// <param name="Name">Its name in the new cluster.</param>
+public sealed record RecoveryStep(RecoveryKind Kind, string Name, RecoveryState State)
+{
+    /// <summary>The backup of a volume or a bucket, and otherwise null.</summary>
+    public BackupInfo? Backup { get; init; }
+
+    /// <summary>Why it is skipped or has failed, or what is unusual about it. It can be empty.</summary>
+    public string Note { get; init; } = "";
+
+    internal PoolDescription? Pool { get; init; }
+
+    internal BackupPolicy? Policy { get; init; }
+}
+
+/// <summary>What the cluster has before a recovery.</summary>
+/// <param name="Volumes">All of its volumes, including those whose restore is unfinished.</param>
+internal sealed record ClusterContents(
+    IReadOnlySet<string> Pools,
+    IReadOnlyList<VolumeInfo> Volumes,
+    IReadOnlyList<BackupTarget> Targets,
+    IReadOnlySet<string> Policies
+);

@@ -1,0 +1,301 @@
+namespace Cairn.Backups.Recovery;
+
+/// <summary>Decides what a recovery restores, from what the target and the cluster have. It does no I/O.</summary>
+/// <remarks>
+/// The plan never changes or replaces anything that the cluster has. Planning again after a kill therefore yields the
+/// steps that are left.
+/// </remarks>
+internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents cluster, RecoveryOptions options)
+{
+    private const string DefaultTargetName = "recovered";
+
+    private readonly ClusterDescription _description = source.Description?.Content ?? new ClusterDescription();
+    private readonly ILookup<string, VolumeInfo> _volumesByPath = cluster.Volumes.ToLookup(static v => $"{v}");
+
+    private readonly ILookup<string, VolumeInfo> _volumesByChain = cluster.Volumes.ToLookup(static volume =>
+        BackupChain.GetChainId(volume.OriginalId)
+    );
+
+    /// <summary>Returns the steps in the order in which they are carried out.</summary>
+    public IReadOnlyList<RecoveryStep> Plan()
+    {
+        List<RecoveryStep> data = PlanData();
+        RequireKnownSelection(data);
+
+        List<RecoveryStep> steps = [.. PlanPools(data), .. data];
+        if (!options.IsDrill)
+        {
+            RecoveryStep target = PlanTarget(data);
+            steps.Add(target);
+            steps.AddRange(_description.Policies.Select(policy => PlanPolicy(policy, target, data)));
+        }
+
+        return [.. steps.OrderBy(static step => step.Kind).ThenBy(static step => step.Name, StringComparer.Ordinal)];
+    }
+
+    private static string GetPoolName(string path) => path.Split('/')[0];
+
+    private static bool Includes(string selection, string path) =>
+        selection == path || selection == GetPoolName(path);
+
+    private static RecoveryStep Skip(RecoveryStep step, string reason) =>
+        step with
+        {
+            State = RecoveryState.Skipped,
+            Note = reason,
+        };
+
+    private static RecoveryStep Fail(RecoveryStep step, string reason) =>
+        step with
+        {
+            State = RecoveryState.Failed,
+            Note = reason,
+        };
+
+    private bool IsSelected(string path) => options.Only.Count == 0 || options.Only.Any(only => Includes(only, path));
+
+    private void RequireKnownSelection(List<RecoveryStep> data)
+    {
+        string? unknown = options.Only.FirstOrDefault(only => !data.Any(step => Includes(only, step.Name)));
+        if (unknown is not null)
+        {
+            throw new BackupException(ErrorCode.NotFound, $"the target has no backup of '{unknown}'");
+        }
+    }
+
+    /// <summary>Plans a step for each chain. Of those that have the same name, the newest gets it.</summary>
+    private List<RecoveryStep> PlanData()
+    {
+        IEnumerable<RecoveryStep> all = source.Points.Chains.Select(PlanChain).Where(step => IsSelected(step.Name));
+
+        List<RecoveryStep> steps = [];
+        HashSet<string> takenNames = [];
+        var byPriority = all.OrderBy(step => IsRemoved(step.Backup)).ThenByDescending(static s => s.Backup?.Created);
+        foreach (RecoveryStep step in byPriority)
+        {
+            bool needsName = step.State == RecoveryState.Planned;
+            if (needsName && !takenNames.Add(step.Name))
+            {
+                steps.Add(Skip(step, "a later one has this name; restore it with 'cairn backup restore'"));
+            }
+            else
+            {
+                steps.Add(needsName ? CompareWithCluster(step) : step);
+            }
+        }
+
+        return [.. steps.Select(step => NoteIfGroupDiffers(step, steps))];
+    }
+
+    private RecoveryStep PlanChain(string chain)
+    {
+        BackupInfo[] all = source.Points.GetBackups(chain);
+        BackupInfo? backup = ChooseBackup(all);
+        if (backup is null)
+        {
+            return PlanChainWithoutBackup(chain, all);
+        }
+
+        // The description has the later name if the volume was renamed after its backup.
+        bool isDescriptionNewer = source.Description?.Written > backup.Created;
+        string name = isDescriptionNewer ? _description.Names.GetValueOrDefault(chain, backup.Volume) : backup.Volume;
+        RecoveryStep step = new(RecoveryKind.Volume, name, RecoveryState.Planned) { Backup = backup };
+
+        if (IsRemoved(backup) && !options.IncludesRemoved)
+        {
+            return Skip(step, "it had been removed; to restore it, use --include-removed");
+        }
+
+        BackupInfo? damaged = all.LastOrDefault(other => other.Damage != "" || !other.HasBothRecords);
+        bool isPassedOver =
+            damaged is { IsUnfinished: false }
+            && options.At is null
+            && string.CompareOrdinal(damaged.Name, backup.Name) > 0;
+        return isPassedOver ? step with { Note = $"the records of the newer backup {damaged!.Id} are damaged" } : step;
+    }
+
+    private RecoveryStep PlanChainWithoutBackup(string chain, BackupInfo[] all)
+    {
+        string name = all.LastOrDefault(static backup => backup.Record is not null)?.Volume ?? chain;
+        RecoveryStep step = new(RecoveryKind.Volume, name, RecoveryState.Planned);
+
+        if (all.All(backup => backup.Created > options.At))
+        {
+            return Skip(step, "its first backup is later");
+        }
+
+        if (all.All(static backup => backup.IsUnfinished))
+        {
+            return Skip(step, "its first backup was never completed");
+        }
+
+        return Fail(step, "it has no complete backup from that time; see 'cairn backup ls'");
+    }
+
+    private bool IsRemoved(BackupInfo? backup) =>
+        backup is not null
+        && source.Description?.Written > backup.Created
+        && _description.RemovedChains.Contains(backup.Chain);
+
+    /// <summary>Returns the newest backup, but prefers one that fits to the other members of its group.</summary>
+    private BackupInfo? ChooseBackup(BackupInfo[] all)
+    {
+        BackupInfo[] usable = [.. all.Where(backup => backup.FindDefect() is null && !(backup.Created > options.At))];
+        BackupInfo[] consistent = [.. usable.Where(b => b.GroupChains.Count == 0 || source.Points.IsComplete(b))];
+
+        // A later backup of one member by hand does not break up the group of a policy.
+        BackupInfo? scheduled = consistent.LastOrDefault(backup => IsCurrentPolicy(backup.Policy));
+        if (scheduled is { GroupChains.Count: > 0 })
+        {
+            return scheduled;
+        }
+
+        return RestorePoints.FindNewest(consistent) ?? RestorePoints.FindNewest(usable);
+    }
+
+    private bool IsCurrentPolicy(string name) => _description.Policies.Any(policy => policy.Name == name);
+
+    private static RecoveryStep NoteIfGroupDiffers(RecoveryStep step, List<RecoveryStep> steps)
+    {
+        BackupInfo? backup = step.Backup;
+        if (backup is not { GroupChains.Count: > 0 } || step.State != RecoveryState.Planned || step.Note != "")
+        {
+            return step;
+        }
+
+        int matching = steps.Count(other => other.Backup?.IsInGroupOf(backup) == true);
+        if (matching == backup.GroupChains.Count)
+        {
+            return step;
+        }
+
+        return step with
+        {
+            Note = "not all volumes of its group are restored from this instant; see 'cairn backup restore-group'",
+        };
+    }
+
+    private RecoveryStep CompareWithCluster(RecoveryStep step)
+    {
+        VolumeInfo? same = _volumesByChain[step.Backup!.Chain].FirstOrDefault();
+        if (same is not null)
+        {
+            return step with { State = RecoveryState.Exists, Note = $"{same}" == step.Name ? "" : $"it is now {same}" };
+        }
+
+        VolumeInfo? namesake = _volumesByPath[step.Name].FirstOrDefault();
+        if (namesake is null || namesake.Operation == VolumeOperation.Import)
+        {
+            return step;
+        }
+
+        // The volumes of a drill do not get their original IDs, so only their names show that they have been restored.
+        if (options.IsDrill)
+        {
+            return step with { State = RecoveryState.Exists };
+        }
+
+        return Fail(step, "another volume has this name; rename it, and repeat the command");
+    }
+
+    /// <summary>Plans the pools of the description, and those that only the backups name.</summary>
+    private IEnumerable<RecoveryStep> PlanPools(List<RecoveryStep> data)
+    {
+        Dictionary<string, PoolDescription> pools = [];
+        var restored = data.Where(static step => step is { Kind: RecoveryKind.Volume, State: RecoveryState.Planned });
+        foreach (RecoveryStep step in restored.OrderBy(static step => step.Backup!.Created))
+        {
+            string name = GetPoolName(step.Name);
+            pools[name] = new PoolDescription(step.Backup!.Record!.PoolSettings ?? new()) { Name = name };
+        }
+
+        foreach (PoolDescription described in _description.Pools)
+        {
+            if (options.Only.Count == 0 || pools.ContainsKey(described.Name))
+            {
+                pools[described.Name] = described;
+            }
+        }
+
+        // The first target creates this pool.
+        pools.Remove(BackupCatalog.PoolName);
+
+        foreach ((string name, PoolDescription pool) in pools)
+        {
+            RecoveryState state = cluster.Pools.Contains(name) ? RecoveryState.Exists : RecoveryState.Planned;
+            yield return new RecoveryStep(RecoveryKind.Pool, name, state) { Pool = pool };
+        }
+    }
+
+    private string GetOriginalTargetName(List<RecoveryStep> data)
+    {
+        IEnumerable<BackupInfo> backups = data.Select(static step => step.Backup).OfType<BackupInfo>();
+        string? recorded = backups.MaxBy(static backup => backup.Created)?.Record!.Target;
+        string?[] names = [_description.Target, recorded];
+        return names.FirstOrDefault(static name => !string.IsNullOrEmpty(name)) ?? DefaultTargetName;
+    }
+
+    private RecoveryStep PlanTarget(List<RecoveryStep> data)
+    {
+        BackupTarget? same = cluster.Targets.FirstOrDefault(t => t.Url.TrimEnd('/') == source.Url.TrimEnd('/'));
+        if (same is not null)
+        {
+            return new RecoveryStep(RecoveryKind.Target, same.Name, RecoveryState.Exists);
+        }
+
+        RecoveryStep step = new(RecoveryKind.Target, GetOriginalTargetName(data), RecoveryState.Planned);
+        if (cluster.Targets.Any(target => target.Name == step.Name))
+        {
+            return Fail(step, "another target has this name; add this location under any name, and repeat the command");
+        }
+
+        return step;
+    }
+
+    private RecoveryStep PlanPolicy(PolicyDescription described, RecoveryStep target, List<RecoveryStep> data)
+    {
+        RecoveryStep step = new(RecoveryKind.Policy, described.Name, RecoveryState.Planned);
+        if (cluster.Policies.Contains(described.Name))
+        {
+            return step with { State = RecoveryState.Exists };
+        }
+
+        if (options.Only.Count > 0)
+        {
+            return Skip(step, "policies are restored only without --only");
+        }
+
+        bool isForThisTarget = described.Target == _description.Target;
+        if (!isForThisTarget && !cluster.Targets.Any(other => other.Name == described.Target))
+        {
+            return Skip(step, $"add its target '{described.Target}' again, and repeat the command");
+        }
+
+        if (isForThisTarget && target.State == RecoveryState.Failed)
+        {
+            return Fail(step, "its target cannot be added");
+        }
+
+        string[] missing = [.. described.Sources.Where(path => !WillExist(path, data))];
+        string[] sources = [.. described.Sources.Except(missing)];
+        if (sources.Length == 0)
+        {
+            return Skip(step, "none of its sources is restored");
+        }
+
+        string targetName = isForThisTarget ? target.Name : described.Target;
+        return step with
+        {
+            Policy = BackupPolicy.From(described) with { Target = targetName, Sources = sources },
+            Note = missing.Length == 0 ? "" : $"without {string.Join(' ', missing)}, which is not restored",
+        };
+    }
+
+    /// <summary>Whether a source of a policy exists after the recovery, once every failure has been dealt with.</summary>
+    private bool WillExist(string path, List<RecoveryStep> data)
+    {
+        bool isPool = cluster.Pools.Contains(path) || _description.Pools.Any(pool => pool.Name == path);
+        bool isRestored = data.Any(step => step.Name == path && step.State != RecoveryState.Skipped);
+        return isPool || isRestored || _volumesByPath.Contains(path);
+    }
+}

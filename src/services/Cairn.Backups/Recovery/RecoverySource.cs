@@ -1,0 +1,96 @@
+namespace Cairn.Backups.Recovery;
+
+/// <summary>What a target has of one cluster.</summary>
+/// <param name="Url">The target's location.</param>
+/// <param name="Points">The backups of the cluster's volumes and buckets.</param>
+/// <param name="Description">Null if no service has described the cluster by the time that is restored.</param>
+internal sealed record RecoverySource(string Url, RestorePoints Points, DatedDescription? Description)
+{
+    /// <summary>Reads the list of backups and the description.</summary>
+    /// <param name="destination">The ID of the cluster that is being recovered into.</param>
+    /// <exception cref="BackupException">The target has no backups of the cluster, or it is not clear which is meant.</exception>
+    public static async Task<RecoverySource> ReadAsync(
+        BackupRepository repository,
+        string url,
+        RecoveryOptions options,
+        Guid destination,
+        Action<string> notify,
+        CancellationToken token
+    )
+    {
+        List<BackupInfo> backups = await repository.ListAsync(volume: null, token).ToListAsync(token);
+        if (backups.Count == 0)
+        {
+            throw new BackupException(ErrorCode.NotFound, $"{url} has no backups");
+        }
+
+        Dictionary<string, BackupInfo[]> chains = backups
+            .GroupBy(static backup => backup.Chain)
+            .ToDictionary(static chain => chain.Key, static chain => chain.ToArray());
+        HashSet<Guid> lineage = SelectLineage([.. chains.Values], options.Cluster);
+
+        // The backups of release 0.1 do not name their cluster, so they count for any.
+        var selected = chains.Where(chain => GetClusters(chain.Value).All(lineage.Contains));
+        RestorePoints points = new(selected.ToDictionary());
+
+        DatedDescription? newest = null;
+        foreach (Guid cluster in lineage)
+        {
+            // A service that runs during a recovery describes a cluster that has no policies yet.
+            bool mayBeRecovering = cluster == destination && lineage.Count > 1;
+            DatedDescription? found = await repository
+                .GetDescriptions(cluster)
+                .FindAsync(options.At ?? DateTimeOffset.MaxValue, IsUsable, notify, token);
+            if (newest is null || found?.Written > newest.Written)
+            {
+                newest = found;
+            }
+
+            bool IsUsable(ClusterDescription description) => !mayBeRecovering || description.Policies.Count > 0;
+        }
+
+        return new RecoverySource(url, points, newest);
+    }
+
+    /// <summary>Returns the IDs of a cluster and of those that have continued its chains, or whose chains it has.</summary>
+    /// <param name="wanted">One of those IDs. If it is null, all clusters in the target must be related.</param>
+    internal static HashSet<Guid> SelectLineage(IReadOnlyList<BackupInfo[]> chains, Guid? wanted)
+    {
+        List<HashSet<Guid>> lineages = [];
+        foreach (HashSet<Guid> clusters in chains.Select(GetClusters).Where(static clusters => clusters.Count > 0))
+        {
+            List<HashSet<Guid>> related = lineages.FindAll(clusters.Overlaps);
+            lineages.RemoveAll(related.Contains);
+            lineages.Add([.. clusters, .. related.SelectMany(static lineage => lineage)]);
+        }
+
+        if (wanted is null && lineages.Count <= 1)
+        {
+            return lineages.FirstOrDefault() ?? [];
+        }
+
+        HashSet<Guid>? found = lineages.Find(lineage => wanted is not null && lineage.Contains(wanted.Value));
+        if (found is not null)
+        {
+            return found;
+        }
+
+        string problem = wanted is null ? "backups of several clusters" : $"no backups of cluster {wanted}";
+        string choices = string.Join(", ", lineages.Select(lineage => Describe(lineage, chains)));
+        throw new BackupException(
+            ErrorCode.InvalidArgument,
+            $"the target has {problem}; choose one with --cluster: {choices}"
+        );
+    }
+
+    private static HashSet<Guid> GetClusters(BackupInfo[] chain) =>
+        [.. chain.Select(static backup => backup.Cluster).OfType<Guid>()];
+
+    private static string Describe(HashSet<Guid> lineage, IReadOnlyList<BackupInfo[]> chains)
+    {
+        IEnumerable<BackupInfo> all = chains.SelectMany(static chain => chain);
+        BackupInfo newest = all.Where(backup => lineage.Contains(backup.Cluster ?? Guid.Empty))
+            .MaxBy(static backup => backup.Created)!;
+        return $"{newest.Cluster} (last backup: {newest.Volume} at {newest.Created?.UtcDateTime:s}Z)";
+    }
+}
