@@ -1,5 +1,6 @@
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Data;
+using Cairn.Buckets.Export;
 using Cairn.Buckets.Index;
 using Cairn.Common;
 
@@ -52,6 +53,10 @@ public sealed class Bucket
     public (string Id, AccessKeyRecord Record)? AccessKey { get; set; }
 
     public MultipartUploads Uploads => new(this);
+
+    public ChangeFeed Changes => new(this);
+
+    public KeyHistories Histories => new(this);
 
     internal bool IsVersioned => Record.Versioning == Versioning.Enabled;
 
@@ -411,7 +416,7 @@ public sealed class Bucket
     /// Removes the pending garbage entry of a blob, so that the garbage collector leaves its pieces alone. It throws if
     /// the collector has already claimed the blob.
     /// </summary>
-    private static void RemovePendingGarbage(KeyTransaction entries, Blob blob)
+    internal static void RemovePendingGarbage(KeyTransaction entries, Blob blob)
     {
         GarbageRecord? garbage = entries.Get(Space.Garbage, blob.Id)?.Garbage;
         if (garbage is not { IsPending: true })

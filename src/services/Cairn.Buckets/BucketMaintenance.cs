@@ -314,21 +314,32 @@ public sealed class BucketMaintenance(BucketStore store)
     /// <param name="isRemoved">Whether the bucket has been removed, so that its open uploads are aborted too.</param>
     private async Task TidyAsync(Bucket bucket, long nowMs, bool isRemoved, CancellationToken token)
     {
-        await CleanUpEntriesAsync(bucket, nowMs, isRemoved, token);
+        FeedTrimmer feed = new(bucket.Index, isRemoved);
+        await CleanUpEntriesAsync(bucket, feed, nowMs, isRemoved, token);
 
         ShardMap map = bucket.Index.Map;
         await foreach (IndexShard shard in map.WalkAsync(token))
         {
             OnStep();
             await MaintainShardAsync(map, shard, token);
+            await feed.VisitShardAsync(shard, token).SkipIfFullAsync();
         }
+
+        await feed.LimitBacklogAsync(token).SkipIfFullAsync();
     }
 
     /// <summary>Removes the entries of finished uploads, and collects the garbage that is due.</summary>
     /// <param name="isRemoved">Whether the bucket has been removed, so that its open uploads are aborted too.</param>
-    private async Task CleanUpEntriesAsync(Bucket bucket, long nowMs, bool isRemoved, CancellationToken token)
+    private async Task CleanUpEntriesAsync(
+        Bucket bucket,
+        FeedTrimmer feed,
+        long nowMs,
+        bool isRemoved,
+        CancellationToken token
+    )
     {
-        IndexCursor cursor = new(bucket.Index.Map, [Space.Garbage, Space.Upload], prefix: "", after: "", PageEntries);
+        Space[] spaces = [Space.Garbage, Space.Upload, Space.Change];
+        IndexCursor cursor = new(bucket.Index.Map, spaces, prefix: "", after: "", PageEntries);
         List<IndexItem> dueGarbage = [];
         while (true)
         {
@@ -345,7 +356,7 @@ public sealed class BucketMaintenance(BucketStore store)
 
             OnStep();
 
-            // Each entry is either an upload or garbage.
+            // Each entry is an upload, garbage, or the record of a change.
             UploadRecord? upload = item.Entry.Upload;
             GarbageRecord? garbage = item.Entry.Garbage;
             if (upload is { IsFinished: true })
@@ -359,6 +370,10 @@ public sealed class BucketMaintenance(BucketStore store)
             else if (garbage is not null && IsDue(garbage, nowMs))
             {
                 dueGarbage.Add(item);
+            }
+            else if (item.Space == Space.Change)
+            {
+                await feed.VisitChangeAsync(item, token);
             }
 
             // Garbage is collected in small batches, whose entries are processed concurrently.

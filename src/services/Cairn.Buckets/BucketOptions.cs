@@ -37,6 +37,9 @@ public sealed record BucketOptions
     /// <summary>An index entry lists up to this many parts. More are listed in a manifest.</summary>
     public int InlineParts { get; init; } = 32;
 
+    /// <summary>The number of changed keys that a bucket records for its followers, beyond its number of versions.</summary>
+    public int SpareChanges { get; init; } = 100_000;
+
     public int PieceBytes { get; init; } = 4 << 20;
 
     /// <summary>

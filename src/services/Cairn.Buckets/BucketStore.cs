@@ -1,5 +1,6 @@
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Data;
+using Cairn.Buckets.Export;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Losses;
 
@@ -26,6 +27,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     public S3Catalog Catalog { get; } = new(client, pool);
 
     public UserDirectory Users => new(Catalog, options);
+
+    public CatalogTransfer Transfer => new(this, client);
 
     public long NowMs => options.GetNowMs?.Invoke() ?? client.Time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -75,6 +78,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         return new Bucket(this, record, owner, GetMap(record), blobs);
     }
 
+    internal Task RefreshMapAsync(CancellationToken token) => client.RefreshAsync(token);
+
     /// <summary>Creates the guard for removals that will be based on later reads of the catalog.</summary>
     internal RemovalGuard CreateRemovalGuard() => new(client, pool.PoolId);
 
@@ -83,7 +88,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// The index is recorded as a pending orphan before it is created, so maintenance removes it if this process dies.
     /// One transaction then replaces the orphan with the bucket.
     /// </remarks>
-    /// <param name="template">The name, the owner and the configuration.</param>
+    /// <param name="template">The name, the owner, the configuration, and optionally a data pool.</param>
     public async Task<BucketRecord> CreateAsync(BucketRecord template, CancellationToken token)
     {
         BucketRecord bucket = template.Clone();
@@ -231,7 +236,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     private async Task<UserRecord> BeginCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
     {
         SettingsRecord? settings = await transaction.GetAsync<SettingsRecord>(S3Catalog.Settings);
-        bucket.DataPool = settings!.DataPool;
+        bucket.DataPool = bucket.DataPool == 0 ? settings!.DataPool : bucket.DataPool;
         client.OpenPool(bucket.DataPool); // This throws if the pool has been removed.
 
         transaction.Set(S3Catalog.Orphans + bucket.Id, new OrphanRecord { Bucket = bucket, IsPending = true });

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Text;
 using Cairn.Buckets.Catalog;
 using Cairn.Common;
@@ -13,8 +12,6 @@ internal static class BucketApi
     /// <summary>The name under which the location constraint is stored among the documents of a bucket.</summary>
     private const string Location = "location";
 
-    private const int MinNameLength = 3;
-    private const int MaxNameLength = 63;
     private const int MaxLocationLength = 64;
     private const int MaxOriginLength = 512;
     private const int MaxCorsHeaders = 64;
@@ -24,11 +21,7 @@ internal static class BucketApi
     {
         string user = S3Authorizer.RequireUser(call, "An anonymous request cannot create a bucket.");
         string name = call.Request.Bucket;
-        Require(
-            IsValidName(name),
-            InvalidBucketName,
-            "A bucket name is 3 to 63 lowercase letters, digits, hyphens and dots, and is a valid host name."
-        );
+        BucketNames.Validate(name);
 
         List<Pair> requested = AccessControlList.FromHeaders(call.Request, owner: user, bucketOwner: user)
             ?? AccessControlList.CreatePrivate(user);
@@ -297,28 +290,6 @@ internal static class BucketApi
         // A preflight request asks about the method of the request that will follow it.
         string method = request["access-control-request-method"] ?? request.Method;
         return Array.Find(rules, rule => rule.Matches(origin, method, headers));
-    }
-
-    private static bool IsValidName(string name)
-    {
-        if (name.Length is < MinNameLength or > MaxNameLength)
-        {
-            return false;
-        }
-
-        string[] labels = name.Split('.');
-        bool isIpAddress = labels.Length == 4 && IPAddress.TryParse(name, out _);
-        return !isIpAddress && labels.All(IsValidLabel);
-    }
-
-    private static bool IsValidLabel(string label)
-    {
-        if (label == "" || label.StartsWith('-') || label.EndsWith('-'))
-        {
-            return false;
-        }
-
-        return label.All(static c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || c == '-');
     }
 
     /// <summary>Records the location constraint from the optional body of CreateBucket.</summary>

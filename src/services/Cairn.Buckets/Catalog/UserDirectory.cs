@@ -28,6 +28,32 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         );
     }
 
+    /// <summary>Creates a user or replaces its attributes, and adds the access keys that it lacks. It can be repeated.</summary>
+    /// <exception cref="S3Exception">The description is invalid, or another user has one of its keys or its address.</exception>
+    public Task<UserRecord> ImportAsync(UserDescription description, SecretSealer seal, CancellationToken token)
+    {
+        UserRecord settings = description.Settings ?? new UserRecord();
+        ValidateName(settings.Name);
+        return catalog.UpdateAsync(ApplyAsync, token);
+
+        async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
+        {
+            UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + settings.Name);
+            UserRecord user = settings.Clone();
+            user.Id = existing?.Id ?? options.NewId();
+            user.Buckets = existing?.Buckets ?? 0;
+            user.AccessKeys.Clear();
+            user.AccessKeys.Add(existing?.AccessKeys ?? []);
+            foreach (Pair key in description.Keys.Where(key => !user.AccessKeys.Contains(key.Name)))
+            {
+                await AddKeyAsync(transaction, user, key.Name, key.Value, seal);
+            }
+
+            transaction.Remove(S3Catalog.RemovedUsers + user.Name);
+            return await SaveAsync(transaction, existing?.Email ?? "", user);
+        }
+    }
+
     /// <summary>Changes the attributes of a user.</summary>
     /// <param name="change">Changes anything but the name and the keys. It can be called several times.</param>
     public Task<UserRecord> UpdateAsync(ResourceReference name, Action<UserRecord> change, CancellationToken token)

@@ -140,7 +140,9 @@ internal sealed class BlobStore(Lazy<PoolContext> pool, KnownLosses losses, Buck
                 PendingRead oldest = readsInFlight.Peek();
                 ReadBuffer buffer = await oldest.Data;
                 ReadOnlyMemory<byte> data = buffer.Memory;
-                using SegmentCipher? cipher = oldest.Blob.IsEncrypted ? new(key!, oldest.Blob.Id) : null;
+                using SegmentCipher? cipher = oldest.Blob.IsEncrypted
+                    ? new(key!, SegmentCipher.GetCipherId(oldest.Blob))
+                    : null;
                 if (cipher is null)
                 {
                     yield return data;

@@ -39,6 +39,9 @@ internal sealed class SegmentCipher(byte[] key, string blobId) : IDisposable
         return blob.Size + (segments * TagBytes);
     }
 
+    /// <summary>Returns the ID from which the key of an encrypted blob is derived.</summary>
+    public static string GetCipherId(Blob blob) => blob.CipherId.Length > 0 ? blob.CipherId : blob.Id;
+
     /// <summary>Encrypts a segment in place.</summary>
     /// <param name="segment">The data, followed by room for the tag.</param>
     public void Encrypt(long number, Span<byte> segment)

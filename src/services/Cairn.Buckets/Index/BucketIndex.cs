@@ -67,6 +67,10 @@ internal sealed class BucketIndex(
         {
             (IndexShard shard, KeyTransaction transaction) = await LoadAsync(key, entryNames, token);
             T result = DecideOnSnapshot(transaction, decide);
+            if (shard.Header.IsFollowed && transaction.ChangesVersions)
+            {
+                transaction.RecordChange(shard.Header.ChangeGeneration);
+            }
 
             // The function has asked for entries that were not read, so it runs again on a larger snapshot.
             if (transaction.Missing.Count > 0)
@@ -160,6 +164,12 @@ internal sealed class BucketIndex(
     /// <summary>Reads the shard that owns a key, and a snapshot of the named entries.</summary>
     private async Task<(IndexShard, KeyTransaction)> LoadAsync(string key, string[] entryNames, CancellationToken token)
     {
+        // Without this entry in the first snapshot, each write to a followed bucket would need a second read.
+        if (map.WasFollowed)
+        {
+            entryNames = [.. entryNames.Union([IndexNames.Format(Space.Change, key)])];
+        }
+
         SnapshotQuery query = new(key, entryNames);
         IndexShard shard = await map.ReadAsync(key, query.AddSteps, token);
 
@@ -168,6 +178,7 @@ internal sealed class BucketIndex(
             $"key '{key}' was read from the index shard '{shard.Id}', which does not own it"
         );
 
+        map.WasFollowed = shard.Header.IsFollowed;
         return (shard, query.CreateSnapshot(shard.Steps));
     }
 
@@ -175,11 +186,25 @@ internal sealed class BucketIndex(
         map.TryAsync(shard.Id, shard.Change(static header => header.IsSealed = false), token);
 
     /// <returns>Null if the shard's header or one of the entries has changed since it was read.</returns>
-    private Task<OperationResult?> TryCommitAsync(IndexShard shard, KeyTransaction transaction)
+    private async Task<OperationResult?> TryCommitAsync(IndexShard shard, KeyTransaction transaction)
     {
         // The write cannot be canceled, or a client could skip the quota accounting by disconnecting.
         ObjectOperation write = transaction.AddTo(shard.Guard());
-        return map.TryAsync(shard.Id, write, CancellationToken.None);
+        try
+        {
+            return await map.TryAsync(shard.Id, write, CancellationToken.None);
+        }
+        catch (NoSpaceException) when (transaction.Delta.Objects < 0)
+        {
+            if (!transaction.TryOmitChangeRecord())
+            {
+                throw;
+            }
+        }
+
+        // A full cluster must still allow deletions, even if it has no room to record them for the followers.
+        await new FeedEditor(map).InvalidateAsync(CancellationToken.None);
+        return await map.TryAsync(shard.Id, transaction.AddTo(shard.Guard()), CancellationToken.None);
     }
 
     /// <summary>Waits briefly for a split, and finishes the split if the transaction has waited for too long.</summary>

@@ -15,6 +15,9 @@ internal enum Space
     Upload = 'u',
     Part = 'p',
     Garbage = 'g',
+
+    /// <summary>The keys whose versions have changed, while the bucket has followers.</summary>
+    Change = 'd',
 }
 
 /// <summary>

@@ -19,6 +19,10 @@ internal sealed class KeyTransaction(string key)
 
     public bool HasChanges => _changes.Count > 0;
 
+    /// <summary>Whether the changes add, modify or remove a version.</summary>
+    public bool ChangesVersions =>
+        _changes.Keys.Any(static name => (Space)name[0] is Space.Current or Space.Marker or Space.Noncurrent);
+
     /// <summary>What the changes add to the usage of the shard.</summary>
     public BucketUsage Delta
     {
@@ -40,6 +44,19 @@ internal sealed class KeyTransaction(string key)
 
     /// <summary>Returns whether the changes hand a blob over to the garbage collector.</summary>
     public bool Discards(string blobId) => Discarded.Exists(data => data.Id == blobId);
+
+    /// <summary>Adds the entry by which followers find the key, unless it is up to date.</summary>
+    public void RecordChange(ulong generation)
+    {
+        ChangeRecord? recorded = Get(Space.Change)?.Change;
+        if (recorded?.Generation != generation)
+        {
+            Set(Space.Change, suffix: "", new IndexEntry { Change = new ChangeRecord { Generation = generation } });
+        }
+    }
+
+    /// <summary>Undoes <see cref="RecordChange"/>, and returns whether that had added an entry.</summary>
+    public bool TryOmitChangeRecord() => _changes.Remove(IndexNames.Format(Space.Change, key));
 
     /// <summary>Adds an entry to the snapshot. An empty value means that it does not exist.</summary>
     public void Load(string name, ReadOnlyMemory<byte> raw)
@@ -95,6 +112,7 @@ internal sealed class KeyTransaction(string key)
             Space.Upload => entry.Upload is not null,
             Space.Part => entry.Part is not null,
             Space.Garbage => entry.Garbage is not null,
+            Space.Change => entry.Change is not null,
             _ => false,
         };
 

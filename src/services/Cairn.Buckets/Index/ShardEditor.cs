@@ -533,6 +533,8 @@ internal readonly struct ShardEditor(ShardMap map)
             Low = source.Header.Boundary,
             High = source.Header.High,
             Next = source.Header.Next,
+            IsFollowed = source.Header.IsFollowed,
+            ChangeGeneration = source.Header.ChangeGeneration,
         };
         ObjectOperation activate = WhileFilling();
         AddActivation(activate, targetHeader, copied);

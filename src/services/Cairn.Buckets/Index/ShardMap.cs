@@ -42,6 +42,9 @@ internal sealed class ShardMap(PoolContext pool, KnownLosses losses, string buck
 
     public ShardEditor Editor => new(this);
 
+    /// <summary>Whether the shard of the last transaction had followers. It only predicts what the next must read.</summary>
+    public bool WasFollowed { get; set; }
+
     /// <summary>Adds the steps that read the counters of a shard and the size of its object.</summary>
     public static void ReadUsage(ObjectOperation operation) => operation.GetOmapKeys(BucketUsage.Names).Stat();
 

@@ -24,6 +24,9 @@ public static class VersionRules
     private const int SequenceDigits = 16;
     private const int RandomDigits = 16;
 
+    /// <summary>As a time in milliseconds, this is after the year 10,000.</summary>
+    private const ulong MaxSequence = 1UL << 48;
+
     /// <summary>Returns the ID by which clients know a version.</summary>
     public static string GetVersionId(this ObjectRecord version) => version.IsNull ? NullId : version.Id;
 
@@ -37,11 +40,32 @@ public static class VersionRules
         return id.Length == SequenceDigits + RandomDigits && id.All(char.IsAsciiHexDigitLower);
     }
 
+    /// <summary>Returns the ID for a copy that follows the latest version. That of the original is kept if possible.</summary>
+    /// <param name="random">At least 16 random hexadecimal digits.</param>
+    public static string ChooseIdOfCopy(ObjectRecord? latest, string originalId, long modifiedMs, string random)
+    {
+        // An ID of another service can look like one of ours by chance, but then does not encode a plausible time.
+        bool hasOwnFormat = originalId != NullId && IsValidId(originalId) && ParseSequence(originalId) < MaxSequence;
+        bool sortsFirst = latest is null || string.CompareOrdinal(originalId, latest.Id) < 0;
+        return hasOwnFormat && sortsFirst ? originalId : CreateId(latest, modifiedMs, random);
+    }
+
     /// <summary>Returns whether a retention period protects a version.</summary>
     public static bool IsRetained(this ObjectRecord version, long nowMs, bool bypassGovernance)
     {
         bool isBypassed = bypassGovernance && version.RetentionMode == Governance;
         return version.RetainUntilMs > nowMs && !isBypassed;
+    }
+
+    /// <summary>Refuses a change that would shorten a retention period that is in force, or weaken its mode.</summary>
+    public static void RequireRetentionKept(ObjectRecord stored, ObjectRecord changed, long nowMs)
+    {
+        bool weakensMode = stored.RetentionMode == Compliance && changed.RetentionMode != Compliance;
+        bool isWeaker = weakensMode || changed.RetainUntilMs < stored.RetainUntilMs;
+        if (isWeaker && stored.IsRetained(nowMs, bypassGovernance: false))
+        {
+            throw new S3Exception(S3Error.AccessDenied, "The retention of the version cannot be shortened.");
+        }
     }
 
     /// <summary>Returns whether a legal hold or a retention period protects a version.</summary>
@@ -134,6 +158,42 @@ public static class VersionRules
         ObjectRecord next = CreateLatest(added, latest, isVersioned, nowMs, random);
         entries.SetLatest(next);
         return next;
+    }
+
+    /// <summary>Inserts an imported version at the position that its ID has. It replaces any other null version.</summary>
+    /// <remarks>The caller must have checked that the key has no version with this ID.</remarks>
+    internal static void Insert(this KeyTransaction entries, ObjectRecord imported, long nowMs)
+    {
+        ObjectRecord? latest = entries.GetLatest();
+        string nullId = imported.IsNull ? imported.Id : latest?.NullId ?? "";
+        ObjectRecord? oldNullVersion = imported.IsNull ? entries.Find(NullId) : null;
+        if (oldNullVersion is not null)
+        {
+            entries.Destroy(oldNullVersion, nowMs, bypassGovernance: false);
+        }
+
+        // The newest version that remains competes with the imported one for being the latest.
+        bool wasLatestDestroyed = oldNullVersion is not null && oldNullVersion.Id == latest!.Id;
+        ObjectRecord? rival = wasLatestDestroyed ? entries.Get(Space.Noncurrent)?.Object : latest;
+        bool isNewest = rival is null || string.CompareOrdinal(imported.Id, rival.Id) < 0;
+        ObjectRecord newer = isNewest ? imported.Clone() : rival!.Clone();
+        ObjectRecord? older = isNewest ? rival?.Clone() : imported.Clone();
+        if (wasLatestDestroyed && !isNewest)
+        {
+            entries.Set(Space.Noncurrent, newer.Id, null);
+        }
+
+        if (older is not null)
+        {
+            older.NoncurrentMs = older.NoncurrentMs == 0 ? newer.ModifiedMs : older.NoncurrentMs;
+            entries.Set(Space.Noncurrent, older.Id, new IndexEntry { Object = older });
+        }
+
+        // A transaction that has read the newest noncurrent version relies on the latest to change with it.
+        newer.Insertions = (latest?.Insertions ?? 0) + 1;
+        newer.NullId = nullId;
+        newer.NoncurrentMs = 0;
+        entries.SetLatest(newer);
     }
 
     /// <summary>Deletes a version permanently. If it was the latest, the next one takes its place.</summary>

@@ -1,0 +1,251 @@
+using System.Runtime.CompilerServices;
+using Cairn.Buckets.Data;
+using Cairn.Buckets.Index;
+
+namespace Cairn.Buckets.Export;
+
+/// <summary>Exports and imports the versions of keys, with their IDs, times and all attributes.</summary>
+/// <remarks>
+/// Data is transferred as it is stored, so that of SSE-C and SSE-S3 stays encrypted, and no key is needed. Clients can
+/// read an imported SSE-S3 version only if the gateways have the master key that its attributes name.
+/// </remarks>
+public readonly struct KeyHistories(Bucket bucket)
+{
+    private const int PageEntries = 1000;
+
+    /// <summary>Most keys have few versions, and the cursor reads larger batches for those that have more.</summary>
+    private const int FirstVersions = 16;
+
+    /// <summary>Returns the number of bytes that <see cref="OpenAsync"/> returns for a version.</summary>
+    public static long GetStoredSize(VersionDescription version) => version.Parts.Sum(GetStoredSize);
+
+    /// <summary>Lists the keys that have a version or a delete marker, in the order of their UTF-8 bytes.</summary>
+    /// <param name="after">The key to start after, or empty.</param>
+    public async IAsyncEnumerable<string> ListKeysAsync(string after, [EnumeratorCancellation] CancellationToken token)
+    {
+        Space[] spaces = [Space.Current, Space.Marker];
+        IndexCursor cursor = new(bucket.Index.Map, spaces, prefix: "", IndexNames.After(after), PageEntries);
+        string previous = after;
+        while (await cursor.NextAsync(token) is IndexItem item)
+        {
+            // A key appears again if its latest version is deleted between two reads.
+            if (item.Key != previous)
+            {
+                previous = item.Key;
+                yield return item.Key;
+            }
+        }
+    }
+
+    /// <summary>Returns the versions and delete markers of a key, oldest first. A missing key has none.</summary>
+    public async Task<List<VersionDescription>> ReadAsync(string key, CancellationToken token)
+    {
+        Space[] spaces = [Space.Current, Space.Marker, Space.Noncurrent];
+        string prefix = IndexNames.FormatPosition(key, suffix: "");
+        IndexCursor cursor = new(bucket.Index.Map, spaces, prefix, after: prefix, FirstVersions);
+        List<VersionDescription> versions = [];
+        while (await cursor.NextAsync(token) is IndexItem item)
+        {
+            versions.Add(await DescribeAsync(item.Entry.Object, token));
+        }
+
+        versions.Reverse();
+        return versions;
+    }
+
+    /// <summary>Opens the stored data of a version. The stream must be read and disposed asynchronously.</summary>
+    /// <param name="id">The ID in the version's attributes, which is not "null" even for the null version.</param>
+    /// <returns>Null if the version has been deleted.</returns>
+    public async Task<Stream?> OpenAsync(string key, string id, CancellationToken token)
+    {
+        ObjectRecord? version = await bucket.FindAsync(key, id, token);
+        if (version is not { IsDeleteMarker: false })
+        {
+            return null;
+        }
+
+        IReadOnlyList<Blob> blobs = await bucket.GetBlobsAsync(version.Content, token);
+        return Open([.. blobs.Select(GetStoredForm)], cipherKey: null, token);
+    }
+
+    /// <summary>Like <see cref="OpenAsync"/>, but returns the data as clients see it.</summary>
+    /// <param name="cipherKey">The master key or the customer's key, or null if the version is not encrypted.</param>
+    public async Task<Stream?> OpenDecryptedAsync(string key, string id, byte[]? cipherKey, CancellationToken token)
+    {
+        ObjectRecord? version = await bucket.FindAsync(key, id, token);
+        if (version is not { IsDeleteMarker: false })
+        {
+            return null;
+        }
+
+        return Open(await bucket.GetBlobsAsync(version.Content, token), cipherKey, token);
+    }
+
+    /// <summary>
+    /// Makes the history of a key equal to a given one, regardless of quotas and suspensions. It can be repeated after
+    /// an interruption, and then transfers only the versions that are still missing.
+    /// </summary>
+    /// <param name="versions">In any order, because their IDs determine it. Any other version of the key is deleted.</param>
+    /// <param name="open">Opens the data of a version, as <see cref="OpenAsync"/> has returned it.</param>
+    /// <exception cref="S3Exception">
+    /// A description is invalid, the data has another size, or object lock forbids a deletion or a shorter retention.
+    /// </exception>
+    public async Task SetAsync(
+        string key,
+        IReadOnlyList<VersionDescription> versions,
+        Func<VersionDescription, CancellationToken, Task<Stream>> open,
+        CancellationToken token
+    )
+    {
+        ImportValidator.ValidateHistory(bucket.Record, key, versions);
+        List<VersionDescription> present = await ReadAsync(key, token);
+        Dictionary<string, VersionDescription> unwanted = present.ToDictionary(static old => old.Attributes.Id);
+
+        // The newest version comes first, so that an interruption never leaves an older one as the current one.
+        foreach (VersionDescription version in versions.OrderBy(static v => v.Attributes.Id, StringComparer.Ordinal))
+        {
+            if (!unwanted.Remove(version.Attributes.Id, out VersionDescription? existing))
+            {
+                await using Stream data = version.Attributes.IsDeleteMarker ? Stream.Null : await open(version, token);
+                await new VersionImport(bucket, key, version).RestoreAsync(data, token);
+            }
+            else if (!existing.Equals(version))
+            {
+                await RestoreAttributesAsync(key, existing, version, token);
+            }
+        }
+
+        foreach (string id in unwanted.Keys.OrderDescending(StringComparer.Ordinal))
+        {
+            await RemoveAsync(key, id, token);
+        }
+    }
+
+    /// <summary>Adds a version under the same rules as a client's upload, including the quotas.</summary>
+    /// <param name="data">It is read to its end before the commit, so it can refuse the version by throwing.</param>
+    /// <param name="cipherKey">The master key that the attributes name, or null if the version is not encrypted.</param>
+    /// <param name="check">Gets the latest version, or null if there is none, and throws to refuse the write.</param>
+    public async Task AddAsync(
+        string key,
+        VersionDescription version,
+        Stream data,
+        byte[]? cipherKey,
+        Action<ObjectRecord?> check,
+        CancellationToken token
+    )
+    {
+        ImportValidator.ValidateHistory(bucket.Record, key, [version]);
+        await bucket.LimitLengthAsync(key, version.Attributes.Size, version.Attributes.Size, token);
+        await new VersionImport(bucket, key, version) { CipherKey = cipherKey, Check = check }.AddAsync(data, token);
+    }
+
+    /// <summary>Deletes a version permanently, if it exists.</summary>
+    /// <exception cref="S3Exception">It is protected by object lock.</exception>
+    public Task RemoveAsync(string key, string id, CancellationToken token)
+    {
+        long nowMs = bucket.Store.NowMs;
+        return bucket.Index.ForCleanup.UpdateAsync(key, VersionRules.GetNames(key, id), Remove, token);
+
+        void Remove(KeyTransaction entries)
+        {
+            ObjectRecord? version = entries.Find(id);
+            if (version is not null)
+            {
+                entries.Remove(version, nowMs, bypassGovernance: false);
+            }
+        }
+    }
+
+    internal static long GetStoredSize(PartDescription part) =>
+        SegmentCipher.GetStoredSize(new Blob { Size = part.Size, IsEncrypted = part.CipherId.Length > 0 });
+
+    /// <summary>Returns a blob that has the same pieces, but is read and written without encryption.</summary>
+    internal static Blob GetStoredForm(Blob blob) =>
+        new(blob) { Size = SegmentCipher.GetStoredSize(blob), IsEncrypted = false };
+
+    /// <summary>Replaces the attributes that can change after a version has been written.</summary>
+    private static void CopyMutableAttributes(ObjectRecord from, ObjectRecord to)
+    {
+        to.Owner = from.Owner;
+        to.Origin = from.Origin;
+        to.RetentionMode = from.RetentionMode;
+        to.RetainUntilMs = from.RetainUntilMs;
+        to.Grants.Clear();
+        to.Grants.Add(from.Grants);
+        to.Tags.Clear();
+        to.Tags.Add(from.Tags);
+        to.ClearLegalHold();
+        if (from.HasLegalHold)
+        {
+            to.LegalHold = from.LegalHold;
+        }
+
+        // The time is zero exactly in the latest version, which the deletions that follow may still change.
+        if (from.NoncurrentMs != 0 && to.NoncurrentMs != 0)
+        {
+            to.NoncurrentMs = from.NoncurrentMs;
+        }
+    }
+
+    private ChunkStream Open(IReadOnlyList<Blob> blobs, byte[]? cipherKey, CancellationToken token)
+    {
+        long size = blobs.Sum(static blob => blob.Size);
+        return new ChunkStream(bucket.ReadAsync(blobs, offset: 0, size, cipherKey, token).GetAsyncEnumerator(token));
+    }
+
+    private async Task<VersionDescription> DescribeAsync(ObjectRecord version, CancellationToken token)
+    {
+        IReadOnlyList<Blob> blobs = version.IsDeleteMarker ? [] : await bucket.GetBlobsAsync(version.Content, token);
+        VersionDescription description = new() { Attributes = version };
+        version.Content = null;
+        version.NullId = "";
+        version.Insertions = 0;
+        foreach (Blob blob in blobs)
+        {
+            PartDescription part = new()
+            {
+                Number = blob.PartNumber,
+                Size = blob.Size,
+                Checksum = blob.Checksum,
+                CipherId = blob.IsEncrypted ? SegmentCipher.GetCipherId(blob) : "",
+            };
+            description.Parts.Add(part);
+        }
+
+        return description;
+    }
+
+    private Task RestoreAttributesAsync(
+        string key,
+        VersionDescription existing,
+        VersionDescription wanted,
+        CancellationToken token
+    )
+    {
+        ObjectRecord attributes = wanted.Attributes;
+        if (existing.Attributes.Etag != attributes.Etag || !existing.Parts.Equals(wanted.Parts))
+        {
+            throw new S3Exception(S3Error.InvalidRequest, $"The version {attributes.Id} exists with other data.");
+        }
+
+        long nowMs = bucket.Store.NowMs;
+        return bucket.Index.UpdateAsync(key, VersionRules.GetNames(key, attributes.Id), Replace, token);
+
+        void Replace(KeyTransaction entries)
+        {
+            ObjectRecord? stored = entries.Find(attributes.Id);
+            if (stored is not { IsDeleteMarker: false })
+            {
+                return;
+            }
+
+            ObjectRecord changed = stored.Clone();
+            CopyMutableAttributes(attributes, changed);
+            VersionRules.RequireRetentionKept(stored, changed, nowMs);
+            if (!changed.Equals(stored))
+            {
+                entries.Replace(changed);
+            }
+        }
+    }
+}

@@ -1,0 +1,76 @@
+namespace Cairn.Buckets.Index;
+
+/// <summary>
+/// The part of a maintenance pass that removes the records of changes that no follower needs. It makes no request for a
+/// bucket that has no followers and no such records.
+/// </summary>
+/// <param name="isRemoved">Whether the bucket has been removed, so that no change is needed.</param>
+internal sealed class FeedTrimmer(BucketIndex index, bool isRemoved)
+{
+    private FeedState? _state;
+    private long _keptChanges;
+    private long _objects;
+
+    public async Task VisitChangeAsync(IndexItem item, CancellationToken token)
+    {
+        FeedState state = await GetStateAsync(token);
+        ChangeRecord listed = item.Entry.Change;
+        if (!isRemoved && listed.Generation >= state.OldestNeeded)
+        {
+            _keptChanges++;
+            return;
+        }
+
+        await index.ForCleanup.UpdateAsync(item.Key, [IndexNames.Format(Space.Change, item.Key)], Remove, token);
+
+        void Remove(KeyTransaction entries)
+        {
+            if (listed.Equals(entries.Get(Space.Change)?.Change))
+            {
+                entries.Set(Space.Change, suffix: "", entry: null);
+            }
+        }
+    }
+
+    /// <summary>Makes a shard stop recording changes if the bucket has no followers.</summary>
+    /// <param name="shard">It must have been read with its usage.</param>
+    public async Task VisitShardAsync(IndexShard shard, CancellationToken token)
+    {
+        _objects += ShardMap.GetUsage(shard).Objects;
+        if (!shard.Header.IsFollowed || !shard.IsActive)
+        {
+            return;
+        }
+
+        // A later generation belongs to a follower that has been added since the feed was read.
+        FeedState state = await GetStateAsync(token);
+        if (state.Feed is null && shard.Header.ChangeGeneration < state.OldestNeeded)
+        {
+            await index.Map.TryAsync(shard.Id, shard.Change(static header => header.IsFollowed = false), token);
+        }
+    }
+
+    /// <summary>
+    /// Drops the follower that is furthest behind if there are more changes than versions. Otherwise an abandoned
+    /// follower would keep a record of every key that has ever been deleted. Comparing all keys is then cheaper anyway.
+    /// </summary>
+    public Task LimitBacklogAsync(CancellationToken token)
+    {
+        if (_keptChanges <= _objects + index.Map.Options.SpareChanges)
+        {
+            return Task.CompletedTask;
+        }
+
+        return new FeedEditor(index.Map).UpdateAsync(
+            static state => FeedEditor.RemoveOldestFollower(state.Feed!),
+            token
+        );
+    }
+
+    /// <summary>An old state is safe to use, because the oldest generation that is needed never decreases.</summary>
+    private async ValueTask<FeedState> GetStateAsync(CancellationToken token)
+    {
+        _state ??= await new FeedEditor(index.Map).ReadAsync(token);
+        return _state;
+    }
+}
