@@ -189,7 +189,9 @@ groups:
           summary: "An S3 gateway or a console needs attention"
           command: "cairn health detail; journalctl -u cairn-s3 -u cairn-web"
       - alert: CairnBackupFailing
-        expr: (ceph_health_detail{name=~"BACKUP_FAILING|BACKUP_SERVICE_DOWN"} == 1) unless on (cluster, name) cairn_health_muted
+        expr: >-
+          (ceph_health_detail{name=~"BACKUP_FAILING|BACKUP_SERVICE_DOWN|STANDBY_STALE"} == 1)
+          unless on (cluster, name) cairn_health_muted
         for: 15m
         labels: { severity: warning }
         annotations:

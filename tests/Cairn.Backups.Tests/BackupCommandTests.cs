@@ -317,6 +317,25 @@ public sealed class BackupCommandTests(BackupFixture fixture) : IClassFixture<Ba
     }
 
     [Fact]
+    public async Task Removing_a_cluster_as_a_target_ends_its_mirrors_unless_one_is_demoted_and_keeps_the_standbys()
+    {
+        string standby = $"{_name}/{_name}";
+        await Cluster.CreatePoolAsync(_name);
+        await Cluster.CairnAsync("backup", "target", "add-cluster", _name, Cluster.ConfPath, "client.admin", _name);
+        await Cluster.CairnAsync("backup", "create", _name, Volume);
+        await Cluster.CairnAsync("volume", "demote", Volume);
+        CliResult refused = await Cluster.TryCairnAsync("backup", "target", "rm", _name);
+        await Cluster.CairnAsync("volume", "promote", Volume, "--format", "json");
+
+        await Cluster.CairnAsync("backup", "target", "rm", _name);
+
+        ErrorAssert.Printed(ErrorCode.InUse, refused.Error, Volume);
+        Assert.Empty(await fixture.Pool.Snapshots.ListAsync(_name));
+        ErrorAssert.Mentions(await Cluster.CairnAsync("volume", "info", standby), $"copy of {Volume}", "cairn-mirror-");
+        Assert.Contains("daily=3", await Cluster.CairnAsync("volume", "snapshot", "retention", standby, "daily=3"));
+    }
+
+    [Fact]
     [Soak]
     public async Task The_service_mirrors_a_volume_with_the_rights_in_the_guide_and_follows_a_failover()
     {

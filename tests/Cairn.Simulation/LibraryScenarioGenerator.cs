@@ -193,7 +193,7 @@ internal static class LibraryScenarioGenerator
             commands.Remove(DiskCommand.Restore);
         }
 
-        // A standby keeps the name that its source had when it was created, but the workload finds it by name.
+        // A standby gets the new name of its source only with the next transfer, but the workload finds it by name.
         if (commands.Contains(DiskCommand.FailOver) || commands.Contains(DiskCommand.Synchronize))
         {
             commands.Remove(DiskCommand.Rename);

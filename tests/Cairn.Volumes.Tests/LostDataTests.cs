@@ -251,7 +251,7 @@ public sealed class LostDataTests
             AssertBytes(await world.ReadAsync(), await ReadAsync(remote));
 
             Task<MirrorResult> SynchronizeAsync() =>
-                world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr", new() { FindExpired = static _ => [] });
+                world.Pool.Mirrors.SynchronizeAsync("v", remote, "dr", new() { Retention = [] });
         });
 
     [Fact]

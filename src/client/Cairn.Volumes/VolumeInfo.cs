@@ -113,6 +113,12 @@ public sealed record VolumeInfo
     /// </summary>
     public string MirrorName { get; init; } = "";
 
+    /// <summary>
+    /// For the copy that another cluster synchronizes: the POOL/NAME that the volume had there when it last sent its
+    /// changes. Otherwise an empty string.
+    /// </summary>
+    public string MirrorSource { get; init; } = "";
+
     /// <summary>When the last snapshot that it received from its other copy was taken, or null.</summary>
     public DateTimeOffset? Synchronized { get; init; }
 
@@ -158,6 +164,7 @@ public sealed record VolumeInfo
             IsFormatting,
             MirrorRole,
             MirrorName,
+            MirrorSource,
             Synchronized
         );
 
@@ -187,6 +194,7 @@ public sealed record VolumeInfo
         // During an unfinished shrink, PreviousSize is the old size, up to which objects may still exist.
         SizeHistoryEntry sizes = SizeHistory.GetAtSnapshot(record, snapshot);
         long synchronizedMs = record.Mirror?.SynchronizedUnixMs ?? 0;
+        VolumeMirrorSource? source = record.Mirror?.Source;
 
         // Former lists where the volume was before each move, oldest first.
         bool hasBeenMoved = record.Former.Count > 0;
@@ -213,6 +221,7 @@ public sealed record VolumeInfo
             FirstLocation = hasBeenMoved ? (record.Former[0].Pool, record.Former[0].Id) : null,
             MirrorRole = (MirrorRole)(record.Mirror?.Role ?? 0),
             MirrorName = record.Mirror?.Target ?? "",
+            MirrorSource = source is null ? "" : $"{source.Pool}/{source.Name}",
             Synchronized = synchronizedMs > 0 ? DateTimeOffset.FromUnixTimeMilliseconds(synchronizedMs) : null,
         };
     }

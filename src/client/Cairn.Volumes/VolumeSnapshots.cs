@@ -269,7 +269,7 @@ public sealed class VolumeSnapshots
     }
 
     /// <summary>Converts a rule by way of its text. An invalid rule becomes the default value.</summary>
-    private static RetentionRule ToRetentionRule(SnapshotRule rule) =>
+    internal static RetentionRule ToRetentionRule(SnapshotRule rule) =>
         RetentionRule.TryParse($"{rule}", out RetentionRule parsed) ? parsed : default;
 
     private static SnapshotDescription? FindByNameOrId(VolumeDescription volume, string nameOrId)

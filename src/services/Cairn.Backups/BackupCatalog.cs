@@ -133,6 +133,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         ResourceReference target = new(name, RequireTarget(initial, name).Id);
         RequireUnusedTarget(initial, target);
 
+        if (IsCluster(initial.Targets[name]))
+        {
+            var mirrored = await ClusterBackup.ListMirrorsToEndAsync(client, name, pools, token);
+            RequireUnusedTarget(await ReadAsync(token), target);
+            foreach ((VolumePool volumes, VolumeInfo volume) in mirrored)
+            {
+                await volumes.Mirrors.DisableAsync(volume, token);
+            }
+        }
+
         foreach (string poolName in pools)
         {
             VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);

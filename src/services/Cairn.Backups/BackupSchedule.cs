@@ -10,7 +10,6 @@ namespace Cairn.Backups;
 internal sealed class BackupSchedule
 {
     private const int MaxRules = 8;
-    private const long MonthMs = 31 * TimeSpan.MillisecondsPerDay;
     private const long GraceMs = 60_000;
     private const long FirstRetryMs = 5_000;
     private const long LongestRetryMs = 15 * 60_000;
@@ -34,8 +33,9 @@ internal sealed class BackupSchedule
         _rules = [.. rules.Select(ParseRule)];
     }
 
-    public long ShortestPeriodMs =>
-        _rules.Min(static rule => (rule.PeriodSeconds * 1000L) + (rule.PeriodMonths * MonthMs));
+    public ImmutableArray<RetentionRule> Rules => _rules;
+
+    public long ShortestPeriodMs => _rules.Min(static rule => rule.LongestPeriodMs);
 
     /// <summary>Returns whether a new period has begun since the last backup, and any retry delay has passed.</summary>
     public bool IsDue(StatusRecord status, long nowMs)

@@ -18,54 +18,73 @@ internal static class ClusterBackup
     }
 
     /// <summary>
-    /// Backs up a volume to another cluster (the target), by updating the volume's copy there (the standby). If that
-    /// copy is the primary one after a failover, its changes are fetched instead.
+    /// Backs up volumes from one snapshot to another cluster (the target), by updating their copies there (the
+    /// standbys). If a copy is the primary one after a failover, its changes are fetched instead.
     /// </summary>
-    public static async Task<BackupResult> RunAsync(
-        VolumePool pool,
+    /// <param name="volumes">The volumes of the order, with their pools.</param>
+    /// <returns>The result for each volume, in their order.</returns>
+    public static async Task<IReadOnlyList<BackupResult>> RunAsync(
+        IReadOnlyList<(VolumePool Pool, VolumeInfo Volume)> volumes,
         BackupOrder order,
         OperationRun run,
         CancellationToken token
     )
     {
-        // The mirror has the name of its target.
-        (string name, TargetRecord target, VolumeInfo volume) = (order.Target, order.Record, order.Volumes[0]);
+        TargetRecord target = order.Record;
         await using CairnClient remote = await ConnectAsync(target, token);
 
         // The duty cycle is the percentage of time spent on reading a copy that is open for writing. It cannot be 0.
+        var rules = order.Retention.SelectMany(static schedule => schedule.Rules);
         MirrorOptions options = new()
         {
             Progress = new OperationProgress(run, order.Progress),
             Run = run,
             DutyCycle = Math.Max(target.DutyCycle, 1),
-            FindExpired = times => FindExpired(times, order.Retention),
+            Retention = [.. rules.Select(static rule => SnapshotRule.Parse($"{rule}"))],
+            AroundSnapshot = order.AroundSnapshot.Invoke,
         };
 
+        // The mirror has the name of its target.
         VolumePool remotePool = await VolumePool.OpenAsync(remote, target.ClusterPool, token);
-        MirrorResult result = await pool.Mirrors.SynchronizeAsync(volume, remotePool, name, options, token);
-        return ToBackupResult(result, volume, name);
+        IReadOnlyList<MirrorResult> results = await VolumeMirrors.SynchronizeGroupAsync(
+            [.. volumes.Select(static member => (member.Pool, (VolumeReference)member.Volume))],
+            remotePool,
+            order.Target,
+            options,
+            token
+        );
+        return [.. results.Zip(volumes, (result, member) => ToBackupResult(result, member.Volume, order.Target))];
     }
 
-    /// <summary>
-    /// Returns the positions of the snapshots that no schedule retains. Without a schedule, none expires.
-    /// </summary>
-    /// <param name="times">The times of the snapshots, oldest first.</param>
-    private static IEnumerable<int> FindExpired(DateTimeOffset[] times, BackupSchedule[] schedules)
+    /// <summary>Lists the volumes that are mirrored to a target that is about to be removed.</summary>
+    /// <exception cref="BackupException">One of them is not the primary copy, and so could never be written again.</exception>
+    public static async Task<List<(VolumePool Pool, VolumeInfo Volume)>> ListMirrorsToEndAsync(
+        CairnClient client,
+        string target,
+        IEnumerable<string> poolNames,
+        CancellationToken token
+    )
     {
-        if (schedules.Length == 0)
+        List<(VolumePool, VolumeInfo)> mirrored = [];
+        foreach (string poolName in poolNames)
         {
-            return [];
+            VolumePool pool = await VolumePool.OpenAsync(client, poolName, token);
+            await foreach (VolumeInfo volume in pool.ListAsync(token).Where(volume => volume.MirrorName == target))
+            {
+                if (volume.MirrorRole != MirrorRole.Primary)
+                {
+                    throw new BackupException(
+                        ErrorCode.InUse,
+                        $"cannot remove target '{target}': volume {volume} has been demoted or has failed over to it; "
+                            + "fail back, promote this copy, or remove it"
+                    );
+                }
+
+                mirrored.Add((pool, volume));
+            }
         }
 
-        int[] positions = [.. Enumerable.Range(0, times.Length)];
-        IEnumerable<int> expiredByAll = positions;
-        foreach (BackupSchedule schedule in schedules)
-        {
-            IEnumerable<int> expired = schedule.FindExpired(positions, i => times[i].ToUnixTimeMilliseconds());
-            expiredByAll = expiredByAll.Intersect(expired);
-        }
-
-        return expiredByAll;
+        return mirrored;
     }
 
     /// <summary>

@@ -19,5 +19,5 @@ internal static class ProtectionGaps
 
     public static string DescribeForeignMirror(VolumeInfo volume) =>
         "it is the primary copy of a mirror that another cluster runs, so this policy cannot mirror it; if that "
-        + $"cluster is lost for good, copy the snapshots that you need, and run 'cairn volume unmirror {volume}'";
+        + $"cluster is lost for good, run 'cairn volume unmirror {volume}', which keeps its restore points";
 }

@@ -400,10 +400,11 @@ internal sealed class CatalogWorld(World world)
     }
 
     /// <summary>Returns the details and the remedies of a health check, or an empty string if it is not raised.</summary>
-    public string GetHealth(string code)
+    public string GetHealth(string code, long nowUnixMs = 0)
     {
         HealthInput input = new(world.State, world.Map, [], new ClusterStats(), ["a"], ["a"], 3, 60_000)
         {
+            NowUnixMs = nowUnixMs,
             BlockedVolumes = Service.GetBlockedVolumes(),
             StalledOperations = Tracker.GetStalled(world.State, world.NowMs),
         };

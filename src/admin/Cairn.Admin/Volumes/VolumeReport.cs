@@ -45,7 +45,14 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
     /// <summary>Returns "ok", or what is unfinished, damaged or blocked, and the role of a mirrored volume.</summary>
     public string GetState(DateTimeOffset now)
     {
-        string?[] parts = [DescribeLoss(), DescribeContent(), DescribeMirrorRole(now), DescribeBlockage()];
+        string?[] parts =
+        [
+            DescribeLoss(),
+            DescribeContent(),
+            DescribeMirrorRole(now),
+            DescribeMirrorSource(),
+            DescribeBlockage(),
+        ];
         return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("ok"));
     }
 
@@ -105,6 +112,8 @@ public sealed record VolumeReport(VolumeInfo Volume, string? PoolProblem)
             _ => Volume.MirrorRole.ToString().ToLowerInvariant(),
         };
     }
+
+    private string? DescribeMirrorSource() => Volume.MirrorSource == "" ? null : $"copy of {Volume.MirrorSource}";
 
     /// <returns>Null if the pool has no problem and the volume is not waiting for anything.</returns>
     private string? DescribeBlockage()

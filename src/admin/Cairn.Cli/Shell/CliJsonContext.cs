@@ -80,6 +80,8 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(SafetyCheck))]
 [JsonSerializable(typeof(ScrubResult))]
 [JsonSerializable(typeof(SnapshotScheduleView))]
+[JsonSerializable(typeof(RetentionView))]
+[JsonSerializable(typeof(IReadOnlyList<VolumeChangeView>))]
 [JsonSerializable(typeof(SpaceUsage))]
 [JsonSerializable(typeof(SupportBundle))]
 [JsonSerializable(typeof(TransferView))]

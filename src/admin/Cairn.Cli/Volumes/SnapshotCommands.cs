@@ -20,7 +20,8 @@ internal static class SnapshotCommands
             DefineCreate(),
             DefineList(),
             DefineRemove(),
-            DefineSchedule()
+            DefineSchedule(),
+            DefineRetention()
         );
 
     private static Command Restore =>
@@ -199,6 +200,53 @@ internal static class SnapshotCommands
         return [line];
     }
 
+    private static Command DefineRetention() =>
+        Define(
+            "retention",
+            "Set or show the rules by which a standby's restore points expire. "
+                + "The cluster that sends them adds the rules of its policies, but cannot shorten any.",
+            VolumeCommands.Volume,
+            Texts(
+                    "rule",
+                    "Retention rules, such as 15m=8 daily=7, which replace the current ones and apply to all restore "
+                        + "points from the next backup on. Use 'none' to keep all that exist. If no rules are "
+                        + "specified, the current rules are shown."
+                )
+                .Optional(),
+            RetentionAsync
+        );
+
+    private static async Task RetentionAsync(Invocation cli, VolumePath path, string[]? givenRules)
+    {
+        (VolumePool pool, VolumeInfo volume) = await FindAsync(cli, path);
+        if (givenRules!.Length > 0)
+        {
+            SnapshotRule[] newRules = givenRules is ["none"] ? [] : [.. givenRules.Select(ParseRule)];
+            await pool.Mirrors.SetRetentionAsync(volume, newRules, cli.Token);
+        }
+
+        MirrorRetention retention = await pool.Mirrors.GetRetentionAsync(volume, cli.Token);
+        string[] ruleTexts = [.. retention.Rules.Select(static rule => $"{rule}")];
+        await cli.Show(new RetentionView($"{volume}", ruleTexts, retention.ExemptSnapshots), FormatRetention);
+    }
+
+    private static IEnumerable<string> FormatRetention(RetentionView retention)
+    {
+        if (retention.Rules.Count == 0)
+        {
+            return [$"volume {retention.Volume} has no retention rules, so its restore points do not expire"];
+        }
+
+        string line = $"retention of {retention.Volume}: {string.Join(' ', retention.Rules)}";
+        if (retention.Exempt > 0)
+        {
+            line +=
+                $"; until you set the rules here, they do not apply to {Pluralize(retention.Exempt, "older snapshot")}";
+        }
+
+        return [line];
+    }
+
     /// <summary>
     /// Restores a volume to a snapshot, which is either named in the path or is the newest one at the given time.
     /// </summary>
@@ -301,9 +349,6 @@ internal static class SnapshotCommands
     private static IEnumerable<string> FormatExtents(IReadOnlyList<DiffExtentView> extents) =>
         TextTable.Format(">OFFSET|>LENGTH|TYPE", extents, static extent => [extent.Offset, extent.Length, extent.Type]);
 
-    private static Parameter<VolumePath[]> Paths(string name, string description, VolumePathKind kind) =>
-        Values(name, description, texts => Array.ConvertAll(texts, text => ParsePath(text, kind)));
-
     private static SnapshotRule ParseRule(string text)
     {
         try
@@ -352,3 +397,6 @@ internal sealed record DiffExtentView(long Offset, long Length, string Type);
 
 /// <param name="Expired">The number of existing snapshots that new rules do not retain.</param>
 internal sealed record SnapshotScheduleView(string Volume, IReadOnlyList<string> Rules, int Expired);
+
+/// <param name="Exempt">The number of restore points that are older than the first rule, and so do not expire.</param>
+internal sealed record RetentionView(string Volume, IReadOnlyList<string> Rules, int Exempt);

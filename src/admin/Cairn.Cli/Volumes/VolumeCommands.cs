@@ -46,6 +46,10 @@ internal static class VolumeCommands
         VolumePathKind kind = VolumePathKind.Volume
     ) => Value(name, description, text => ParsePath(text, kind));
 
+    /// <summary>Creates an argument that names one or more volumes or snapshots.</summary>
+    public static Parameter<VolumePath[]> Paths(string name, string description, VolumePathKind kind) =>
+        Values(name, description, texts => Array.ConvertAll(texts, text => ParsePath(text, kind)));
+
     /// <summary>Parses a path, and throws a usage error if it is invalid or of the wrong kind.</summary>
     public static VolumePath ParsePath(string text, VolumePathKind kind)
     {
@@ -510,30 +514,72 @@ internal static class VolumeCommands
             "promote",
             "Make a copy of a mirrored volume the primary one, which can be written. "
                 + "The other copy must have been demoted and backed up.",
-            Volume,
+            Paths(
+                "volume",
+                "Volumes to promote, as POOL/NAME. The members of a group get the content of one instant.",
+                VolumePathKind.Volume
+            ),
             Force("Promote a standby without its other copy, whose changes since the last backup it then lacks."),
+            Flag("--ignore-group", "Give each standby its newest backup, even if the rest of its group lacks that."),
             PromoteAsync
         );
 
-    private static async Task PromoteAsync(Invocation cli, VolumePath path, bool force)
+    private static async Task PromoteAsync(Invocation cli, VolumePath[] paths, bool force, bool ignoreGroup)
     {
-        VolumePool pool = await OpenAsync(cli, path);
-        VolumeInfo volume = await pool.Mirrors.PromoteAsync(path.Name, force, cli.Token);
+        List<(VolumePool, VolumeReference)> volumes = [];
+        foreach (VolumePath path in paths)
+        {
+            volumes.Add((await OpenAsync(cli, path), path.Name));
+        }
 
+        List<MirrorPromotion> promotions = [];
+        if (ignoreGroup)
+        {
+            foreach ((VolumePool pool, VolumeReference volume) in volumes)
+            {
+                VolumeInfo promoted = await pool.Mirrors.PromoteAsync(volume, force, cli.Token);
+                promotions.Add(new MirrorPromotion(promoted, RolledBackTo: ""));
+            }
+        }
+        else
+        {
+            promotions.AddRange(await VolumeMirrors.PromoteGroupAsync(volumes, force, cli.Token));
+        }
+
+        IReadOnlyList<VolumeChangeView> views =
+        [
+            .. promotions.Select(promotion => DescribePromotion(promotion, force)),
+        ];
+        await cli.Show(views, static all => all.Select(static view => view.Message));
+    }
+
+    private static VolumeChangeView DescribePromotion(MirrorPromotion promotion, bool force)
+    {
+        VolumeInfo volume = promotion.Volume;
         string message = $"promoted volume {volume}";
-        if (force && volume.Synchronized is not null)
+        if (volume.MirrorSource != "")
+        {
+            message += $", the copy of {volume.MirrorSource}";
+        }
+
+        if (promotion.RolledBackTo != "")
+        {
+            message += $", rolled back to {promotion.RolledBackTo}, the newest snapshot of its whole group";
+        }
+        else if (force && volume.Synchronized is not null)
         {
             long lastBackupUnixMs = volume.Synchronized.Value.ToUnixTimeMilliseconds();
             message += $", last backed up at {FormatTimestamp(lastBackupUnixMs)}";
         }
 
-        await Show(cli, volume, message);
+        return new VolumeChangeView(message, volume.Pool, volume.Name, volume.Id, volume.Size);
     }
 
     private static Command DefineUnmirror() =>
         Define(
             "unmirror",
-            "Stop mirroring a primary volume, and remove its mirror snapshots. The other copy is not removed.",
+            "Stop mirroring a primary volume. The other copy is not removed. In the cluster that has the target, the "
+                + "mirror's snapshots are removed. In the other one, they are kept as ordinary snapshots.",
             Volume,
             UnmirrorAsync
         );

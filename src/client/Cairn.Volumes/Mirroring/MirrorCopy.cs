@@ -1,3 +1,5 @@
+using Cairn.Client;
+using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Transfer;
 
@@ -9,7 +11,10 @@ namespace Cairn.Volumes.Mirroring;
 /// </summary>
 internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description, CancellationToken token)
 {
-    public const string SnapshotPrefix = "cairn-mirror-";
+    public const string SnapshotPrefix = VolumeNames.MirrorSnapshotPrefix;
+
+    /// <summary>The monitors' limit for one command.</summary>
+    private const int MaxReleasedSnapshots = 10_000;
 
     private VolumeDescription _description = description;
 
@@ -21,6 +26,15 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
     public VolumeMirrorState State => _description.Record.Mirror?.Clone() ?? new();
 
     public VolumeMirrorRole Role => State.Role;
+
+    /// <summary>Whether the other cluster synchronizes this copy, whose monitors then protect its snapshots.</summary>
+    public bool IsRemote => _description.Record.IsRemoteCopy;
+
+    /// <summary>Whether this copy's monitors have rules by which its snapshots expire.</summary>
+    public bool HasRetention => State.Retention.Count > 0;
+
+    /// <summary>Whether an unfinished transfer or restore has left a mixture of old and new data.</summary>
+    public bool IsInconsistent => _description.Record.IsInconsistent;
 
     /// <summary>Whether this copy holds the right to write, so that it can be promoted without force.</summary>
     public bool HasRightToWrite =>
@@ -91,19 +105,26 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
     }
 
     /// <summary>Replaces the mirror state, and updates this object from the reply.</summary>
-    public async Task SetAsync(VolumeMirrorState state, bool force = false)
+    public Task SetAsync(VolumeMirrorState state, bool force = false) =>
+        ChangeAsync(new VolumeSetMirror { Mirror = state }, force);
+
+    /// <summary>Replaces the rules by which the snapshots expire, which <see cref="SetAsync"/> can only add to.</summary>
+    public Task ReplaceRetentionAsync(IReadOnlyCollection<RetentionRule> rules)
     {
-        VolumeCommand command = new()
-        {
-            SetMirror = new VolumeSetMirror { Mirror = state },
-            Force = force,
-        };
+        VolumeMirrorState state = State;
+        state.SetRules(rules);
+        return ChangeAsync(new VolumeSetMirror { Mirror = state, ReplacesRetention = true }, force: false);
+    }
+
+    private async Task ChangeAsync(VolumeSetMirror change, bool force)
+    {
+        VolumeCommand command = new() { SetMirror = change, Force = force };
         VolumeReply reply = await pool.SendAsync(Info, command, token).NoContext();
         VolumeDescription current = VolumePool.GetDescription(reply);
 
         // The description is taken after the command, and so may show a later change.
         VolumeMirrorRole currentRole = current.Record.Mirror?.Role ?? VolumeMirrorRole.None;
-        if (currentRole != state.Role)
+        if (currentRole != change.Mirror.Role)
         {
             throw new VolumeException(ErrorCode.ConcurrentChange, $"the role of volume {Info} has just changed");
         }
@@ -125,7 +146,17 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
         }
     }
 
-    /// <summary>Removes snapshots, except those that are open or have clones.</summary>
+    /// <summary>Lets the monitors remove those of these snapshots that their rules no longer retain.</summary>
+    public async Task ExpireSnapshotsAsync(IReadOnlyCollection<SnapshotDescription> snapshots)
+    {
+        foreach (string[] names in snapshots.Select(static s => s.Name).Chunk(MaxReleasedSnapshots))
+        {
+            VolumeSnapshotRemove expire = new() { Snapshots = { names }, OnlyExpired = true };
+            await pool.SendAsync(Info, new VolumeCommand { SnapshotRemove = expire }, token).NoContext();
+        }
+    }
+
+    /// <summary>Removes snapshots, except those that are open, have clones, or are protected from this client.</summary>
     public async Task RemoveSnapshotsAsync(IEnumerable<SnapshotDescription> snapshots)
     {
         foreach (SnapshotDescription snapshot in snapshots)
@@ -138,6 +169,11 @@ internal sealed class MirrorCopy(VolumePool pool, VolumeDescription description,
                 when (e.Reason is ErrorCode.SnapshotNotFound or ErrorCode.VolumeInUse or ErrorCode.VolumeHasClones)
             {
                 // If the snapshot still exists, the next synchronization will try to remove it again.
+            }
+            catch (CairnException e) when (IsRemote && ErrorCodes.FromName(e.Code) == ErrorCode.PermissionDenied)
+            {
+                // The snapshots are restore points, which stay until they expire by the rules of their cluster.
+                return;
             }
         }
     }

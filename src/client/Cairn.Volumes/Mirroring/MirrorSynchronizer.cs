@@ -1,5 +1,6 @@
 using System.Globalization;
 using Cairn.Client;
+using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
 using Cairn.Volumes.Catalog;
 using Cairn.Volumes.Copying;
@@ -25,49 +26,268 @@ internal sealed class MirrorSynchronizer(
     CancellationToken token
 )
 {
+    private IEnumerable<RetentionRule> WantedRules => (options.Retention ?? []).Select(VolumeSnapshots.ToRetentionRule);
+
     /// <summary>
-    /// Synchronizes the local and the remote copy of a mirrored volume once. The copy that has the right to write (the
-    /// source) sends a new snapshot to the other (the standby). Old snapshots are then removed.
+    /// Synchronizes the local and the remote copies of mirrored volumes once. The copies that have the right to write
+    /// (the sources) send one new group snapshot to the others (the standbys). Old snapshots are then removed.
     /// </summary>
-    public async Task<MirrorResult> RunAsync(VolumePool pool, VolumeReference volume)
+    /// <returns>The result for each volume, in their order.</returns>
+    public async Task<MirrorResult[]> RunAsync(IReadOnlyList<(VolumePool Pool, VolumeReference Volume)> volumes)
+    {
+        List<Member> members = [];
+        foreach ((VolumePool pool, VolumeReference volume) in volumes)
+        {
+            members.Add(await FindMemberAsync(pool, volume, members).NoContext());
+        }
+
+        // One snapshot cannot span both clusters. During a handover, the sources in each therefore form a group.
+        Dictionary<Member, MirrorResult> results = [];
+        foreach (IGrouping<bool, Member> side in members.GroupBy(static member => member.IsSourceLocal))
+        {
+            Member[] group = [.. side];
+            Delivery[] deliveries = await SendGroupAsync(group).NoContext();
+            foreach ((Member member, Delivery delivery) in group.Zip(deliveries))
+            {
+                results[member] = delivery.Result;
+            }
+        }
+
+        return [.. members.Select(member => results[member])];
+    }
+
+    /// <summary>Reads both copies of a volume, and decides which one sends.</summary>
+    /// <param name="earlier">The members of its group that have been found so far.</param>
+    private async Task<Member> FindMemberAsync(VolumePool pool, VolumeReference volume, List<Member> earlier)
     {
         // The remote copy does not exist before the first transfer, which is therefore a full one.
-        (MirrorCopy local, MirrorCopy? remote) = await GetCopiesOrEnableAsync(pool, volume).NoContext();
+        (MirrorCopy local, RemoteLocation location) = await GetCopiesOrEnableAsync(pool, volume, earlier).NoContext();
+        MirrorCopy? remote = location.Copy;
         RequireLossesAcknowledged(local);
         RequireLossesAcknowledged(remote);
 
         MirrorCopy source = await ChooseSourceAsync(local, remote).NoContext();
-        bool isSourceLocal = source == local;
-        MirrorCopy? standby = isSourceLocal ? remote : local;
-        bool isFullTransfer = standby is null;
+        return new Member(local, remote, source, location.Name);
+    }
 
-        SentSnapshot sent = await SendAsync(source, standby).NoContext();
-        VolumeSnapshot snapshot = sent.Snapshot;
+    /// <summary>Sends one snapshot of sources that are all in the same cluster.</summary>
+    private async Task<Delivery[]> SendGroupAsync(Member[] members)
+    {
+        string[] group = members.Length > 1 ? [.. members.Select(static member => member.Source.State.Id)] : [];
+        foreach (Member member in members)
+        {
+            await PrepareAsync(member, group).NoContext();
+        }
+
+        IReadOnlyList<VolumeSnapshot> snapshots = await CreateSnapshotsAsync(members).NoContext();
+        List<Delivery> deliveries = [];
+        try
+        {
+            foreach ((Member member, VolumeSnapshot snapshot) in members.Zip(snapshots))
+            {
+                deliveries.Add(await DeliverAsync(member, snapshot, group).NoContext());
+            }
+        }
+        catch (CairnException)
+        {
+            // The member that has failed deals with its own snapshot. Those of the later ones will never be sent.
+            foreach (Member unsent in members.Skip(deliveries.Count + 1))
+            {
+                await unsent.Source.RemoveSnapshotsAsync([new() { Name = snapshots[0].Name }]).NoContext();
+            }
+
+            // The monitors keep the snapshot that all members have, so a failing member need not stop the expiry.
+            foreach (Delivery delivery in deliveries.Where(static delivery => delivery.Destination.HasRetention))
+            {
+                await RemoveOldSnapshotsAsync(delivery.Destination, delivery.Result.Snapshot).NoContext();
+            }
+
+            throw;
+        }
+
+        // The standbys need their previous snapshot until all of them have the new one.
+        foreach (Delivery delivery in deliveries)
+        {
+            await RemoveOldSnapshotsAsync(delivery.Destination, delivery.Result.Snapshot).NoContext();
+        }
+
+        deliveries.ForEach(RequireNameFollowed);
+        return [.. deliveries];
+    }
+
+    /// <summary>Makes an existing standby ready to receive, and records the rules and the group before it does.</summary>
+    private async Task PrepareAsync(Member member, string[] group)
+    {
+        MirrorCopy? standby = member.Standby;
+        if (standby is null || member.Remote is null)
+        {
+            return;
+        }
+
+        member.Source.RequireIntactIfReady();
+        FindBase(member.Source, standby);
+
+        VolumeMirrorState extended = member.Remote.State;
+        extended.SetRules(extended.ExtendRules(WantedRules));
+        if (!extended.Equals(member.Remote.State))
+        {
+            await member.Remote.SetAsync(extended).NoContext();
+        }
+
+        await standby.UndoInterruptedAsync(force: false).NoContext();
+        await standby.FinishShrinkAsync().NoContext();
+
+        VolumeMirrorState state = standby.State;
+        if (!state.Group.SequenceEqual(group))
+        {
+            state.Group.Clear();
+            state.Group.AddRange(group);
+            await standby.SetAsync(state).NoContext();
+        }
+    }
+
+    /// <summary>Creates one snapshot of the sources, and returns it for each of them.</summary>
+    private async Task<IReadOnlyList<VolumeSnapshot>> CreateSnapshotsAsync(Member[] members)
+    {
+        (VolumePool, VolumeReference)[] sources =
+        [
+            .. members.Select(static member => (member.Source.Pool, (VolumeReference)member.Source.Info)),
+        ];
+        IReadOnlyList<VolumeSnapshot>? created = null;
+
+        // After a failover, the users of the volumes are in the other cluster, where the caller cannot pause them.
+        if (options.AroundSnapshot is null || !members[0].IsSourceLocal)
+        {
+            await CreateAsync(token).NoContext();
+        }
+        else
+        {
+            await options.AroundSnapshot(CreateAsync, token).NoContext();
+        }
+
+        return created ?? throw new InvalidOperationException("AroundSnapshot has returned without a snapshot");
+
+        async Task CreateAsync(CancellationToken stopping)
+        {
+            string name = CreateSnapshotName(members[0].Source.Pool.Catalog);
+            created = await VolumeSnapshots.CreateAndCommitAsync(sources, name, stopping).NoContext();
+        }
+    }
+
+    /// <summary>Sends the snapshot of one member, records that in both copies, and removes the source's old ones.</summary>
+    private async Task<Delivery> DeliverAsync(Member member, VolumeSnapshot snapshot, string[] group)
+    {
+        MirrorCopy source = member.Source;
+        SentSnapshot sent = await SendAsync(member, snapshot, group).NoContext();
 
         // The destination is the standby, read again because the transfer has changed or created it.
-        MirrorCopy destination = await GetDestinationAsync(standby?.Pool ?? remotePool, sent).NoContext();
+        MirrorCopy destination = await GetDestinationAsync(member.Standby?.Pool ?? remotePool, sent).NoContext();
+
+        // Either copy can be the source. The peer is recorded first, because a rename hides the remote copy otherwise.
+        MirrorCopy currentLocal = member.IsSourceLocal ? source : destination;
+        MirrorCopy currentRemote = member.IsSourceLocal ? destination : source;
+        await RecordPeerAsync(currentLocal, currentRemote).NoContext();
 
         // The destination is no longer a standby if it has been promoted by force in the meantime.
         if (destination.Role == VolumeMirrorRole.Standby)
         {
+            if (member.IsSourceLocal)
+            {
+                await FollowRenameAsync(source.Info, destination).NoContext();
+            }
+
             await RecordSynchronizationAsync(source, destination, snapshot).NoContext();
         }
 
-        // Either copy can be the source. The remaining steps need the copies by location rather than by role.
-        MirrorCopy currentLocal = isSourceLocal ? source : destination;
-        MirrorCopy currentRemote = isSourceLocal ? destination : source;
-        await RecordPeerAsync(currentLocal, currentRemote).NoContext();
-        await RemoveOldSnapshotsAsync(currentLocal, currentRemote, snapshot).NoContext();
-        return new MirrorResult(source.Info, destination.Info, snapshot.Name, isFullTransfer, sent.Bytes);
+        await RemoveOldSnapshotsAsync(source, snapshot.Name).NoContext();
+        bool isFullTransfer = member.Standby is null;
+        MirrorResult result = new(source.Info, destination.Info, snapshot.Name, isFullTransfer, sent.Bytes);
+        return new Delivery(destination, result);
     }
 
     /// <summary>
-    /// Leaves the local copy with only the newest mirror snapshot. The remote copy also keeps the unexpired ones.
+    /// Gives a standby the new name of its source. If that is taken, the standby still gives up its old name, which
+    /// now misleads, and which another standby needs if two volumes have swapped their names.
     /// </summary>
-    private async Task RemoveOldSnapshotsAsync(MirrorCopy local, MirrorCopy remote, VolumeSnapshot newest)
+    private async Task FollowRenameAsync(VolumeInfo source, MirrorCopy standby)
     {
-        await local.RemoveSnapshotsAsync(GetSnapshotsBefore(local, newest)).NoContext();
-        await remote.RemoveSnapshotsAsync(FindExpiredSnapshots(remote, newest)).NoContext();
+        string current = standby.Info.Name;
+        string interim = StandbyNames.GetInterimName(source);
+        bool isRenamed = standby.State.Source?.Name != source.Name;
+        if (current == source.Name || !(isRenamed || current == interim))
+        {
+            return;
+        }
+
+        string wanted = source.Name;
+        RemoteVolume? holder = await FindVolumeAsync(standby.Pool.GetTarget(wanted)).NoContext();
+        if (holder is not null && IsStandbyOfOtherPool(holder.Copy, source))
+        {
+            wanted = StandbyNames.GetQualifiedName(source);
+            holder = await FindVolumeAsync(standby.Pool.GetTarget(wanted)).NoContext();
+        }
+
+        bool isTaken = holder is not null && holder.Info.Id != standby.Info.Id;
+        string name = isTaken ? interim : wanted;
+        if (name != current)
+        {
+            await standby.Pool.RenameAsync(standby.Info, name, token).NoContext();
+        }
+    }
+
+    /// <summary>Reports that the name of a source belongs to another volume in the cluster of its standby.</summary>
+    private static void RequireNameFollowed(Delivery delivery)
+    {
+        VolumeInfo source = delivery.Result.Source;
+        VolumeInfo standby = delivery.Result.Destination;
+        if (delivery.Destination.IsRemote && standby.Name == StandbyNames.GetInterimName(source))
+        {
+            throw new VolumeExistsException(
+                $"the changes of {source} were sent to {standby} in the other cluster, which cannot be renamed, because "
+                    + $"another volume there has the name '{source.Name}'; if that is the standby of a renamed volume, "
+                    + "back up that volume first, and otherwise rename one of the two there"
+            );
+        }
+    }
+
+    private static bool IsStandbyOfOtherPool(MirrorCopy candidate, VolumeInfo local)
+    {
+        VolumeMirrorSource? source = candidate.State.Source;
+        return source is not null && source.Pool != local.Pool && candidate.State.Id != local.OriginalId;
+    }
+
+    /// <summary>Returns what a standby records about its source.</summary>
+    private static VolumeMirrorSource DescribeSource(VolumeInfo source)
+    {
+        VolumeSettings settings = new()
+        {
+            Labels = source.Labels,
+            OperationsPerSecond = source.Limits.OperationsPerSecond,
+            BytesPerSecond = source.Limits.BytesPerSecond,
+            HasStrictLock = source.HasStrictLock,
+        };
+        return new VolumeMirrorSource
+        {
+            Pool = source.Pool,
+            Name = source.Name,
+            Settings = settings.ToWire(),
+        };
+    }
+
+    /// <summary>
+    /// Leaves a local copy with only the newest mirror snapshot. For a remote copy, its own monitors decide.
+    /// </summary>
+    private async Task RemoveOldSnapshotsAsync(MirrorCopy copy, string newest)
+    {
+        SnapshotDescription[] older = [.. copy.Snapshots.TakeWhile(snapshot => snapshot.Name != newest)];
+        if (copy.HasRetention)
+        {
+            await copy.ExpireSnapshotsAsync(older).NoContext();
+        }
+        else if (IsLocal(copy) || options.Retention is null)
+        {
+            await copy.RemoveSnapshotsAsync(older).NoContext();
+        }
     }
 
     /// <summary>Whether a copy is in the cluster that runs the synchronization. Only that copy has a target.</summary>
@@ -101,6 +321,7 @@ internal sealed class MirrorSynchronizer(
     {
         VolumeMirrorState state = standby.State;
         state.SynchronizedUnixMs = snapshot.Created.ToUnixTimeMilliseconds();
+        state.Source = standby.IsRemote ? DescribeSource(source.Info) : null;
         await standby.SetAsync(state).NoContext();
 
         if (source.Role == VolumeMirrorRole.Demoted)
@@ -132,9 +353,6 @@ internal sealed class MirrorSynchronizer(
             await local.SetAsync(state).NoContext();
         }
     }
-
-    private static SnapshotDescription[] GetSnapshotsBefore(MirrorCopy copy, VolumeSnapshot snapshot) =>
-        [.. copy.Snapshots.TakeWhile(s => s.Name != snapshot.Name)];
 
     /// <summary>Returns a copy's newest snapshot that the other copy has too.</summary>
     private static SnapshotDescription FindBase(MirrorCopy copy, MirrorCopy other)
@@ -224,40 +442,28 @@ internal sealed class MirrorSynchronizer(
         return destination;
     }
 
-    /// <summary>Returns the remote copy's snapshots that are to be removed. The newest is never among them.</summary>
-    private IEnumerable<SnapshotDescription> FindExpiredSnapshots(MirrorCopy remote, VolumeSnapshot newest)
-    {
-        SnapshotDescription[] older = GetSnapshotsBefore(remote, newest);
-        DateTimeOffset[] times =
-        [
-            .. older.Select(static s => DateTimeOffset.FromUnixTimeMilliseconds(s.CreatedUnixMs)),
-            newest.Created,
-        ];
-        if (options.FindExpired is null)
-        {
-            return older;
-        }
-
-        IEnumerable<int> expiredIndexes = options.FindExpired(times);
-        return expiredIndexes.Where(i => i < older.Length).Select(i => older[i]);
-    }
-
     /// <summary>
     /// Returns both copies as they were at one moment. A volume that is not mirrored yet becomes the primary.
     /// </summary>
-    private async Task<(MirrorCopy Local, MirrorCopy? Remote)> GetCopiesOrEnableAsync(
+    private async Task<(MirrorCopy Local, RemoteLocation Remote)> GetCopiesOrEnableAsync(
         VolumePool pool,
-        VolumeReference volume
+        VolumeReference volume,
+        List<Member> earlier
     )
     {
         MirrorCopy local = await MirrorCopy.GetAsync(pool, volume, token).NoContext();
+        if (earlier.Exists(member => member.Local.Info.Id == local.Info.Id))
+        {
+            throw new VolumeException(ErrorCode.InvalidArgument, $"volume {local.Info} is in the group twice");
+        }
+
         bool isMirrored = local.Role != VolumeMirrorRole.None;
         if (isMirrored)
         {
             RequireThisMirror(local);
         }
 
-        MirrorCopy? remote = await FindRemoteAsync(local).NoContext();
+        RemoteLocation remote = await FindRemoteAsync(local, earlier).NoContext();
         if (isMirrored)
         {
             // The copies were read one after the other. They show one moment only if the first has not changed since.
@@ -305,25 +511,32 @@ internal sealed class MirrorSynchronizer(
 
     /// <summary>
     /// Finds the volume's copy in the other cluster: first where the local copy has recorded it, and then under the
-    /// same name.
+    /// same name. If a volume of another pool has that name there, the copy's name includes its pool.
     /// </summary>
-    /// <returns>Null if it does not exist, or if its first transfer is incomplete.</returns>
-    private async Task<MirrorCopy?> FindRemoteAsync(MirrorCopy local)
+    /// <param name="earlier">The other members of its group, whose standbys may be about to take a name.</param>
+    private async Task<RemoteLocation> FindRemoteAsync(MirrorCopy local, List<Member> earlier)
     {
         VolumeTarget? recordedPeer = local.State.Peer;
-        VolumeTarget sameName = remotePool.GetTarget(local.Info.Name);
 
         // The recorded peer is just a hint, because any user of the volume can write it.
         RemoteVolume? recorded = recordedPeer is null ? null : await FindVolumeAsync(recordedPeer).NoContext();
         if (recorded is not null && IsMirrorOf(recorded.Copy, local))
         {
-            return recorded.IsFirstTransferIncomplete ? null : recorded.Copy;
+            return recorded.Location;
         }
 
-        RemoteVolume? named = await FindVolumeAsync(sameName).NoContext();
+        string name = local.Info.Name;
+        RemoteVolume? named = await FindVolumeAsync(remotePool.GetTarget(name)).NoContext();
+        bool isClaimedInGroup = named is null && earlier.Exists(member => member.RemoteName == name);
+        if (isClaimedInGroup || (named is not null && IsStandbyOfOtherPool(named.Copy, local.Info)))
+        {
+            name = StandbyNames.GetQualifiedName(local.Info);
+            named = await FindVolumeAsync(remotePool.GetTarget(name)).NoContext();
+        }
+
         if (named is null)
         {
-            return null;
+            return new RemoteLocation(name, Copy: null);
         }
 
         if (!IsMirrorOf(named.Copy, local))
@@ -334,7 +547,7 @@ internal sealed class MirrorSynchronizer(
             );
         }
 
-        return named.IsFirstTransferIncomplete ? null : named.Copy;
+        return named.Location;
     }
 
     /// <summary>Looks up a volume in the other cluster. Returns null if it or its pool does not exist.</summary>
@@ -444,34 +657,22 @@ internal sealed class MirrorSynchronizer(
     }
 
     /// <summary>
-    /// Creates a snapshot of the source, and imports it into the other copy of the mirrored volume (the standby): in
-    /// full the first time, and otherwise as a diff.
+    /// Imports a snapshot of the source into the other copy of the mirrored volume (the standby): in full the first
+    /// time, and otherwise as a diff.
     /// </summary>
-    /// <param name="destination">The standby, or null to create it.</param>
-    private async Task<SentSnapshot> SendAsync(MirrorCopy source, MirrorCopy? destination)
+    private async Task<SentSnapshot> SendAsync(Member member, VolumeSnapshot snapshot, string[] group)
     {
+        MirrorCopy source = member.Source;
+        MirrorCopy? destination = member.Standby;
+
         // An existing standby needs only the changes since the newest snapshot that both copies have.
-        SnapshotDescription? commonBase = null;
-        if (destination is not null)
-        {
-            source.RequireIntactIfReady();
-            commonBase = FindBase(source, destination);
-            await destination.UndoInterruptedAsync(force: false).NoContext();
-            await destination.FinishShrinkAsync().NoContext();
-        }
-
-        string name = CreateSnapshotName(source.Pool.Catalog);
-        IReadOnlyList<VolumeSnapshot> created = await VolumeSnapshots
-            .CreateAndCommitAsync([(source.Pool, source.Info)], name, token)
-            .NoContext();
-        VolumeSnapshot snapshot = created[0];
-
+        SnapshotDescription? commonBase = destination is null ? null : FindBase(source, destination);
         SnapshotTransfer transfer = new(source, destination, commonBase, snapshot);
         try
         {
             // The job opens or creates the standby, and TransferAsync copies the changes, or all data if it is new.
             RunningJob job = destination is null
-                ? await BeginFullImportAsync(source, snapshot).NoContext()
+                ? await BeginFullImportAsync(member, snapshot, group).NoContext()
                 : await BeginDiffImportAsync(source, destination, snapshot).NoContext();
             VolumeImporter importer = new(destination?.Pool ?? remotePool);
             VolumeInfo received = await importer
@@ -483,7 +684,7 @@ internal sealed class MirrorSynchronizer(
         {
             // TransferAsync sets IsDataCopied once it has copied everything. An error before that makes the snapshot
             // useless. After a later error it is kept, because the standby may have received it.
-            await source.RemoveSnapshotsAsync([new SnapshotDescription { Name = name }]).NoContext();
+            await source.RemoveSnapshotsAsync([new SnapshotDescription { Name = snapshot.Name }]).NoContext();
             throw;
         }
     }
@@ -565,10 +766,17 @@ internal sealed class MirrorSynchronizer(
     }
 
     /// <summary>Creates the standby, and begins the job that imports its first snapshot.</summary>
-    private Task<RunningJob> BeginFullImportAsync(MirrorCopy source, VolumeSnapshot snapshot)
+    private Task<RunningJob> BeginFullImportAsync(Member member, VolumeSnapshot snapshot, string[] group)
     {
         VolumeInfo volume = snapshot.Volume;
-        VolumeMirrorState standby = new() { Id = source.State.Id, Role = VolumeMirrorRole.Standby };
+        VolumeMirrorState standby = new()
+        {
+            Id = member.Source.State.Id,
+            Role = VolumeMirrorRole.Standby,
+            Source = DescribeSource(member.Source.Info),
+            Group = { group },
+        };
+        standby.SetRules(standby.ExtendRules(WantedRules));
         VolumeCommand import = VolumeImporter.CreateCommand(
             volume.Size,
             volume.ObjectSize,
@@ -579,7 +787,7 @@ internal sealed class MirrorSynchronizer(
         {
             SetMirror = new VolumeSetMirror { Mirror = standby, Create = import.Create },
         };
-        return remotePool.BeginJobAsync(volume.Name, command, token);
+        return remotePool.BeginJobAsync(member.RemoteName, command, token);
     }
 
     /// <summary>Begins the job that brings an existing standby from the common snapshot to the new one.</summary>
@@ -638,8 +846,26 @@ internal sealed class MirrorSynchronizer(
     /// <summary>A volume in the other cluster, which may or may not mirror the local one.</summary>
     private sealed record RemoteVolume(VolumeInfo Info, MirrorCopy Copy)
     {
-        public bool IsFirstTransferIncomplete => Info.Operation == VolumeOperation.Import;
+        public RemoteLocation Location => new(Info.Name, Info.Operation == VolumeOperation.Import ? null : Copy);
     }
+
+    /// <param name="Name">The name that the remote copy has, or is to get.</param>
+    /// <param name="Copy">Null if it does not exist, or if its first transfer is incomplete.</param>
+    private sealed record RemoteLocation(string Name, MirrorCopy? Copy);
+
+    /// <summary>One volume of a run.</summary>
+    /// <param name="Remote">Null before the first transfer.</param>
+    /// <param name="Source">The one of the two copies that sends its changes.</param>
+    /// <param name="RemoteName">The name that the remote copy has, or is to get.</param>
+    private sealed record Member(MirrorCopy Local, MirrorCopy? Remote, MirrorCopy Source, string RemoteName)
+    {
+        public bool IsSourceLocal => Source == Local;
+
+        public MirrorCopy? Standby => IsSourceLocal ? Remote : Local;
+    }
+
+    /// <summary>A snapshot that has been sent, and the copy that has received it, as it is afterward.</summary>
+    private sealed record Delivery(MirrorCopy Destination, MirrorResult Result);
 
     /// <summary>The transfer of one snapshot, and its progress. The first one has no standby and no base.</summary>
     private sealed record SnapshotTransfer(

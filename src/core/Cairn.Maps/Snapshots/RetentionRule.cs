@@ -70,6 +70,9 @@ public readonly record struct RetentionRule(uint PeriodSeconds, uint PeriodMonth
         }
     }
 
+    /// <summary>The length of a period in milliseconds, if each month has 31 days.</summary>
+    public long LongestPeriodMs => (PeriodSeconds + (PeriodMonths * 31L * Day)) * MsPerSecond;
+
     /// <returns>Whether the text is a valid rule, such as "hourly=24" or "15m=8".</returns>
     public static bool TryParse(string text, out RetentionRule rule)
     {

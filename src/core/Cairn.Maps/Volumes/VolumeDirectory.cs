@@ -204,6 +204,11 @@ public static class VolumeDirectory
             return "the parent is invalid";
         }
 
+        if (record.Mirror is not null && record.Mirror.GetRules().Any(static rule => rule.ValidationError is not null))
+        {
+            return "a retention rule is invalid";
+        }
+
         if (record.Job is not null && !IsValidJob(record.Job))
         {
             return "its unfinished operation is invalid";

@@ -8,10 +8,15 @@ public static class VolumeNames
     /// <summary>The maximum volume size, 1 EiB.</summary>
     public const ulong MaxSize = 1UL << 60;
 
+    /// <summary>The start of the names of the snapshots by which the copies of a mirrored volume are synchronized.</summary>
+    public const string MirrorSnapshotPrefix = "cairn-mirror-";
+
     private const int IdChars = 32;
     private const int MaxChars = 128;
     private const uint MinObjectBytes = 64 << 10;
     private const uint MaxObjectBytes = 32 << 20;
+
+    public static bool IsMirrorSnapshot(string name) => name.StartsWith(MirrorSnapshotPrefix, StringComparison.Ordinal);
 
     public static bool IsValidId(string id) => id.Length == IdChars && id.All(char.IsAsciiHexDigitLower);
 

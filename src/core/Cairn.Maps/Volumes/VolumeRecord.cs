@@ -22,6 +22,12 @@ public sealed partial class VolumeRecord
     /// <summary>Whether the volume is a copy of a mirrored volume that is not the primary one.</summary>
     public bool IsSecondary => Mirror is { Role: not VolumeMirrorRole.Primary };
 
+    /// <summary>
+    /// Whether the volume is the copy that another cluster synchronizes, whatever its role. Its mirror snapshots are
+    /// restore points, which the monitors protect from that cluster's key.
+    /// </summary>
+    public bool IsRemoteCopy => Mirror is { Target: "" };
+
     /// <summary>The epoch of the newest loss of data that can have affected the volume, if any.</summary>
     public Epoch LastLossEpoch => new(LastLoss?.Epoch ?? 0);
 

@@ -90,6 +90,7 @@ public static class HealthCodes
         "SERVICE_LOCKED_OUT",
         "GATEWAY_ERROR",
         "BACKUP_FAILING",
+        "STANDBY_STALE",
         "BACKUP_SERVICE_DOWN",
         "SERVICE_CERTIFICATE_EXPIRING",
         "SERVICE_DOWN",

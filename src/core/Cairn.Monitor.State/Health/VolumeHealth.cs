@@ -1,17 +1,23 @@
 using System.Collections.Immutable;
+using Cairn.Common;
+using Cairn.Maps.Snapshots;
 using Cairn.Maps.Stats;
+using Cairn.Maps.Volumes;
 using Cairn.Monitor.State.Namespaces;
 using Cairn.Monitor.State.Volumes;
 
 namespace Cairn.Monitor.State.Health;
 
 /// <summary>
-/// Reports volumes that are damaged or blocked, and pools whose volume catalog is
+/// Reports volumes that are damaged or blocked, standbys that receive nothing, and pools whose volume catalog is
 /// unavailable or whose metadata is near its limits.
 /// </summary>
 internal static class VolumeHealth
 {
     private const double WarningRatio = 0.8;
+
+    /// <summary>A standby is stale after two periods and this time, like a late backup in the first cluster.</summary>
+    private const long StandbyGraceMs = 60_000;
 
     public static void Check(HealthInput input, HealthCheckCollector checks)
     {
@@ -28,6 +34,45 @@ internal static class VolumeHealth
             $"the monitors cannot load or back up the volume catalog of {count} pool(s)"
         );
         CheckMetadataLimits(view, checks);
+        CheckStandbys(view, input.NowUnixMs, checks);
+    }
+
+    /// <summary>Reports the standbys that have missed two periods of their shortest rule, by this cluster's clock.</summary>
+    private static void CheckStandbys(CatalogView view, long nowUnixMs, HealthCheckCollector checks)
+    {
+        List<Finding> findings = [];
+        var copies = view.Catalog.Pools.Values.SelectMany(static pool =>
+            pool.RemoteCopies.Select(id => pool.Volumes[id])
+        );
+        foreach (CatalogVolume copy in copies)
+        {
+            // A standby without rules receives only manual backups, so none is expected.
+            VolumeMirrorState mirror = copy.Record.Mirror;
+            if (!copy.Record.IsSecondary || mirror.Retention.Count == 0)
+            {
+                continue;
+            }
+
+            // An interrupted first copy is reported as a failed operation.
+            Snapshot[] restorePoints = RestorePoints.List(view, copy);
+            if (restorePoints.Length == 0)
+            {
+                continue;
+            }
+
+            long receivedUnixMs = restorePoints[^1].CreatedUnixMs;
+            long periodMs = mirror.GetRules().Min(static rule => rule.LongestPeriodMs);
+            if (nowUnixMs - receivedUnixMs > (2 * periodMs) + StandbyGraceMs)
+            {
+                string path = view.GetPath(copy);
+                string message = $"standby '{path}' has received nothing since {Timestamp.FormatUtc(receivedUnixMs)}";
+                findings.Add(new Finding(HealthSubjectKind.Volume, path, message));
+            }
+        }
+
+        checks.AddIfAny("STANDBY_STALE", HealthSeverity.HealthWarn, findings, static count =>
+            $"{count} standby volume(s) receive no backups"
+        );
     }
 
     private static void CheckDamaged(CatalogView view, List<CatalogVolume> unsettled, HealthCheckCollector checks)

@@ -124,6 +124,7 @@ public sealed class RemedyCatalog
             "SERVICE_DOWN" => ForEach(names, _services.ForDown),
             "GATEWAY_ERROR" => ServiceRemedies.ForGatewayErrors(),
             "BACKUP_FAILING" => ServiceRemedies.ForFailingBackups(),
+            "STANDBY_STALE" => ServiceRemedies.ForStaleStandbys(),
             "BACKUP_SERVICE_DOWN" => ServiceRemedies.ForMissingBackupService(),
             "DAEMON_METRICS_UNAVAILABLE" => ForEach(check.Subjects, ServiceRemedies.ForUnavailableMetrics),
             "CLIENT_CONNECTIONS_REJECTED" => ServiceRemedies.ForRejectedClients(),

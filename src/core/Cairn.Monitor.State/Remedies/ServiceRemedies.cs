@@ -41,6 +41,15 @@ internal sealed class ServiceRemedies(HealthInput input)
             ),
         ];
 
+    public static IEnumerable<Remedy> ForStaleStandbys() =>
+        [
+            Safe(
+                "Restore the backups to this cluster",
+                Manually("In the cluster that has the volumes, check the backup status, the policy and the service"),
+                WaitFor(WaitEvent.Retry, "The warning ends with the next backup")
+            ),
+        ];
+
     public static IEnumerable<Remedy> ForMissingBackupService() =>
         [
             Safe(

@@ -217,7 +217,7 @@ internal class CatalogView(OsdMap map, VolumeCatalog catalog, string entity = ""
             return false;
         }
 
-        if (name.StartsWith("cairn-mirror-", StringComparison.Ordinal))
+        if (VolumeNames.IsMirrorSnapshot(name))
         {
             return Allows(VolumeAccess.Use, target.Pool, target.Id);
         }

@@ -53,6 +53,10 @@ public sealed record PoolCatalog
     public ImmutableSortedSet<string> Unsettled { get; private init; } =
         ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
 
+    /// <summary>The IDs of the copies that another cluster synchronizes, and that are not in the trash.</summary>
+    public ImmutableSortedSet<string> RemoteCopies { get; private init; } =
+        ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
+
     /// <summary>The orphans of the whole cluster. Every pool saves them, because their own may be gone.</summary>
     private OrphanedAttachments Orphans { get; init; } = OrphanedAttachments.Empty;
 
@@ -111,6 +115,7 @@ public sealed record PoolCatalog
             Names = UpdateNames(id, old?.Record, volume?.Record),
             Trash = UpdateTrash(id, old?.Record, volume?.Record),
             Unsettled = IsUnsettled(volume?.Record) ? Unsettled.Add(id) : Unsettled.Remove(id),
+            RemoteCopies = IsLiveRemoteCopy(volume?.Record) ? RemoteCopies.Add(id) : RemoteCopies.Remove(id),
         };
     }
 
@@ -141,6 +146,8 @@ public sealed record PoolCatalog
         int unchanged = before.AsSpan().CommonPrefixLength(after.AsSpan(), ReferenceEqualityComparer.Instance);
         return SavedGuests.From(before.Skip(unchanged)).SequenceEqual(SavedGuests.From(after.Skip(unchanged)));
     }
+
+    private static bool IsLiveRemoteCopy(VolumeRecord? record) => record is { IsRemoteCopy: true, Trash: null };
 
     private static bool IsUnsettled(VolumeRecord? record)
     {

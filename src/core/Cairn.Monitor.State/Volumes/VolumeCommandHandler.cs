@@ -134,6 +134,8 @@ internal static class VolumeCommandHandler
             command.Snapshot,
             command.Publish?.Entity,
             command.SetMirror?.Mirror?.Target,
+            command.SetMirror?.Mirror?.Source?.Pool,
+            command.SetMirror?.Mirror?.Source?.Name,
             .. exportNameParts,
         ];
         return names.All(static name => name is null || IsValidText(name));
@@ -222,10 +224,21 @@ internal static class VolumeCommandHandler
             Action.Create or Action.Provision or Action.Update => true,
             Action.SnapshotCreate or Action.SnapshotCommit => true,
             Action.MoveBegin or Action.MoveStep => true,
-            Action.SetMirror => command.SetMirror.Create is not null,
+            Action.SetMirror => command.SetMirror.Create is not null || CanGrowMirrorState(command.SetMirror.Mirror),
             Action.BeginJob => command.BeginJob.Kind == VolumeJobKind.ImportDiff,
             _ => false,
         };
+
+    /// <summary>A promotion or an end of the mirror is never refused, because it may follow a disaster.</summary>
+    private static bool CanGrowMirrorState(VolumeMirrorState? wanted)
+    {
+        if (wanted is null || wanted.Role <= VolumeMirrorRole.Primary)
+        {
+            return false;
+        }
+
+        return wanted.Source is not null || wanted.Group.Count > 0;
+    }
 
     /// <summary>
     /// A client can repeat its command ID, or search for similar ones. The salt keeps it from recreating the ID of a

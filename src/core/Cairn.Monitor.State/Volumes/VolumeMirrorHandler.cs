@@ -1,5 +1,8 @@
+using System.Collections.Immutable;
 using Cairn.Maps.Auth;
+using Cairn.Maps.Snapshots;
 using Cairn.Maps.Volumes;
+using Cairn.Monitor.State.Namespaces;
 
 namespace Cairn.Monitor.State.Volumes;
 
@@ -33,6 +36,11 @@ internal static class VolumeMirrorHandler
         }
 
         CatalogVolume volume = editor.Find(target, VolumeAccess.Use, "mirror this volume");
+        if (NeedsManager(volume.Record, command.SetMirror) && !editor.Draft.IsFromRelease01)
+        {
+            const string Action = "promote, demote or unmirror the copy of another cluster, or replace its retention";
+            editor.Require(VolumeAccess.Manage, volume.Pool, volume.Record.Id, Action);
+        }
 
         // The request has the version that the caller last saw. The stored state gets the record's new version below.
         RequireMirrorVersion(editor, volume, wanted.Version);
@@ -47,7 +55,14 @@ internal static class VolumeMirrorHandler
             volume = VolumeJobHandler.TakeOver(editor, command, volume, "demote");
         }
 
-        editor.Update(volume, record => record.Mirror = CreateStoredState(wanted, record.Version));
+        VolumeMirrorState? stored = CreateStoredState(editor, volume, command.SetMirror);
+        bool endsRemoteCopy = volume.Record.IsRemoteCopy && stored is not { Target: "" };
+        if (endsRemoteCopy && !editor.Draft.IsFromRelease01)
+        {
+            volume = RestorePoints.KeepAsOrdinarySnapshots(editor, volume);
+        }
+
+        editor.Update(volume, record => Store(record, stored));
         editor.Reply.Id = volume.Record.Id;
         return $"updated the mirror of volume '{editor.GetPath(volume)}'";
     }
@@ -64,32 +79,133 @@ internal static class VolumeMirrorHandler
         }
     }
 
+    /// <summary>
+    /// Whether a change goes beyond what the cluster that synchronizes a copy has to do. Its key may create a standby,
+    /// and pass on the right to write, but must not make the copy writable or end its protection.
+    /// </summary>
+    private static bool NeedsManager(VolumeRecord volume, VolumeSetMirror change)
+    {
+        if (change.ReplacesRetention)
+        {
+            return true;
+        }
+
+        if (change.Create is not null)
+        {
+            return false;
+        }
+
+        VolumeMirrorState wanted = change.Mirror;
+        bool willBeRemoteCopy = wanted.Role != VolumeMirrorRole.None && wanted.Target == "";
+        if (!volume.IsRemoteCopy || !willBeRemoteCopy)
+        {
+            return volume.IsRemoteCopy != willBeRemoteCopy;
+        }
+
+        bool willBeSecondary = wanted.Role != VolumeMirrorRole.Primary;
+        return wanted.Id != volume.Mirror.Id || willBeSecondary != volume.IsSecondary;
+    }
+
     private static bool IsValid(VolumeMirrorState mirror)
     {
         bool hasValidPeer = mirror.Peer is null || VolumeNames.IsValidId(mirror.Peer.Id);
         bool hasValidTime = mirror.SynchronizedUnixMs is >= 0 and <= VolumeDirectory.MaxTimeMs;
-        return VolumeNames.IsValidId(mirror.Id) && Enum.IsDefined(mirror.Role) && hasValidPeer && hasValidTime;
+        bool hasValidGroup =
+            mirror.Group.Count <= VolumeCommandHandler.MaxTargets && mirror.Group.All(VolumeNames.IsValidId);
+        return VolumeNames.IsValidId(mirror.Id)
+            && Enum.IsDefined(mirror.Role)
+            && hasValidPeer
+            && hasValidTime
+            && hasValidGroup;
+    }
+
+    /// <summary>Stores the state in a record. A promotion also applies the settings of the source.</summary>
+    /// <param name="state">The new state, or null if the mirroring ends.</param>
+    private static void Store(VolumeRecord record, VolumeMirrorState? state)
+    {
+        bool isPromotion = record.IsRemoteCopy && record.IsSecondary && state?.Role == VolumeMirrorRole.Primary;
+        if (isPromotion && state?.Source?.Settings is not null)
+        {
+            VolumeUpdateHandler.InheritSettings(record, state.Source.Settings);
+            state.Source.Settings = null;
+        }
+
+        state?.Version = record.Version;
+        record.Mirror = state;
     }
 
     /// <summary>
     /// Copies the known fields, so that unknown fields in the caller's message do not enter the record.
     /// </summary>
-    /// <returns>The state to store, or null if the mirroring ends.</returns>
-    private static VolumeMirrorState? CreateStoredState(VolumeMirrorState wanted, ulong version)
+    /// <returns>The state to store, as yet without its version, or null if the mirroring ends.</returns>
+    private static VolumeMirrorState? CreateStoredState(
+        CatalogEditor editor,
+        CatalogVolume volume,
+        VolumeSetMirror change
+    )
     {
+        VolumeMirrorState wanted = change.Mirror;
         if (wanted.Role == VolumeMirrorRole.None)
         {
             return null;
         }
 
-        return new VolumeMirrorState
+        VolumeMirrorState stored = new()
         {
             Id = wanted.Id,
             Role = wanted.Role,
             Target = wanted.Target,
             SynchronizedUnixMs = wanted.SynchronizedUnixMs,
-            Version = version,
             Peer = wanted.Peer is null ? null : new VolumeTarget { Pool = wanted.Peer.Pool, Id = wanted.Peer.Id },
+            Group = { wanted.Group },
         };
+        if (wanted.Target == "")
+        {
+            stored.Source = wanted.Source is null ? null : CopySource(wanted.Source);
+            SetRetention(editor, volume, change, stored);
+        }
+
+        return stored;
+    }
+
+    private static VolumeMirrorSource CopySource(VolumeMirrorSource source) =>
+        new()
+        {
+            Pool = source.Pool,
+            Name = source.Name,
+            Settings = source.Settings is null ? null : VolumeUpdateHandler.CopySettings(source.Settings),
+        };
+
+    /// <summary>Gives a new state the volume's rules together with those of a change, unless it replaces them.</summary>
+    private static void SetRetention(
+        CatalogEditor editor,
+        CatalogVolume volume,
+        VolumeSetMirror change,
+        VolumeMirrorState stored
+    )
+    {
+        ImmutableArray<RetentionRule> wanted = change.Mirror.GetRules();
+        VolumeRefusedException.ThrowIf(SnapshotScheduleHandler.Validate(wanted));
+        if (change.ReplacesRetention || change.Create is not null)
+        {
+            stored.SetRules(wanted);
+            return;
+        }
+
+        VolumeMirrorState before = volume.Record.Mirror ?? new VolumeMirrorState();
+        ImmutableArray<RetentionRule> extended = before.ExtendRules(wanted);
+        VolumeRefusedException.ThrowIf(SnapshotScheduleHandler.Validate(extended));
+        stored.SetRules(extended);
+
+        bool getsFirstRule = before.Retention.Count == 0 && !extended.IsEmpty;
+        if (!getsFirstRule)
+        {
+            stored.RetentionSinceUnixMs = before.RetentionSinceUnixMs;
+            return;
+        }
+
+        // A time marks the existing restore points, because a move changes their IDs.
+        IEnumerable<long> times = RestorePoints.List(editor, volume).Select(static snapshot => snapshot.CreatedUnixMs);
+        stored.RetentionSinceUnixMs = times.DefaultIfEmpty().Max();
     }
 }

@@ -122,6 +122,16 @@ internal static class VolumeSnapshotHandler
             );
         }
 
+        if (command.SnapshotRemove is { OnlyExpired: true })
+        {
+            return RestorePoints.RemoveExpired(editor, volume, labels);
+        }
+
+        if (labels.Any(VolumeNames.IsMirrorSnapshot))
+        {
+            RestorePoints.RequireManager(editor, volume, "remove the restore points of a mirror");
+        }
+
         SortedSet<ulong> ids = [.. labels.Select(label => editor.FindSnapshot(volume, label))];
         foreach (ulong id in ids)
         {

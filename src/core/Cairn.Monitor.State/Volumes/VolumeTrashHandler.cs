@@ -40,6 +40,13 @@ internal static class VolumeTrashHandler
 
         // A grant for this one volume is not enough: the null ID requires access to all volumes of the pool.
         editor.Require(VolumeAccess.Use, volume.Pool, id: null, "remove volumes");
+
+        // A copy whose first transfer is incomplete has no restore points yet.
+        if (volume.Record.Job?.Kind != VolumeJobKind.Import)
+        {
+            RestorePoints.RequireManager(editor, volume, "remove the copy of a volume of another cluster");
+        }
+
         ulong retentionMs = ChooseRetention(editor, volume, command.Remove ?? command.RemoveDeferred!);
 
         string action = $"remove volume '{editor.GetPath(volume)}'";

@@ -37,6 +37,32 @@ internal static class VolumeUpdateHandler
         return $"updated volume '{editor.GetPath(volume)}'";
     }
 
+    /// <summary>Validates the labels, limits and lock mode of an update, and returns a copy with nothing else.</summary>
+    public static VolumeUpdate CopySettings(VolumeUpdate settings)
+    {
+        VolumeCommandHandler.RequireValidLimits(settings.OperationsPerSecond, settings.BytesPerSecond);
+        VolumeRecord labeled = new();
+        SetLabels(labeled, settings.Labels);
+        return new VolumeUpdate
+        {
+            OperationsPerSecond = settings.OperationsPerSecond,
+            BytesPerSecond = settings.BytesPerSecond,
+            StrictLock = settings.StrictLock,
+            Labels = { labeled.Labels },
+        };
+    }
+
+    /// <summary>Gives a promoted copy the settings of its source. It keeps its own labels too, if all fit.</summary>
+    public static void InheritSettings(VolumeRecord record, VolumeUpdate settings)
+    {
+        if (MergeLabels(record, settings.Labels).Length > MaxLabels)
+        {
+            record.Labels.Clear();
+        }
+
+        ApplySettings(record, CopySettings(settings));
+    }
+
     /// <summary>Applies the update's new size or size increment, if any, and returns the stored volume.</summary>
     private static CatalogVolume GrowIfRequested(CatalogEditor editor, CatalogVolume volume, VolumeUpdate update)
     {

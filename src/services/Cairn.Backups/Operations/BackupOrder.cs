@@ -17,7 +17,7 @@ internal sealed record BackupOrder(string Target, TargetRecord Record, IReadOnly
     /// <summary>The name of the policy, or an empty string for a backup that is created by hand.</summary>
     public string Policy { get; init; } = "";
 
-    /// <summary>For a cluster: the rules of all policies that select the volume. Without any, nothing expires.</summary>
+    /// <summary>For a cluster: the rules of all policies that select the volume. They are added to the standby's.</summary>
     public BackupSchedule[] Retention { get; init; } = [];
 
     /// <summary>Whether to use nothing of earlier backups.</summary>

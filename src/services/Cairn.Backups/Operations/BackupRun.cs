@@ -42,11 +42,16 @@ internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, Operat
     /// <summary>Updates the volumes' copies in another cluster, whose snapshots are the backups.</summary>
     private async Task<IReadOnlyList<BackupResult>> MirrorAsync(CancellationToken token)
     {
-        VolumePool pool = await OpenPoolAsync(order.Volumes[0], token);
-        BackupResult result = await ClusterBackup.RunAsync(pool, order, run, token);
-        run.Outcome = $"updated {result.Standby}";
-        order.OnCompleted([result]);
-        return [result];
+        List<(VolumePool Pool, VolumeInfo Volume)> members = [];
+        foreach (VolumeInfo volume in order.Volumes)
+        {
+            members.Add((await OpenPoolAsync(volume, token), volume));
+        }
+
+        IReadOnlyList<BackupResult> results = await ClusterBackup.RunAsync(members, order, run, token);
+        run.Outcome = $"updated {string.Join(" and ", results.Select(static result => result.Standby))}";
+        order.OnCompleted(results);
+        return results;
     }
 
     private Task<VolumePool> OpenPoolAsync(VolumeInfo volume, CancellationToken token)
