@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Cairn.Backups.Format;
@@ -10,30 +9,25 @@ namespace Cairn.Backups;
 /// <param name="skipped">Receives the ranges whose data is damaged. If it is null, damage is an error.</param>
 internal sealed class SegmentReader(BackupChain chain, BackupInfo backup, LostRanges? skipped)
 {
-    /// <summary>Assembles each segment in a buffer, and returns copies of the ranges that have data.</summary>
+    /// <summary>Assembles each segment, and returns the ranges that have data.</summary>
     /// <param name="startOffset">An offset in the first segment to read.</param>
     public async IAsyncEnumerable<ExtentBatch> ReadAsync(
         long startOffset,
         [EnumeratorCancellation] CancellationToken token
     )
     {
-        // The buffer needs no clearing, because only the blocks that have just been copied into it are returned.
-        int bufferBytes = (int)Math.Min(backup.Size, SegmentMap.Bytes);
-        using IMemoryOwner<byte> rented = MemoryPool<byte>.Shared.Rent(bufferBytes);
-        Memory<byte> buffer = rented.Memory;
-
         IEnumerable<SegmentObjects> segments = await chain.ReadManifestAsync(backup.Name, token);
         long firstSegment = startOffset / SegmentMap.Bytes;
         foreach (SegmentObjects segment in segments.Where(segment => segment.Number >= firstSegment))
         {
             SegmentIndex index = await ReadIndexAsync(segment, token);
+            SegmentBuffer buffer = new(index);
             IEnumerable<SegmentIndex.Types.Extent> loaded = await LoadAsync(segment.Number, index, buffer, token);
 
             long segmentOffset = segment.Number * SegmentMap.Bytes;
             foreach ((int offset, int length) in ListDataRanges(loaded))
             {
-                byte[] data = buffer.Slice(offset, length).ToArray();
-                yield return ExtentBatch.FromData(segmentOffset + offset, data);
+                yield return ExtentBatch.FromData(segmentOffset + offset, buffer.Slice(offset, length));
             }
         }
     }
@@ -54,18 +48,6 @@ internal sealed class SegmentReader(BackupChain chain, BackupInfo backup, LostRa
             {
                 yield return (blocks[at] * SegmentMap.BlockBytes, count * SegmentMap.BlockBytes);
             }
-        }
-    }
-
-    /// <summary>Copies runs of blocks from a pack to their offsets in the buffer of their segment.</summary>
-    private static void CopyExtents(byte[] pack, IEnumerable<SegmentIndex.Types.Extent> extents, Memory<byte> buffer)
-    {
-        foreach (SegmentIndex.Types.Extent extent in extents)
-        {
-            int offsetInPack = extent.PackBlock * SegmentMap.BlockBytes;
-            int offsetInSegment = extent.Block * SegmentMap.BlockBytes;
-            int length = extent.Count * SegmentMap.BlockBytes;
-            pack.AsMemory(offsetInPack, length).CopyTo(buffer[offsetInSegment..]);
         }
     }
 
@@ -91,7 +73,7 @@ internal sealed class SegmentReader(BackupChain chain, BackupInfo backup, LostRa
     private async Task<IEnumerable<SegmentIndex.Types.Extent>> LoadAsync(
         long segment,
         SegmentIndex index,
-        Memory<byte> buffer,
+        SegmentBuffer buffer,
         CancellationToken token
     )
     {
@@ -105,7 +87,7 @@ internal sealed class SegmentReader(BackupChain chain, BackupInfo backup, LostRa
             try
             {
                 byte[] pack = await chain.ReadPackAsync(segment, index.Packs[extents.Key], innerToken);
-                CopyExtents(pack, extents, buffer);
+                buffer.Add(pack, extents);
                 loadedPacks[extents.Key] = true;
             }
             catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt && skipped is not null)

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using Cairn.Backups.Format;
 using Cairn.Common;
+using Cairn.Messaging;
 using Cairn.Volumes.Copying;
 
 namespace Cairn.Backups;
@@ -100,6 +101,9 @@ internal sealed class SegmentWriter(
         List<Range> dataRanges = ZeroBlocks.FindData(batch.Data.Span, minGapBytes: SegmentMap.BlockBytes);
         if (dataRanges.Count > 0)
         {
+            // This may be the thread that receives the replies of an OSD, or the one that lists the next packs.
+            await TaskContextExtensions.YieldNoContext();
+
             // The pacer limits the share of time spent on reading and compressing. EncodePack compresses synchronously
             // and returns the upload as a function, so that the upload can run outside the pacer.
             Func<CancellationToken, Task<int>> uploadAsync = await engine.Pacer.RunAsync(

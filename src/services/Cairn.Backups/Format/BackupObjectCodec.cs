@@ -21,6 +21,9 @@ internal sealed class BackupObjectCodec(byte[]? key)
     /// <summary>The length of the <see cref="KeyCheck"/> of a key.</summary>
     public const int KeyCheckDigits = 2 * KeyCheckBytes;
 
+    /// <summary>The level of Proxmox Backup Server. Compression limits the rate of a backup, and level 3 is far slower.</summary>
+    private const int CompressionLevel = 1;
+
     private const int KeyCheckBytes = 16;
     private const int MinKeyBytes = 32;
     private const int MaxKeyBytes = 1024;
@@ -42,7 +45,7 @@ internal sealed class BackupObjectCodec(byte[]? key)
     /// </summary>
     public ArraySegment<byte> Encode(string path, ReadOnlySpan<byte> content)
     {
-        using Compressor zstd = new(level: 3);
+        using Compressor zstd = new(CompressionLevel);
         int maxFrameBytes = Compressor.GetCompressBound(content.Length);
 
         // _frameOffset is the length of the salt, which is 0 without encryption.
@@ -135,7 +138,7 @@ internal sealed class BackupObjectCodec(byte[]? key)
         }
 
         using Decompressor zstd = new();
-        byte[] content = new byte[length];
+        byte[] content = GC.AllocateUninitializedArray<byte>((int)length);
         int written = zstd.Unwrap(frame, content.AsSpan());
         return written == content.Length ? content : null;
     }

@@ -17,6 +17,9 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
     /// <summary>Whether the header has been seen. A directory that is being prepared has none yet.</summary>
     private volatile bool _isPrepared;
 
+    /// <summary>The last directory whose path has been synced. A backup writes nearly all of its files to one.</summary>
+    private volatile string? _lastDurableDirectory;
+
     public Task<byte[]?> ReadAsync(string path, CancellationToken token) => RunAsync("read", path, Read, token);
 
     public Task WriteAsync(string path, ArraySegment<byte> content, CancellationToken token) =>
@@ -50,7 +53,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             using FileStream input = new(file, FileMode.Open, FileAccess.Read, share, bufferSize: 0);
 
             // The file may have been replaced since its length was checked.
-            byte[] content = new byte[Math.Min(input.Length, IBackupStore.MaxObjectBytes)];
+            byte[] content = GC.AllocateUninitializedArray<byte>((int)Math.Min(input.Length, IBackupStore.MaxObjectBytes));
             input.ReadExactly(content);
             return content;
         }
@@ -164,6 +167,12 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             throw new IOException("the directory does not exist");
         }
 
+        string parent = Path.GetDirectoryName(Path.Combine(root, path))!;
+        if (parent == _lastDurableDirectory && Directory.Exists(parent))
+        {
+            return parent;
+        }
+
         string directory = root;
         foreach (string name in path.Split('/')[..^1])
         {
@@ -174,6 +183,7 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             directory = child;
         }
 
+        _lastDurableDirectory = parent;
         return directory;
     }
 
