@@ -67,6 +67,9 @@ internal sealed class LockedBucket(LockRule rule) : IVersionedStore
         return Task.CompletedTask;
     }
 
+    public Task<bool> IsLockedAsync(string path, DateTimeOffset until, CancellationToken token) =>
+        Task.FromResult(_objects[path][0].LockedUntil >= until);
+
     public Task ReinstateAsync(StoredVersion version, CancellationToken token) => Add(version.Path, Find(version).Content);
 
     public Task<BucketProtection> InspectAsync(CancellationToken token) =>

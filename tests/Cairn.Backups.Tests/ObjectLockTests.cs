@@ -1,5 +1,6 @@
 using Cairn.Backups.Locking;
 using Cairn.Backups.Stores;
+using Google.Protobuf;
 
 namespace Cairn.Backups.Tests;
 
@@ -14,6 +15,7 @@ public sealed class ObjectLockTests : IAsyncLifetime
 
     private readonly LockedBucket _bucket = new(Rule);
     private readonly BackupObjectCodec _codec = new(key: null);
+    private int _tamperReports;
 
     private BackupChain Chain => new(_bucket, _codec, ChainId);
 
@@ -61,9 +63,9 @@ public sealed class ObjectLockTests : IAsyncLifetime
         _bucket.Advance(TimeSpan.FromSeconds(1));
         await _bucket.WriteAsync($"data/{ChainId}/{First}/0.0", new byte[100], default);
 
-        Assert.True((await ExtendAsync()).HasTamperedData);
         await RunServiceAsync(days: 100);
 
+        Assert.Equal(1, _tamperReports);
         StoredVersion[] versions = await _bucket.ListVersionsAsync($"data/{ChainId}/{First}/0.0", default).SingleAsync();
         Assert.Contains(versions, version => version.Written == beforeAttack);
     }
@@ -80,6 +82,24 @@ public sealed class ObjectLockTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Forged_records_do_not_keep_the_locks_from_being_extended()
+    {
+        for (int day = 0; day < 60; day++)
+        {
+            _bucket.Advance(TimeSpan.FromDays(1));
+            LockRecord forged = new() { StartedUnixMs = _bucket.Now.ToUnixTimeMilliseconds(), Rule = Rule };
+            foreach (string path in new[] { "locks", $"backups/{ChainId}/locks" })
+            {
+                await _bucket.WriteAsync(path, _codec.Encode(path, forged.ToByteArray()), default);
+            }
+
+            await ExtendAsync();
+        }
+
+        Assert.True(await _bucket.IsLockedAsync($"data/{ChainId}/{First}/0.0", _bucket.Now.AddDays(20), default));
+    }
+
+    [Fact]
     public async Task A_rewind_to_a_time_before_the_target_changes_nothing()
     {
         BackupException refusal = await Assert.ThrowsAsync<BackupException>(() =>
@@ -90,7 +110,11 @@ public sealed class ObjectLockTests : IAsyncLifetime
         await AssertRestorableAsync();
     }
 
-    private Task<LockState> ExtendAsync() => new LockKeeper(_bucket, _codec, Rule).ExtendIfDueAsync(Chain, default);
+    private Task<TimeSpan> ExtendAsync()
+    {
+        LockKeeper keeper = new(_bucket, _codec, Rule) { OnTamperedAsync = () => Task.FromResult(++_tamperReports) };
+        return keeper.ExtendIfDueAsync(Chain, default);
+    }
 
     private async Task RunServiceAsync(int days)
     {

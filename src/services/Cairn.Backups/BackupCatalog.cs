@@ -27,6 +27,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
     private const int MaxNameLength = 32;
 
+    /// <summary>It takes the place of the target in the name of a hook's lock, and is not a valid name for one.</summary>
+    private const string HookLockPrefix = ".hooks";
+
     /// <summary>How often the service reads all data in a target, as Proxmox Backup Server suggests.</summary>
     public static readonly TimeSpan DefaultVerifyPeriod = TimeSpan.FromDays(30);
 
@@ -582,6 +585,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             return await pool.LockAsync(LocksObject, GetLock(order.Target, chain), token);
         }
     }
+
+    /// <summary>Takes the lock of a hook. The caller holds that of a chain, so their object exists.</summary>
+    internal Task<IObjectLock> LockHookAsync(string hook, CancellationToken token) =>
+        pool.LockAsync(LocksObject, GetLock(HookLockPrefix, hook), token);
 
     /// <summary>Returns which backups of a policy expire, or null if nothing may be removed at present.</summary>
     internal async Task<ExpiryRules?> ReadExpiryRulesAsync(string target, string policy, CancellationToken token)

@@ -301,9 +301,13 @@ public sealed class BackupRepository : IDisposable
 
     internal DescriptionHistory GetDescriptions(Guid cluster) => new(_store, _codec, cluster);
 
-    /// <returns>Null if the target has no object locks.</returns>
-    internal LockKeeper? CreateLockKeeper(LockRule? rule) =>
-        rule is not null && _store is IVersionedStore bucket ? new LockKeeper(bucket, _codec, rule) : null;
+    internal LockKeeper CreateLockKeeper(LockRule rule)
+    {
+        IVersionedStore bucket =
+            _store as IVersionedStore
+            ?? throw new BackupException(ErrorCode.NotSupported, "a directory has no object locks");
+        return new LockKeeper(bucket, _codec, rule);
+    }
 
     /// <summary>Returns the source that reads and checks the data of a backup. Everything else is zero.</summary>
     /// <param name="startOffset">See <see cref="ExtentSource.StartOffset"/>.</param>

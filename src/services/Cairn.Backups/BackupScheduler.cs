@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Cairn.Backups.Locking;
 using Cairn.Backups.Operations;
 using Cairn.Backups.Recovery;
 using Cairn.Backups.Verification;
@@ -56,6 +57,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
     private CheckScheduler Checks => field ??= new CheckScheduler(_catalog, time);
 
+    private LockScheduler ObjectLocks => field ??= new LockScheduler(_catalog);
+
     private ClusterDescriber Describer => field ??= new ClusterDescriber(_catalog);
 
     /// <summary>The directory with the programs that policies can name as their hooks.</summary>
@@ -103,11 +106,12 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
                         .. FindQueuedWork(operations),
                         .. FindDueWork(jobs, guard),
                         .. FindDueChecks(evaluation),
+                        .. FindDueLocks(evaluation),
                         .. ListDescriptionUpdates(evaluation),
                     ]);
                     StartWorkers(workers, concurrency, token);
 
-                    await report(Describe(evaluation));
+                    await report([.. Describe(evaluation), .. Describer.ListFailures(evaluation.Repositories)]);
                     await RemoveStatusRecordsAsync(evaluation.ObsoleteKeys, token);
 
                     // Release 0.1 stored the secrets of targets in plain text. This encrypts them, even if no policy
@@ -200,6 +204,11 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             status = status with { Error = PrintableText.Sanitize($"cannot check its backups: {record.Error}") };
         }
 
+        if (status.Error == "" && chain.Locks.Error != "")
+        {
+            status = status with { Error = PrintableText.Sanitize($"its object locks will end: {chain.Locks.Error}") };
+        }
+
         if (record.DamagedBackups.Count == 0)
         {
             return status;
@@ -216,7 +225,14 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     private static Dictionary<ChainKey, ChainEntry> ParseChains(Dictionary<string, byte[]> records, BackupConfig config)
     {
         IEnumerable<ChainKey> keys = records.Keys.Select(ChainKey.Parse).OfType<ChainKey>().Distinct();
-        return keys.Where(HasRepository).ToDictionary(static key => key, key => ChainEntry.Parse(records, key));
+        return keys.Where(HasRepository).ToDictionary(static key => key, Parse);
+
+        // An error about locks is obsolete once the target has none.
+        ChainEntry Parse(ChainKey key)
+        {
+            ChainEntry entry = ChainEntry.Parse(records, key);
+            return config.Targets[key.Target].LockRule is null ? entry with { Locks = new LockStatus() } : entry;
+        }
 
         bool HasRepository(ChainKey key)
         {
@@ -225,11 +241,12 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
     }
 
+    private static bool IsRemoval(CairnException failure) => failure is VolumeNotFoundException or PoolNotFoundException;
+
     /// <summary>Returns the status of a source whose volumes cannot be listed.</summary>
     private static StatusRecord CreateSourceFailure(CairnException failure)
     {
-        bool isRemoved = failure is VolumeNotFoundException or PoolNotFoundException;
-        string error = isRemoved ? "it no longer exists; replace or remove the policy" : failure.Message;
+        string error = IsRemoval(failure) ? "it no longer exists; replace or remove the policy" : failure.Message;
         return new StatusRecord { Error = error };
     }
 
@@ -325,6 +342,10 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     {
         var schedules = jobs.ToLookup(static job => (job.Policy.Target, job.Volume?.Id), static job => job.Schedule);
 
+        // A group that lacks a member would yield a restore point that looks complete.
+        HashSet<string> incomplete = [.. jobs.Where(static job => job.MayHideMembers).Select(static job => job.Name)];
+        jobs = jobs.FindAll(job => !incomplete.Contains(job.Name));
+
         // A group is due if any of its members is.
         IEnumerable<Job> runnable = jobs.Where(static job => job.Volume is not null);
         IEnumerable<Job[]> groups = runnable.GroupBy(static job => job.GroupKey).Select(static group => group.ToArray());
@@ -332,13 +353,29 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
         foreach (Job[] group in due.OrderBy(static group => group.Min(static job => job.LastAttemptMs)))
         {
-            // A job without retention rules creates its backup, but lets none expire.
+            // While a loss may have brought old rules back, they are not passed on to a standby.
             Job first = group[0];
             BackupSchedule[] retention = guard.IsSuspended ? [] : [.. schedules[(first.Policy.Target, first.Volume!.Id)]];
 
             yield return new Work(first.Policy.Target, $"schedule the backup of {first.Path}", token =>
                 RunIfStillDueAsync(group, retention, token)
             );
+        }
+    }
+
+    /// <summary>Returns the object locks to extend. They have workers of their own, because a scrub can take days.</summary>
+    private IEnumerable<Work> FindDueLocks(Evaluation evaluation)
+    {
+        foreach (ChainEntry entry in evaluation.Chains.Values.OrderBy(static entry => entry.Locks.DueUnixMs))
+        {
+            string name = entry.Key.Target;
+            TargetRecord? target = evaluation.Repositories.GetValueOrDefault(name);
+            if (target is not null && ObjectLocks.IsDue(entry, target))
+            {
+                yield return new Work($"{name}/locks", $"extend the locks of {entry.Key.Chain} in {name}", token =>
+                    ObjectLocks.RunIfStillDueAsync(entry.Key, target, token)
+                );
+            }
         }
     }
 
@@ -511,9 +548,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
 
         Dictionary<ChainKey, ChainEntry> chains = ParseChains(records, config);
-        IEnumerable<string> chainKeys = chains.Keys.SelectMany(static key =>
-            new[] { key.Record, key.Request, key.ScrubRequest }
-        );
+        IEnumerable<string> chainKeys = chains.Keys.SelectMany(static key => key.All);
         string[] obsoleteKeys = FindObsoleteKeys(records.Keys.Except(chainKeys), jobs);
         Dictionary<string, TargetRecord> repositories = config
             .Targets.Where(entry => !BackupCatalog.IsCluster(entry.Value) && approvals.Includes(entry.Key, entry.Value))
@@ -546,7 +581,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             {
                 // A job without a volume never runs. It only shows the failure in the status.
                 StatusRecord failure = CreateSourceFailure(e);
-                jobs.Add(new Job(policy.Name, policy.Record, policy.Schedule, source.Name, Volume: null, failure));
+                bool hasGroups = policy.Record.IsGroup || policy.Record.GroupLabel != "";
+                Job failed = new(policy.Name, policy.Record, policy.Schedule, source.Name, Volume: null, failure);
+                jobs.Add(failed with { MayHideMembers = hasGroups && !IsRemoval(e) });
             }
         }
 
@@ -777,7 +814,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             };
             if (first.Policy.Hook != "")
             {
-                order = order with { AroundSnapshot = new FreezeHook(HookDirectory, first.Policy.Hook, volumes).RunAsync };
+                order = order with { AroundSnapshot = WrapInHook(first.Policy.Hook, volumes) };
             }
 
             await RunAsOperationAsync(order, token);
@@ -833,6 +870,19 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
 
         return next;
+    }
+
+    /// <summary>
+    /// Runs a hook for one snapshot at a time in the whole cluster. Two backups of one guest, for example to two targets,
+    /// would otherwise thaw each other.
+    /// </summary>
+    private SnapshotWrapper WrapInHook(string hook, VolumeInfo[] volumes)
+    {
+        return async (create, token) =>
+        {
+            await using IObjectLock held = await _catalog.LockHookAsync(hook, token);
+            await new FreezeHook(HookDirectory, hook, volumes).RunAsync(create, token);
+        };
     }
 
     private async Task RunAsOperationAsync(BackupOrder order, CancellationToken token)
@@ -915,6 +965,9 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
 
         /// <summary>The volume's backups in the target. Null if there is no volume, or the target is a cluster.</summary>
         public ChainKey? Chain { get; init; }
+
+        /// <summary>Whether this is a source that cannot be listed, and whose volumes may belong to groups.</summary>
+        public bool MayHideMembers { get; init; }
 
         /// <summary>See <see cref="BackupStatus.Gap"/>.</summary>
         public string Gap { get; init; } = "";

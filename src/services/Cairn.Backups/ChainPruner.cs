@@ -42,26 +42,30 @@ internal static class ChainPruner
         RestorePoints points = await RestorePoints.ReadAsync([.. chains.Select(static pruned => pruned.Chain)], token);
 
         List<BackupInfo> expired = [];
-        List<BackupInfo> verified = [];
         foreach (PrunedChain pruned in chains)
         {
             // A backup whose group is incomplete must not take the place of a complete restore point.
             BackupInfo[] backups = points.GetBackups(pruned.Chain.Id);
             BackupInfo[] judged = [.. backups.Select(backup => backup with { IsComplete = points.IsComplete(backup) })];
-            expired.AddRange(rules.Schedule.FindExpiredBackups(judged, rules.Policy));
-            verified.AddRange(backups.Where(backup => backup.Name == pruned.VerifiedBackup));
+
+            // The newer backups may all be damaged, so the newest one that has been read back stays until another has been.
+            BackupInfo[] unretained = rules.Schedule.FindExpiredBackups(judged, rules.Policy);
+            expired.AddRange(unretained.Where(backup => backup.Name != pruned.VerifiedBackup));
         }
 
-        // The newer backups may all be damaged, so the newest one that has been read back stays until another has been.
-        expired.RemoveAll(backup => verified.Any(kept => kept.Id == backup.Id || kept.IsInGroupOf(backup)));
         if (expired.Count == 0)
         {
             return [];
         }
 
         HashSet<string> restoredIds = await rules.ListRestoredAsync(token);
-        BackupInfo[] restored = [.. expired.Where(backup => restoredIds.Contains(backup.Id))];
-        return [.. expired.Where(backup => !restored.Any(kept => kept.Id == backup.Id || kept.IsInGroupOf(backup)))];
+        expired.RemoveAll(backup => restoredIds.Contains(backup.Id));
+
+        // A restore point stays as a whole while any member needs it, such as one that has joined the group later.
+        HashSet<string> expiredIds = [.. expired.Select(static backup => backup.Id)];
+        IEnumerable<BackupInfo> all = chains.SelectMany(pruned => points.GetBackups(pruned.Chain.Id));
+        BackupInfo[] kept = [.. all.Where(backup => !expiredIds.Contains(backup.Id) && !backup.IsUnfinished)];
+        return [.. expired.Where(backup => !kept.Any(backup.IsInGroupOf))];
     }
 
     private static async Task RemoveAsync(PrunedChain pruned, BackupInfo[] expired, CancellationToken token)

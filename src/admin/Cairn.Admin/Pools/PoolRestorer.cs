@@ -36,8 +36,6 @@ internal sealed class PoolRestorer(MonitorConnection monitors)
 
         PoolLayout layout = GetLayout(pool) with { CrushRule = hasRule ? rule : null };
         string? difference = await CreateAsync(pool.Name, layout, token);
-        await ApplySettingsAsync(pool, token);
-
         return difference ?? await CompareRuleAsync(pool.Name, rule, token);
     }
 
@@ -87,13 +85,14 @@ internal sealed class PoolRestorer(MonitorConnection monitors)
         }
     }
 
-    private async Task ApplySettingsAsync(PoolDescription pool, CancellationToken token)
+    /// <summary>Restores the quotas, flags and intervals that the pool does not have set.</summary>
+    public async Task ApplySettingsAsync(PoolDescription pool, CancellationToken token)
     {
         IReadOnlyDictionary<string, string> present = await _pools.GetSettingsAsync(pool.Name, setting: null, token);
         foreach (string setting in PoolAdmin.SettingNames.Except(LayoutSettings))
         {
             string? value = pool.Settings.GetValueOrDefault(setting);
-            if (value is not null && value != present[setting])
+            if (value is not null && value != present[setting] && present[setting] is ("0" or "false"))
             {
                 await _pools.SetAsync(pool.Name, setting, value, force: false, token);
             }

@@ -44,6 +44,8 @@ public sealed class ClusterRecovery : IDisposable
     /// <summary>The plan. Nothing has been changed until it is run.</summary>
     public IReadOnlyList<RecoveryStep> Steps { get; private init; } = [];
 
+    private bool IsFromOtherCluster { get; init; }
+
     /// <summary>Carries out the plan.</summary>
     /// <param name="count">Receives the bytes that have been restored.</param>
     /// <returns>The steps with their outcomes.</returns>
@@ -64,6 +66,7 @@ public sealed class ClusterRecovery : IDisposable
             );
         }
 
+        await ApplyPoolSettingsAsync(steps, cancellationToken);
         return steps;
     }
 
@@ -101,6 +104,7 @@ public sealed class ClusterRecovery : IDisposable
             return new ClusterRecovery(monitors, location, repository, options, source.Description?.Content)
             {
                 Steps = new RecoveryPlanner(source, contents, options).Plan(),
+                IsFromOtherCluster = source.Description is not null && source.Description.Cluster != map.Fsid,
             };
         }
         catch
@@ -137,6 +141,28 @@ public sealed class ClusterRecovery : IDisposable
         return new ClusterContents(pools, volumes, targets, policies.Select(static policy => policy.Name).ToHashSet());
     }
 
+    /// <summary>
+    /// Gives the pools their quotas and flags once all data is there, because clones come back as full volumes, which
+    /// may exceed a quota. A pool that the original cluster still has is left as it is.
+    /// </summary>
+    private async Task ApplyPoolSettingsAsync(RecoveryStep[] steps, CancellationToken token)
+    {
+        bool isUnfinished = _options.Only.Count > 0 || steps.Any(static step => step.State == RecoveryState.Failed);
+        if (isUnfinished)
+        {
+            _monitors.Notify("the quotas and flags of the pools are restored by a run that restores everything else");
+            return;
+        }
+
+        foreach (RecoveryStep step in steps.Where(static step => step.Pool is not null))
+        {
+            if (step.State == RecoveryState.Restored || IsFromOtherCluster)
+            {
+                await new PoolRestorer(_monitors).ApplySettingsAsync(step.Pool!, token);
+            }
+        }
+    }
+
     private async Task<RecoveryStep> TryRunAsync(
         RecoveryStep step,
         RecoveryStep[] steps,
@@ -153,6 +179,14 @@ public sealed class ClusterRecovery : IDisposable
         {
             string? note = await RunAsync(step, steps, count, token);
             return step with { State = RecoveryState.Restored, Note = note ?? step.Note };
+        }
+        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt && step.Backup?.Created is not null)
+        {
+            string before = $"{step.Backup.Created.Value.AddSeconds(-1).UtcDateTime:s}Z";
+            string advice =
+                $"for its previous backup, repeat the command with --only {step.Name} --at {before}; "
+                + "for what is left of this one, use 'cairn backup restore' with --skip-damaged";
+            return step with { State = RecoveryState.Failed, Note = $"{e.Message}; {advice}" };
         }
         catch (Exception e) when (e is IOException or AdminException && !token.IsCancellationRequested)
         {

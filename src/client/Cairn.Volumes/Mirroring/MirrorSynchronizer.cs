@@ -380,7 +380,9 @@ internal sealed class MirrorSynchronizer(
             return "promote and unmirror both, and rename the one that you give up";
         }
 
-        string advice = $"remove the standby, {Describe(standby)}";
+        // After a recovery from a backup, the standby can have the newest data that is left.
+        string advice =
+            $"remove the standby, {Describe(standby)} (to keep its data, promote, unmirror and rename it instead)";
         if (IsLocal(standby))
         {
             advice += ", then unmirror the other copy and mirror it from its own cluster";

@@ -232,7 +232,8 @@ internal static class VolumeCommandHandler
     /// <summary>A promotion or an end of the mirror is never refused, because it may follow a disaster.</summary>
     private static bool CanGrowMirrorState(VolumeMirrorState? wanted)
     {
-        if (wanted is null || wanted.Role <= VolumeMirrorRole.Primary)
+        // Only a manager can make the copy that another cluster synchronizes, which has no target, the primary one.
+        if (wanted is null or { Role: VolumeMirrorRole.None } or { Role: VolumeMirrorRole.Primary, Target: "" })
         {
             return false;
         }

@@ -28,8 +28,8 @@ internal static class BucketInspector
             throw new BackupException(
                 ErrorCode.Refused,
                 "the bucket keeps versions, but these credentials can delete them, and so can an intruder in this "
-                    + "cluster; use a bucket with object lock and a default retention, or accept that with "
-                    + $"--allow-unlocked; {Guide}"
+                    + "cluster; use a bucket with object lock and a default retention in compliance mode, or "
+                    + $"accept that with --allow-unlocked; {Guide}"
             );
         }
 

@@ -1,12 +1,8 @@
+using System.Security.Cryptography;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
 
 namespace Cairn.Backups.Locking;
-
-/// <summary>What is known about the locks of a chain.</summary>
-/// <param name="Age">The time since they were last extended.</param>
-/// <param name="HasTamperedData">Whether the extension has found needed data that was overwritten or deleted.</param>
-internal sealed record LockState(TimeSpan Age, bool HasTamperedData);
 
 /// <summary>
 /// Extends the object locks of everything that the retained backups need. A bucket locks an object only for its default
@@ -23,43 +19,98 @@ internal sealed class LockKeeper(IVersionedStore store, BackupObjectCodec codec,
     private const int PassesPerPeriod = 3;
     private const int MaxRecordBytes = 1024;
 
+    /// <summary>The number of objects whose locks are read to confirm a record.</summary>
+    private const int Samples = 3;
+
     /// <summary>Is called for each object that is locked. Calls can be concurrent.</summary>
     public Action OnStep { get; set; } = static () => { };
 
-    /// <summary>Returns the time between two passes, or 0 for a target without locks.</summary>
-    public static long GetIntervalMs(LockRule? rule) => (rule?.Days ?? 0) * TimeSpan.MillisecondsPerDay / PassesPerPeriod;
+    /// <summary>Is called if data that a backup needs has been overwritten or deleted since the previous pass.</summary>
+    public Func<Task> OnTamperedAsync { get; set; } = static () => Task.CompletedTask;
+
+    /// <summary>Returns the time between two passes.</summary>
+    public static long GetIntervalMs(LockRule rule) => rule.Days * TimeSpan.MillisecondsPerDay / PassesPerPeriod;
 
     /// <summary>Extends the locks of a chain, and of the objects that all chains need, unless that is not due yet.</summary>
-    public async Task<LockState> ExtendIfDueAsync(BackupChain chain, CancellationToken token)
+    /// <returns>The time since the older of those two passes began.</returns>
+    public async Task<TimeSpan> ExtendIfDueAsync(BackupChain chain, CancellationToken token)
     {
-        bool hasTamperedData = false;
-        TimeSpan sharedAge = await RunIfDueAsync(RecordFile, () => ExtendSharedAsync(token), token);
-        TimeSpan chainAge = await RunIfDueAsync($"backups/{chain.Id}/{RecordFile}", ExtendAndNoteAsync, token);
+        string chainRecordPath = $"backups/{chain.Id}/{RecordFile}";
+        LockRecord shared = await ReadRecordAsync(RecordFile, token);
+        LockRecord own = await ReadRecordAsync(chainRecordPath, token);
 
-        return new LockState(chainAge > sharedAge ? chainAge : sharedAge, hasTamperedData);
-
-        async Task ExtendAndNoteAsync() => hasTamperedData = await ExtendChainAsync(chain, token);
-    }
-
-    /// <returns>The time since the last pass began.</returns>
-    private async Task<TimeSpan> RunIfDueAsync(string recordPath, Func<Task> pass, CancellationToken token)
-    {
-        LockRecord last = await ReadRecordAsync(recordPath, token);
-        long startedMs = store.Now.ToUnixTimeMilliseconds();
-
-        // A record from the future is forged.
-        long ageMs = startedMs - last.StartedUnixMs;
-        bool isCurrent = rule.Equals(last.Rule) && ageMs >= 0 && ageMs < GetIntervalMs(rule);
-        if (isCurrent)
+        // An intruder can write the records, but cannot fake the locks that they claim.
+        bool isForged = IsCurrent(own) && !await AreSamplesLockedAsync(chain, own, token);
+        if (isForged || !IsCurrent(shared))
         {
-            return TimeSpan.FromMilliseconds(ageMs);
+            shared = await RunPassAsync(RecordFile, () => ExtendSharedAsync(token), token);
         }
 
-        await pass();
+        if (isForged || !IsCurrent(own))
+        {
+            long previousMs = isForged ? 0 : own.StartedUnixMs;
+            own = await RunPassAsync(chainRecordPath, () => ExtendChainAsync(chain, previousMs, token), token);
+        }
 
-        LockRecord record = new() { StartedUnixMs = startedMs, Rule = rule };
+        long oldestMs = Math.Min(shared.StartedUnixMs, own.StartedUnixMs);
+        return TimeSpan.FromMilliseconds(store.Now.ToUnixTimeMilliseconds() - oldestMs);
+    }
+
+    private bool IsCurrent(LockRecord record)
+    {
+        long ageMs = store.Now.ToUnixTimeMilliseconds() - record.StartedUnixMs;
+        return rule.Equals(record.Rule) && ageMs >= 0 && ageMs < GetIntervalMs(rule);
+    }
+
+    private async Task<LockRecord> RunPassAsync(string recordPath, Func<Task> pass, CancellationToken token)
+    {
+        LockRecord record = new() { StartedUnixMs = store.Now.ToUnixTimeMilliseconds(), Rule = rule };
+        await pass();
         await store.WriteAsync(recordPath, codec.Encode(recordPath, record.ToByteArray()), token);
-        return TimeSpan.FromMilliseconds(store.Now.ToUnixTimeMilliseconds() - startedMs);
+        return record;
+    }
+
+    /// <summary>Returns whether some random objects of the newest backup are locked for as long as a record claims.</summary>
+    private async Task<bool> AreSamplesLockedAsync(BackupChain chain, LockRecord record, CancellationToken token)
+    {
+        DataFile[] needed = await ListNeededByNewestAsync(chain, token);
+        if (needed.Length == 0)
+        {
+            return true;
+        }
+
+        DateTimeOffset claimed = DateTimeOffset.FromUnixTimeMilliseconds(record.StartedUnixMs).AddDays(rule.Days);
+        foreach (DataFile file in RandomNumberGenerator.GetItems<DataFile>(needed, Samples))
+        {
+            if (!await store.IsLockedAsync($"data/{chain.Id}/{file.Owner}/{file.Name}", claimed, token))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private static async Task<DataFile[]> ListNeededByNewestAsync(BackupChain chain, CancellationToken token)
+    {
+        ChainState state = await chain.ReadStateAsync(token);
+        string? newest = state.GetNames(ChainState.Manifest).Max(StringComparer.Ordinal);
+        if (newest is null)
+        {
+            return [];
+        }
+
+        try
+        {
+            ChainReferences references = new();
+            references.AddManifest(newest, await chain.ReadManifestAsync(newest, token));
+            return [.. references.Needed];
+        }
+        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
+        {
+            // The next check reports the damage.
+            return [];
+        }
     }
 
     /// <summary>Returns an empty record if the stored one is missing or damaged, which makes a pass due.</summary>
@@ -84,8 +135,8 @@ internal sealed class LockKeeper(IVersionedStore store, BackupObjectCodec codec,
         await LockAsync("clusters/", static versions => versions[0].IsDeleteMarker ? [] : versions, token);
     }
 
-    /// <returns>Whether data that a backup needs has been overwritten or deleted.</returns>
-    private async Task<bool> ExtendChainAsync(BackupChain chain, CancellationToken token)
+    /// <param name="previousMs">When the previous pass began.</param>
+    private async Task ExtendChainAsync(BackupChain chain, long previousMs, CancellationToken token)
     {
         (ChainState state, ChainReferences references) = await chain.ReadReferencesAsync(token);
         LockSelection selection = new(state, references);
@@ -93,12 +144,16 @@ internal sealed class LockKeeper(IVersionedStore store, BackupObjectCodec codec,
         bool hasTamperedData = false;
         await LockAsync($"backups/{chain.Id}/", selection.SelectRecords, token);
         await LockAsync($"data/{chain.Id}/", SelectData, token);
-        return hasTamperedData;
+        if (hasTamperedData)
+        {
+            await OnTamperedAsync();
+        }
 
         StoredVersion[] SelectData(StoredVersion[] versions)
         {
             StoredVersion[] selected = selection.SelectData(versions);
-            hasTamperedData |= selected.Length > 1 && versions[0].ETag != versions[1].ETag;
+            bool isReplaced = selected.Length > 1 && versions[0].ETag != versions[1].ETag;
+            hasTamperedData |= isReplaced && versions[0].Written.ToUnixTimeMilliseconds() >= previousMs;
             return selected;
         }
     }

@@ -139,8 +139,8 @@ internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, Operat
 
         try
         {
-            await ExtendLocksAsync(repository, token);
             await PruneAsync(prune, token);
+            await ExtendLocksAsync(repository, token);
         }
         finally
         {
@@ -157,16 +157,15 @@ internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, Operat
     /// <summary>The service also does this by itself, but a cluster need not have one.</summary>
     private async Task ExtendLocksAsync(BackupRepository repository, CancellationToken token)
     {
-        LockKeeper? keeper = repository.CreateLockKeeper(order.Record.LockRule);
-        if (keeper is null)
+        LockRule? rule = order.Record.LockRule;
+        if (rule is null)
         {
             return;
         }
 
-        keeper.OnStep = run.ReportStep;
         foreach (string chain in order.Chains)
         {
-            await keeper.ExtendIfDueAsync(repository.GetChain(chain), token);
+            await LockScheduler.ExtendAsync(catalog, repository, GetKey(chain), rule, token, run.ReportStep);
         }
     }
 

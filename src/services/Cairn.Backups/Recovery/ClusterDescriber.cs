@@ -18,6 +18,9 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
 
     private readonly ConcurrentDictionary<ChainKey, Lookup> _lookups = [];
 
+    /// <summary>Why the last update of each target has failed, by the target's ID.</summary>
+    private readonly ConcurrentDictionary<string, string> _errors = [];
+
     public static PoolDescription DescribePool(Pool pool, OsdMap map) =>
         new()
         {
@@ -27,10 +30,43 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
             Settings = { PoolOptions.GetAll(pool, map).ToDictionary() },
         };
 
+    /// <summary>Returns a row of the status for each target whose description is outdated.</summary>
+    public IEnumerable<BackupStatus> ListFailures(IReadOnlyDictionary<string, TargetRecord> targets)
+    {
+        foreach ((string name, TargetRecord target) in targets)
+        {
+            if (_errors.TryGetValue(target.Id, out string? error))
+            {
+                const string Subject = "the cluster's description";
+                yield return new BackupStatus("", name, Subject, LastSuccess: null, LastBackup: "", IsLate: false, error);
+            }
+        }
+    }
+
     /// <summary>Writes the present description to a target, unless it has that already.</summary>
     /// <param name="selected">The present name of each volume and bucket that a policy selects, by its chain.</param>
     /// <param name="chains">What the checks have found in this target.</param>
     public async Task UpdateAsync(
+        string name,
+        TargetRecord target,
+        IReadOnlyDictionary<string, string> selected,
+        IReadOnlyList<ChainEntry> chains,
+        CancellationToken token
+    )
+    {
+        try
+        {
+            await WriteIfChangedAsync(name, target, selected, chains, token);
+            _errors.TryRemove(target.Id, out _);
+        }
+        catch (Exception e) when (!token.IsCancellationRequested)
+        {
+            _errors[target.Id] = CheckPolicy.Shorten(e.Message);
+            throw;
+        }
+    }
+
+    private async Task WriteIfChangedAsync(
         string name,
         TargetRecord target,
         IReadOnlyDictionary<string, string> selected,
@@ -99,7 +135,8 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
             lookup = await LookUpAsync(chain, token);
         }
 
-        if (lookup.IsRemoved)
+        // A volume that another cluster has backed up may only not have been recovered yet.
+        if (lookup.IsRemoved && chain.Record.Cluster == $"{catalog.Client.Map.Fsid}")
         {
             description.RemovedChains.Add(id);
         }

@@ -1,19 +1,18 @@
 using System.Globalization;
-using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 using Cairn.Backups.Format;
 using Cairn.Backups.Stores;
 
 namespace Cairn.Backups.Recovery;
 
-/// <summary>A description of a cluster, and when it was written.</summary>
-internal sealed record DatedDescription(ClusterDescription Content, DateTimeOffset Written);
+/// <summary>A description, with its cluster and the time when it was written.</summary>
+internal sealed record DatedDescription(Guid Cluster, ClusterDescription Content, DateTimeOffset Written);
 
-/// <summary>The descriptions of one cluster in a target. Each is written once, under a name that starts with its time.</summary>
+/// <summary>The descriptions of one cluster in a target. Each is written once, under a name that sorts last.</summary>
 internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjectCodec codec, Guid cluster)
 {
-    private const int TimeDigits = 13;
-    private const int RandomDigits = 8;
+    private const int SequenceDigits = 10;
+    private const long MaxSequence = 9_999_999_999;
 
     /// <summary>A description is small, so far more are kept than a policy would keep backups.</summary>
     private static readonly BackupSchedule Retention = new(["10s=30", "hourly=48", "daily=90", "monthly=120"]);
@@ -23,16 +22,30 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
     /// <summary>Writes a description unless the newest one is equal, and removes those that have expired.</summary>
     public async Task AddIfChangedAsync(ClusterDescription description, DateTimeOffset now, CancellationToken token)
     {
+        // A description that cannot be read is ignored, because its name may be forged.
         List<string> names = await ListAsync(token);
-        if (names.Count > 0 && description.Equals(await TryReadAsync(names[^1], token)))
+        ClusterDescription? newest = null;
+        while (names.Count > 0 && newest is null)
+        {
+            newest = await TryReadAsync(names[^1], token);
+            if (newest is null)
+            {
+                names.RemoveAt(names.Count - 1);
+            }
+        }
+
+        if (description.Equals(newest))
         {
             return;
         }
 
-        // The new name must sort last even if a clock was wrong.
-        long lastMs = names.Count > 0 ? GetTimeMs(names[^1]) : 0;
-        long timeMs = Math.Max(now.ToUnixTimeMilliseconds(), lastMs + 1);
-        string name = $"{timeMs:d13}-{RandomNumberGenerator.GetHexString(RandomDigits, lowercase: true)}";
+        long sequence = names.Count == 0 ? 1 : long.Parse(names[^1][..SequenceDigits], CultureInfo.InvariantCulture) + 1;
+        if (sequence > MaxSequence)
+        {
+            throw new BackupException(ErrorCode.LimitExceeded, $"{Directory}/{names[^1]} is forged; delete it");
+        }
+
+        string name = $"{sequence:d10}-{now.ToUnixTimeMilliseconds():d13}";
 
         string path = $"{Directory}/{name}";
         await store.WriteAsync(path, codec.Encode(path, description.ToByteArray()), token);
@@ -45,11 +58,9 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
     }
 
     /// <summary>Returns the newest intact description from a time or before, or null if there is none.</summary>
-    /// <param name="isUsable">Selects the descriptions that the caller can use.</param>
     /// <param name="notify">Receives a message for each damaged description.</param>
     public async Task<DatedDescription?> FindAsync(
         DateTimeOffset time,
-        Func<ClusterDescription, bool> isUsable,
         Action<string> notify,
         CancellationToken token
     )
@@ -62,16 +73,16 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
             {
                 notify($"the description {Directory}/{name} is damaged, so an earlier one is used");
             }
-            else if (isUsable(description))
+            else
             {
-                return new DatedDescription(description, DateTimeOffset.FromUnixTimeMilliseconds(GetTimeMs(name)));
+                return new DatedDescription(cluster, description, DateTimeOffset.FromUnixTimeMilliseconds(GetTimeMs(name)));
             }
         }
 
         return null;
     }
 
-    private static long GetTimeMs(string name) => long.Parse(name[..TimeDigits], CultureInfo.InvariantCulture);
+    private static long GetTimeMs(string name) => long.Parse(name[(SequenceDigits + 1)..], CultureInfo.InvariantCulture);
 
     private async Task<List<string>> ListAsync(CancellationToken token)
     {
@@ -95,6 +106,6 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
         }
     }
 
-    [GeneratedRegex(@"^[0-9]{13}-[0-9a-f]{8}\z")]
+    [GeneratedRegex(@"^[0-9]{10}-[0-9]{13}\z")]
     private static partial Regex NamePattern();
 }

@@ -106,6 +106,12 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return Skip(step, "it had been removed; to restore it, use --include-removed");
         }
 
+        BackupInfo? newest = RestorePoints.FindNewest(ListUsable(all));
+        if (newest != backup)
+        {
+            return step with { Note = $"this is its group's newest restore point, but it has the newer backup {newest?.Id}" };
+        }
+
         BackupInfo? damaged = all.LastOrDefault(other => other.Damage != "" || !other.HasBothRecords);
         bool isPassedOver =
             damaged is { IsUnfinished: false }
@@ -132,28 +138,29 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         return Fail(step, "it has no complete backup from that time; see 'cairn backup ls'");
     }
 
-    private bool IsRemoved(BackupInfo? backup) =>
-        backup is not null
-        && source.Description?.Written > backup.Created
-        && _description.RemovedChains.Contains(backup.Chain);
+    private bool IsRemoved(BackupInfo? backup) => backup is not null && source.IsRemoved(backup);
 
     /// <summary>Returns the newest backup, but prefers one that fits to the other members of its group.</summary>
     private BackupInfo? ChooseBackup(BackupInfo[] all)
     {
-        BackupInfo[] usable = [.. all.Where(backup => backup.FindDefect() is null && !(backup.Created > options.At))];
+        BackupInfo[] usable = ListUsable(all);
         BackupInfo[] consistent = [.. usable.Where(b => b.GroupChains.Count == 0 || source.Points.IsComplete(b))];
 
-        // A later backup of one member by hand does not break up the group of a policy.
-        BackupInfo? scheduled = consistent.LastOrDefault(backup => IsCurrentPolicy(backup.Policy));
-        if (scheduled is { GroupChains.Count: > 0 })
+        // A later backup of only some members does not break up the group of a policy.
+        BackupInfo? scheduled = consistent.LastOrDefault(backup => IsCurrentGroupPolicy(backup.Policy));
+        if (scheduled is not null)
         {
-            return scheduled;
+            return RestorePoints.FindNewest(consistent.Where(b => scheduled.GroupChains.All(b.GroupChains.Contains)));
         }
 
         return RestorePoints.FindNewest(consistent) ?? RestorePoints.FindNewest(usable);
     }
 
-    private bool IsCurrentPolicy(string name) => _description.Policies.Any(policy => policy.Name == name);
+    private BackupInfo[] ListUsable(BackupInfo[] all) =>
+        [.. all.Where(backup => backup.FindDefect() is null && !(backup.Created > options.At))];
+
+    private bool IsCurrentGroupPolicy(string name) =>
+        _description.Policies.Any(policy => policy.Name == name && (policy.IsGroup || policy.GroupLabel != ""));
 
     private static RecoveryStep NoteIfGroupDiffers(RecoveryStep step, List<RecoveryStep> steps)
     {

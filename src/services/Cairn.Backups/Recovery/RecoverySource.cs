@@ -6,6 +6,9 @@ namespace Cairn.Backups.Recovery;
 /// <param name="Description">Null if no service has described the cluster by the time that is restored.</param>
 internal sealed record RecoverySource(string Url, RestorePoints Points, DatedDescription? Description)
 {
+    /// <summary>The description of each cluster that has used the chains.</summary>
+    private IReadOnlyList<DatedDescription> AllDescriptions { get; init; } = [];
+
     /// <summary>Reads the list of backups and the description.</summary>
     /// <param name="destination">The ID of the cluster that is being recovered into.</param>
     /// <exception cref="BackupException">The target has no backups of the cluster, or it is not clear which is meant.</exception>
@@ -33,24 +36,25 @@ internal sealed record RecoverySource(string Url, RestorePoints Points, DatedDes
         var selected = chains.Where(chain => GetClusters(chain.Value).All(lineage.Contains));
         RestorePoints points = new(selected.ToDictionary());
 
-        DatedDescription? newest = null;
+        List<DatedDescription> descriptions = [];
         foreach (Guid cluster in lineage)
         {
-            // A service that runs during a recovery describes a cluster that has no policies yet.
-            bool mayBeRecovering = cluster == destination && lineage.Count > 1;
-            DatedDescription? found = await repository
-                .GetDescriptions(cluster)
-                .FindAsync(options.At ?? DateTimeOffset.MaxValue, IsUsable, notify, token);
-            if (newest is null || found?.Written > newest.Written)
+            DescriptionHistory history = repository.GetDescriptions(cluster);
+            DatedDescription? found = await history.FindAsync(options.At ?? DateTimeOffset.MaxValue, notify, token);
+            if (found is not null)
             {
-                newest = found;
+                descriptions.Add(found);
             }
-
-            bool IsUsable(ClusterDescription description) => !mayBeRecovering || description.Policies.Count > 0;
         }
 
-        return new RecoverySource(url, points, newest);
+        // The destination's own description lacks whatever an unfinished recovery has not restored yet.
+        DatedDescription? foreign = descriptions.Where(other => other.Cluster != destination).MaxBy(static d => d.Written);
+        return new RecoverySource(url, points, foreign ?? descriptions.FirstOrDefault()) { AllDescriptions = descriptions };
     }
+
+    /// <summary>Returns whether a cluster has found a backup's volume or bucket to be removed since.</summary>
+    public bool IsRemoved(BackupInfo backup) =>
+        AllDescriptions.Any(found => found.Written > backup.Created && found.Content.RemovedChains.Contains(backup.Chain));
 
     /// <summary>Returns the IDs of a cluster and of those that have continued its chains, or whose chains it has.</summary>
     /// <param name="wanted">One of those IDs. If it is null, all clusters in the target must be related.</param>

@@ -25,6 +25,9 @@ internal interface IVersionedStore : IBackupStore
     /// <summary>Keeps a version from being deleted until a time. A lock that lasts longer is not changed.</summary>
     Task LockAsync(StoredVersion version, LockRule rule, DateTimeOffset until, CancellationToken token);
 
+    /// <summary>Returns whether the latest version of an object is known to be locked until a time, or longer.</summary>
+    Task<bool> IsLockedAsync(string path, DateTimeOffset until, CancellationToken token);
+
     /// <summary>Writes a copy of a version as the latest one of its object.</summary>
     Task ReinstateAsync(StoredVersion version, CancellationToken token);
 

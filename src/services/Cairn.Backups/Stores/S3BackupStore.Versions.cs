@@ -92,12 +92,15 @@ internal sealed partial class S3BackupStore : IVersionedStore
         {
             // A bucket refuses to shorten a lock. An old version may also have expired since it was listed.
             bool hasExpired = refusal.StatusCode == HttpStatusCode.NotFound && !version.IsLatest;
-            if (!hasExpired && !await IsLockedUntilAsync(version, until - LockTolerance, token))
+            if (!hasExpired && !await IsLockedAsync(version.Path, version.Id, until, token))
             {
                 throw;
             }
         }
     }
+
+    public Task<bool> IsLockedAsync(string path, DateTimeOffset until, CancellationToken token) =>
+        IsLockedAsync(path, versionId: null, until, token);
 
     public Task ReinstateAsync(StoredVersion version, CancellationToken token)
     {
@@ -119,24 +122,25 @@ internal sealed partial class S3BackupStore : IVersionedStore
     public async Task<BucketProtection> InspectAsync(CancellationToken token)
     {
         LockRule? rule = await RunAsync("read", "the object lock configuration", token, ReadLockRuleAsync);
-        if (rule is not null)
+        if (rule is { IsCompliance: true })
         {
             return new BucketProtection(rule, HasVersions: true, CanDeleteVersions: false);
         }
 
-        // The credentials need not be allowed to read the bucket's settings, so an object shows what they are.
+        // The credentials need not be allowed to read the bucket's settings, so an object shows what they are. It also
+        // shows whether they can bypass a lock in governance mode.
         PutObjectResponse probe = await RunAsync("write", ProbePath, token, limit =>
             PutObjectAsync(ProbePath, ArraySegment<byte>.Empty, limit)
         );
 
         bool hasVersions = probe.VersionId is not (null or "" or NullVersion);
-        bool canDeleteVersions = hasVersions && await TryDeleteVersionAsync(ProbePath, probe.VersionId!, token);
+        bool canDeleteVersions = hasVersions && await TryDeleteVersionAsync(ProbePath, probe.VersionId!, isLocked: rule is not null, token);
         if (!canDeleteVersions)
         {
             await DeleteAsync(ProbePath, token);
         }
 
-        return new BucketProtection(Rule: null, hasVersions, canDeleteVersions);
+        return new BucketProtection(rule, hasVersions, canDeleteVersions);
     }
 
     /// <summary>Sorts versions by object, and each object's newest first. A server may list delete markers apart.</summary>
@@ -210,13 +214,19 @@ internal sealed partial class S3BackupStore : IVersionedStore
                 or HttpStatusCode.MethodNotAllowed
                 or HttpStatusCode.NotImplemented;
 
-    private async Task<bool> TryDeleteVersionAsync(string path, string versionId, CancellationToken token)
+    private async Task<bool> TryDeleteVersionAsync(string path, string versionId, bool isLocked, CancellationToken token)
     {
+        DeleteObjectRequest request = new()
+        {
+            BucketName = _bucket,
+            Key = _prefix + path,
+            VersionId = versionId,
+            BypassGovernanceRetention = isLocked ? true : null,
+        };
+
         try
         {
-            await RunAsync("delete", path, token, limit =>
-                _client.DeleteObjectAsync(_bucket, _prefix + path, versionId, limit)
-            );
+            await RunAsync("delete", path, token, limit => _client.DeleteObjectAsync(request, limit));
             return true;
         }
         catch (BackupException e) when (e.InnerException is AmazonS3Exception refusal && IsRefusal(refusal))
@@ -225,25 +235,25 @@ internal sealed partial class S3BackupStore : IVersionedStore
         }
     }
 
-    private async Task<bool> IsLockedUntilAsync(StoredVersion version, DateTimeOffset until, CancellationToken token)
+    private async Task<bool> IsLockedAsync(string path, string? versionId, DateTimeOffset until, CancellationToken token)
     {
         GetObjectRetentionRequest request = new()
         {
             BucketName = _bucket,
-            Key = _prefix + version.Path,
-            VersionId = version.Id,
+            Key = _prefix + path,
+            VersionId = versionId,
         };
 
         try
         {
-            GetObjectRetentionResponse response = await RunAsync("read the lock of", version.Path, token, limit =>
+            GetObjectRetentionResponse response = await RunAsync("read the lock of", path, token, limit =>
                 _client.GetObjectRetentionAsync(request, limit)
             );
-            return response.Retention?.RetainUntilDate?.ToUniversalTime() >= until.UtcDateTime;
+            return response.Retention?.RetainUntilDate?.ToUniversalTime() >= until.UtcDateTime - LockTolerance;
         }
         catch (BackupException)
         {
-            // The caller reports why the lock could not be extended.
+            // The caller extends the lock, and reports it if that fails.
             return false;
         }
     }

@@ -16,6 +16,11 @@ internal readonly record struct ChainKey(string Target, string TargetId, string 
     /// <summary>Like <see cref="Request"/>, for a check of all data.</summary>
     public string ScrubRequest => $"scrub/{Target}/{TargetId}/{Chain}";
 
+    /// <summary>The omap key of the <see cref="LockStatus"/>.</summary>
+    public string Locks => $"locks/{Target}/{TargetId}/{Chain}";
+
+    public string[] All => [Record, Request, ScrubRequest, Locks];
+
     /// <param name="id">The ID of a volume, a chain or a backup.</param>
     public static ChainKey Of(string target, TargetRecord record, string id) =>
         new(target, record.Id, BackupChain.GetChainId(id));
@@ -24,7 +29,7 @@ internal readonly record struct ChainKey(string Target, string TargetId, string 
     public static ChainKey? Parse(string key)
     {
         string[] parts = key.Split('/');
-        if (parts is not ["chain" or "request" or "scrub", _, _, _] || !BackupChain.IsChainId(parts[3]))
+        if (parts is not ["chain" or "request" or "scrub" or "locks", _, _, _] || !BackupChain.IsChainId(parts[3]))
         {
             return null;
         }
@@ -38,16 +43,33 @@ internal sealed record ChainEntry(ChainKey Key, ChainRecord Record, string Reque
 {
     private const int MaxRequestLength = 64;
 
+    public LockStatus Locks { get; init; } = new();
+
     /// <summary>Finds an entry among omap values. One that is missing or invalid is empty, so a check replaces it.</summary>
     public static ChainEntry Parse(IReadOnlyDictionary<string, byte[]> values, ChainKey key)
     {
         ChainRecord record = ParseRecord(values.GetValueOrDefault(key.Record, []));
-        return new ChainEntry(key, record, ParseRequest(key.Request), ParseRequest(key.ScrubRequest));
+        return new ChainEntry(key, record, ParseRequest(key.Request), ParseRequest(key.ScrubRequest))
+        {
+            Locks = ParseLocks(values.GetValueOrDefault(key.Locks, [])),
+        };
 
         string ParseRequest(string requestKey)
         {
             byte[] value = values.GetValueOrDefault(requestKey, []);
             return Encoding.Latin1.GetString(value, 0, Math.Min(value.Length, MaxRequestLength));
+        }
+    }
+
+    private static LockStatus ParseLocks(byte[] value)
+    {
+        try
+        {
+            return LockStatus.Parser.ParseFrom(value);
+        }
+        catch (InvalidProtocolBufferException)
+        {
+            return new LockStatus();
         }
     }
 
@@ -63,7 +85,7 @@ internal sealed record ChainEntry(ChainKey Key, ChainRecord Record, string Reque
             return new ChainRecord();
         }
 
-        long[] times = [record.VerifiedCreatedUnixMs, record.ScrubbedUnixMs, record.RepeatUnixMs, record.LockedUnixMs];
+        long[] times = [record.VerifiedCreatedUnixMs, record.ScrubbedUnixMs, record.RepeatUnixMs];
         long maxUnixMs = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
         return times.All(unixMs => unixMs >= 0 && unixMs <= maxUnixMs) ? record : new ChainRecord();
     }
@@ -83,7 +105,7 @@ internal sealed class ChainRecordTable(PoolContext pool)
         {
             IReadOnlyDictionary<string, byte[]> values = await pool.GetOmapAsync(
                 StatusObject,
-                [key.Record, key.Request, key.ScrubRequest],
+                key.All,
                 token
             );
             return ChainEntry.Parse(values, key);
@@ -96,6 +118,9 @@ internal sealed class ChainRecordTable(PoolContext pool)
 
     public Task WriteAsync(ChainKey key, ChainRecord record, CancellationToken token) =>
         pool.SetOmapAsync(StatusObject, [new(key.Record, record.ToByteArray())], token);
+
+    public Task WriteAsync(ChainKey key, LockStatus status, CancellationToken token) =>
+        pool.SetOmapAsync(StatusObject, [new(key.Locks, status.ToByteArray())], token);
 
     /// <summary>Asks the service to read what is new in a chain, even if a check is already running.</summary>
     public Task RequestCheckAsync(ChainKey key, CancellationToken token) => RequestAsync(key.Request, token);

@@ -20,8 +20,7 @@ internal static class CheckPolicy
     private const int RepeatDelayFactor = 100;
 
     /// <param name="periodMs">The time between scrubs, or 0 for none.</param>
-    /// <param name="lockIntervalMs">The time between two extensions of the object locks, or 0 if there are none.</param>
-    public static bool IsDue(ChainEntry entry, long periodMs, long nowMs, long lockIntervalMs = 0)
+    public static bool IsDue(ChainEntry entry, long periodMs, long nowMs)
     {
         ChainRecord record = entry.Record;
 
@@ -34,11 +33,6 @@ internal static class CheckPolicy
         }
 
         if (entry.Request != record.ServedRequest || IsScrubDue(entry, periodMs, nowMs))
-        {
-            return true;
-        }
-
-        if (lockIntervalMs > 0 && Math.Abs(nowMs - record.LockedUnixMs) >= lockIntervalMs)
         {
             return true;
         }
@@ -112,6 +106,7 @@ internal static class CheckPolicy
         record.Volume = newest?.Volume ?? "";
         record.OriginalPool = newest?.Record!.OriginalPool ?? 0;
         record.OriginalId = newest?.Record!.OriginalId ?? "";
+        record.Cluster = newest?.Record!.Cluster ?? "";
 
         HashSet<string> damaged = [.. failures.Select(static found => found.Backup.Name)];
         BackupInfo? verified = RestorePoints.FindNewest(backups.Where(backup => !damaged.Contains(backup.Name)));

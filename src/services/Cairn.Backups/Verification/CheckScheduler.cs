@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using Cairn.Backups.Locking;
 using Cairn.Backups.Operations;
 using Cairn.Maps.Commands;
 using Cairn.Messaging.Operations;
@@ -23,7 +22,7 @@ internal sealed class CheckScheduler(BackupCatalog catalog, TimeProvider time)
     public static long GetPeriodMs(TargetRecord target) =>
         target.HasVerifyPeriodMs ? target.VerifyPeriodMs : (long)BackupCatalog.DefaultVerifyPeriod.TotalMilliseconds;
 
-    public bool IsDue(ChainEntry entry, TargetRecord target) => CheckPolicy.IsDue(entry, GetPeriodMs(target), NowMs, LockKeeper.GetIntervalMs(target.LockRule));
+    public bool IsDue(ChainEntry entry, TargetRecord target) => CheckPolicy.IsDue(entry, GetPeriodMs(target), NowMs);
 
     public bool IsSurveyDue(string name, TargetRecord target)
     {
@@ -107,21 +106,9 @@ internal sealed class CheckScheduler(BackupCatalog catalog, TimeProvider time)
         using BackupRepository repository = await catalog.OpenTargetAsync(entry.Key.Target, target, token);
         BackupChain chain = repository.GetChain(entry.Key.Chain);
         chain.OnStep = run.ReportStep;
-        // The locks come first, because a scrub can take days.
-        long lockedMs = 0;
-        LockKeeper? keeper = repository.CreateLockKeeper(target.LockRule);
-        if (keeper is not null)
-        {
-            keeper.OnStep = run.ReportStep;
-            LockState locks = await keeper.ExtendIfDueAsync(chain, token);
-            lockedMs = NowMs - (long)locks.Age.TotalMilliseconds;
-            isScrubDue |= locks.HasTamperedData;
-        }
-
         VerificationProgress progress = new(caller: null, run.Report);
         ChainRecord record = await ChainCheck.RunAsync(chain, entry.Record, isScrubDue, progress, token);
 
-        record.LockedUnixMs = lockedMs;
         record.ServedRequest = entry.Request;
         record.ServedScrubRequest = entry.ScrubRequest;
         record.ScrubbedUnixMs = isScrubDue ? NowMs : entry.Record.ScrubbedUnixMs;
