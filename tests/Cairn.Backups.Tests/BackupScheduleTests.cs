@@ -17,6 +17,31 @@ public sealed class BackupScheduleTests
             )
         );
 
+    [Theory]
+    [InlineData(9, 9, false)] // The first backup was named while the target looked empty.
+    [InlineData(1, 9, true)] // The clock was ahead.
+    [InlineData(9, 1, true)] // The first backup is from a lost cluster.
+    public void The_backup_of_the_newest_snapshot_is_kept_whatever_its_name(long snapshot, long hours, bool expires)
+    {
+        BackupInfo first = CreateBackup(sequence: 1, snapshot, hours);
+        BackupInfo[] backups = [first, CreateBackup(sequence: 2, snapshot: 5, hours: 5)];
+
+        BackupInfo[] expired = new BackupSchedule(["hourly=1"]).FindExpiredBackups(backups, "policy");
+
+        Assert.Equal(expires, expired.Contains(first));
+
+        static BackupInfo CreateBackup(int sequence, long snapshot, long hours)
+        {
+            StartRecord record = new()
+            {
+                Policy = "policy",
+                SnapshotId = snapshot,
+                CreatedUnixMs = Midnight + (hours * Hour),
+            };
+            return new BackupInfo($"0123456789abcdef-{sequence:d8}-00000000", IsComplete: true) { Record = record };
+        }
+    }
+
     [Fact]
     public void A_canceled_run_is_repeated_only_in_the_next_period()
     {

@@ -56,6 +56,38 @@ public sealed class GroupTests(BackupFixture fixture) : IClassFixture<BackupFixt
     }
 
     [Fact]
+    public async Task A_snapshot_can_be_backed_up_twice()
+    {
+        await Cluster.CairnAsync("backup", "target", "add", _name, Work);
+        await fixture.Pool.Snapshots.CreateAsync(Db, "monday");
+        await Cluster.CairnAsync("backup", "create", _name, $"vms/{Db}@monday");
+        await FillAsync(2);
+
+        string created = await Cluster.CairnAsync("backup", "create", _name, $"vms/{Db}@monday");
+
+        string id = created.Split(' ').First(BackupChain.IsBackupId);
+        await Cluster.CairnAsync("backup", "restore", _name, id, "--volume", $"vms/{Db}.restored");
+        Assert.Equal(1, await ReadAsync($"{Db}.restored"));
+    }
+
+    [Fact]
+    public async Task An_older_snapshot_does_not_build_on_one_that_its_own_run_removes()
+    {
+        await Cluster.CairnAsync("backup", "target", "add", _name, Work);
+        await Cluster.CairnAsync("backup", "create", _name, $"vms/{Db}");
+        VolumeSnapshot obsolete = Assert.Single(await fixture.Pool.Snapshots.ListAsync(Db));
+        await fixture.Pool.Snapshots.CreateAsync(Db, "monday");
+        await using (await fixture.Pool.Snapshots.OpenAsync(Db, obsolete.Name))
+        {
+            await Cluster.CairnAsync("backup", "create", _name, $"vms/{Db}");
+        }
+
+        string created = await Cluster.CairnAsync("backup", "create", _name, $"vms/{Db}@monday");
+
+        Assert.Contains("created the full backup", created);
+    }
+
+    [Fact]
     public async Task Snapshots_of_the_same_name_from_different_instants_are_no_group()
     {
         await Cluster.CairnAsync("backup", "target", "add", _name, Work);

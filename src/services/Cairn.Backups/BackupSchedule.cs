@@ -81,6 +81,9 @@ internal sealed class BackupSchedule
         IEnumerable<BackupInfo> doubtful = candidates.Except(complete);
         expired.AddRange(doubtful.Where(backup => WouldExpireIfComplete(backup, candidates)));
 
+        // A backup that was named while the target was hiding the others can sort before older ones.
+        expired.RemoveAll(backup => complete.Length > 0 && HasLaterSnapshot(backup, complete[^1]));
+
         RequireNewestRetained(complete, expired, policy);
         return [.. expired];
     }
@@ -113,6 +116,10 @@ internal sealed class BackupSchedule
         BackupInfo[] completeAndThis = [.. candidates.Where(backup => backup.IsComplete || backup == doubtful)];
         return FindExpired(completeAndThis, GetTimeMs).Contains(doubtful);
     }
+
+    /// <summary>Both signs must agree, because a clock can be wrong, and a recovered cluster can reuse IDs.</summary>
+    private static bool HasLaterSnapshot(BackupInfo backup, BackupInfo other) =>
+        backup.Record!.SnapshotId > other.Record!.SnapshotId && backup.Created > other.Created;
 
     private static long GetTimeMs(BackupInfo backup) => backup.Record!.CreatedUnixMs;
 

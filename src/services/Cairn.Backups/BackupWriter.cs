@@ -492,13 +492,12 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
     {
         // The extents are enumerated by hand, so that the query behind each step is rate-limited like a read. If the
         // volume has shrunk, the range that its last segment has lost is appended as a hole.
-        await using IAsyncEnumerator<VolumeExtent> extents = source
-            .MapChangesAsync(since: ParentSnapshot?.Info.SnapshotId, offset: 0, source.Size, token)
+        await using IAsyncEnumerator<VolumeExtent> extents = MapChangesAsync(token)
             .Append(GetTruncatedRange())
             .GetAsyncEnumerator(token);
 
         ChangedSegment? current = null;
-        while (await engine.Pacer.RunAsync(() => extents.MoveNextAsync().AsTask(), token))
+        while (await engine.Pacer.RunAsync(() => extents.MoveNextAsync().ToTask(), token))
         {
             foreach ((long segmentNumber, VolumeExtent change) in SplitBySegment(extents.Current))
             {
@@ -523,6 +522,18 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         {
             yield return current;
         }
+    }
+
+    private IAsyncEnumerable<VolumeExtent> MapChangesAsync(CancellationToken token)
+    {
+        // A snapshot can be backed up twice, but the OSDs list changes only since an older one.
+        long? since = ParentSnapshot?.Info.SnapshotId;
+        if (since == source.Info.SnapshotId)
+        {
+            return AsyncEnumerable.Empty<VolumeExtent>();
+        }
+
+        return source.MapChangesAsync(since, offset: 0, source.Size, token);
     }
 
     /// <summary>

@@ -144,6 +144,9 @@ internal sealed class VolumeBackup(
         IReadOnlyList<VolumeSnapshot> snapshots = await pool.Snapshots.ListAsync(volume, token);
         var obsolete = snapshots.Where(snapshot => IsSnapshotFor(target, snapshot) && snapshot.Name != kept?.Name);
         await RemoveSnapshotsAsync(pool, obsolete, token);
+
+        // The backup of a user's older snapshot would otherwise build on one of those that have just been removed.
+        _snapshots.RemoveAll(snapshot => IsSnapshotFor(target, snapshot) && snapshot.Name != kept?.Name);
     }
 
     private static string GetPrefix(string target) => $"cairn-backup-{target}-";
