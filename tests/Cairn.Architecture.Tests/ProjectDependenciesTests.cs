@@ -122,6 +122,6 @@ public sealed class ProjectDependenciesTests
             ProjectFile
                 .GetReferences(ProjectFile.FindProjects("tests")["Cairn.Simulation"])
                 .Except(ProjectDependencies.Core)
-                .Except(["Cairn.Client", "Cairn.Messaging", "Cairn.Volumes", "Cairn.Buckets"])
+                .Except(["Cairn.Client", "Cairn.Messaging", "Cairn.Volumes", "Cairn.Buckets", "Cairn.Backups"])
         );
 }

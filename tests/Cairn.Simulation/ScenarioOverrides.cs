@@ -51,6 +51,9 @@ public sealed record ScenarioOverrides
     /// </summary>
     public bool VolumeLosses { get; init; }
 
+    /// <summary>Whether to run histories of backups to a hostile target. The other overrides do not apply to them.</summary>
+    public bool Backups { get; init; }
+
     /// <summary>Whether all scenarios use an erasure-coded pool or none does.</summary>
     public bool? Erasure { get; init; }
 
@@ -114,6 +117,11 @@ public sealed record ScenarioOverrides
         if (Administrator)
         {
             options.Append(" --administrator all");
+        }
+
+        if (Backups)
+        {
+            options.Append(" --backups all");
         }
 
         if (VolumeLosses)

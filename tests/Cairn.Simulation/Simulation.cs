@@ -6,6 +6,7 @@ using Cairn.Pg;
 using Cairn.Pg.Info;
 using Cairn.Simulation.Administration;
 using Cairn.Simulation.Attachments;
+using Cairn.Simulation.Backups;
 using Cairn.Simulation.Buckets;
 using Cairn.Simulation.Checkers;
 using Cairn.Simulation.Clients;
@@ -80,6 +81,11 @@ public sealed class Simulation
         if (limits.Administrator)
         {
             return RemedySimulation.Run(seed, RemedyScenario.FromSeed(seed), traceLines);
+        }
+
+        if (limits.Backups)
+        {
+            return BackupSimulation.Run(seed, traceLines);
         }
 
         if (limits.VolumeLosses)

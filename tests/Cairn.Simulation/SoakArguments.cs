@@ -12,7 +12,7 @@ public sealed record SoakArguments
         + "       scenario overrides: [--osds N] [--faults A,B,...] [--disasters all|none] [--volumes all|none] "
         + "[--pairs all|none] [--snapshots all|none] [--leases all|none] [--buckets all|none] "
         + "[--attachments all|none] [--administrator all|none] [--volume-losses all|none] "
-        + "[--erasure all|half|none] [--seconds N]";
+        + "[--backups all|none] [--erasure all|half|none] [--seconds N]";
 
     private static readonly IReadOnlyList<string> FaultNames = ListFaultNames();
 
@@ -121,6 +121,7 @@ public sealed record SoakArguments
             "--pairs" => limits with { Pairs = selectsAll },
             "--administrator" => limits with { Administrator = selectsAll },
             "--volume-losses" => limits with { VolumeLosses = selectsAll },
+            "--backups" => limits with { Backups = selectsAll },
             "--seconds" => limits with { Seconds = int.Parse(value, CultureInfo.InvariantCulture) },
             _ => throw new FormatException($"unknown option {option}"),
         };

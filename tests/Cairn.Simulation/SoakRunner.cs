@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using Cairn.Simulation.Backups;
 using Cairn.Simulation.Coverage;
 using Cairn.Simulation.Remedies;
 using Cairn.Simulation.VolumeLosses;
@@ -73,6 +74,12 @@ internal sealed class SoakRunner(SoakArguments arguments)
         {
             PrintCounts(RemedyCoverage.Kinds.Contains);
             PrintUncovered(RemedyCoverage.FindUncovered(_coverage));
+            return;
+        }
+
+        if (arguments.Limits.Backups)
+        {
+            PrintCounts(BackupSimulation.CoverageKinds.Contains);
             return;
         }
 
