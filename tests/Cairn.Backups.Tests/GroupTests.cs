@@ -65,7 +65,7 @@ public sealed class GroupTests(BackupFixture fixture) : IClassFixture<BackupFixt
 
         string created = await Cluster.CairnAsync("backup", "create", _name, $"vms/{Db}@monday");
 
-        string id = created.Split(' ').First(BackupChain.IsBackupId);
+        string id = created.Split([' ', ',', ':']).First(BackupChain.IsBackupId);
         await Cluster.CairnAsync("backup", "restore", _name, id, "--volume", $"vms/{Db}.restored");
         Assert.Equal(1, await ReadAsync($"{Db}.restored"));
     }
