@@ -31,7 +31,7 @@ internal static class ProjectDependencies
         ["Cairn.Testing"] = ["Cairn.Client"],
         ["Cairn.Volumes"] = ["Cairn.Client"],
         ["Cairn.Nbd"] = ["Cairn.Volumes", "Cairn.Daemons"],
-        ["Cairn.Backups"] = ["Cairn.Volumes", "Cairn.Control"],
+        ["Cairn.Backups"] = ["Cairn.Buckets", "Cairn.Volumes", "Cairn.Control"],
         ["Cairn.Control"] = ["Cairn.Client", "Cairn.Hosting"],
         ["Cairn.Transfer"] = ["Cairn.Control"],
         ["Cairn.BackupService"] = ["Cairn.Backups", "Cairn.Control", "Cairn.Daemons"],

@@ -83,6 +83,10 @@ public enum OperationType
     /// <summary>Scrubs or repairs the PGs that a user has chosen.</summary>
     [JsonStringEnumMemberName("scrub")]
     Scrub,
+
+    /// <summary>Copies a bucket from or to an S3 endpoint.</summary>
+    [JsonStringEnumMemberName("bucket-copy")]
+    BucketCopy,
 }
 
 /// <summary>How far a long operation has progressed.</summary>

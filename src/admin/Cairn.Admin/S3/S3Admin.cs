@@ -4,6 +4,8 @@ using Cairn.Admin.Auth;
 using Cairn.Admin.Encryption;
 using Cairn.Admin.Losses;
 using Cairn.Admin.Pools;
+using Cairn.Backups;
+using Cairn.Backups.Buckets;
 using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Conversion;
@@ -594,6 +596,58 @@ public sealed class S3Admin
         CancellationToken cancellationToken = default
     ) => RunAsync(store => DescribeUploadsAsync(store, bucket, cancellationToken), cancellationToken);
 
+    /// <summary>
+    /// Copies the versions of a bucket at any S3 endpoint into a bucket of this cluster, with their metadata, tags and
+    /// locks, and then compares the two. A repetition copies only what differs, and continues an interrupted copy.
+    /// </summary>
+    /// <param name="source">Its URL has the form <c>https://HOST/BUCKET[/PREFIX]</c>.</param>
+    /// <param name="bucket">It is created if <see cref="BucketCopyOptions.Owner"/> is set.</param>
+    /// <returns>The result, which lists the keys that could not be copied.</returns>
+    /// <exception cref="BackupException">The endpoint cannot be reached or listed.</exception>
+    /// <exception cref="AdminException">A quota is exhausted, or the same copy is already running.</exception>
+    public Task<BucketCopyResult> ImportBucketAsync(
+        BackupLocation source,
+        string bucket,
+        BucketCopyOptions options,
+        CancellationToken cancellationToken = default
+    ) => RunCopyAsync(copy => copy.ImportAsync(source, bucket, options, cancellationToken), cancellationToken);
+
+    /// <summary>
+    /// Like <see cref="ImportBucketAsync"/>, in the other direction. The destination is created if necessary. The bucket
+    /// then records its changes, so that a repetition examines only the keys that have changed.
+    /// </summary>
+    public Task<BucketCopyResult> ExportBucketAsync(
+        string bucket,
+        BackupLocation destination,
+        BucketCopyOptions options,
+        CancellationToken cancellationToken = default
+    ) => RunCopyAsync(copy => copy.ExportAsync(bucket, destination, options, cancellationToken), cancellationToken);
+
+    /// <summary>Stops recording the changes of a bucket for <see cref="ExportBucketAsync"/>. The copy is kept.</summary>
+    /// <exception cref="AdminException">The bucket does not record changes for this URL.</exception>
+    public async Task<CommandOutcome> ForgetBucketCopyAsync(
+        string bucket,
+        string url,
+        CancellationToken cancellationToken = default
+    )
+    {
+        bool wasFollowed = await RunCopyAsync(
+            copy => copy.ForgetAsync(bucket, url, cancellationToken),
+            cancellationToken
+        );
+        if (!wasFollowed)
+        {
+            throw new AdminException(ErrorCode.NotFound, $"bucket '{bucket}' does not record its changes for {url}");
+        }
+
+        return new CommandOutcome(
+            $"bucket '{bucket}' no longer records its changes for {url}",
+            Epoch: 0,
+            Osd: null,
+            Pool: null
+        );
+    }
+
     /// <summary>Seals the secret keys of release 0.1, and lists the keys and buckets that are not in effect.</summary>
     internal async Task<IReadOnlyList<LostSecret>> CheckSecretsAsync(CancellationToken token)
     {
@@ -658,6 +712,17 @@ public sealed class S3Admin
         CairnClient client = await _monitors.GetClientAsync(token);
         await client.RefreshMapAsync(token);
         return await RunAsync(work, token);
+    }
+
+    private async Task<T> RunCopyAsync<T>(Func<BucketCopy, Task<T>> work, CancellationToken token)
+    {
+        CairnClient client = await _monitors.GetClientAsync(token);
+        bool isGateway = _monitors.User is null && _monitors.Config.Entity.ToString() == Client;
+        SecretAdmin? secrets = isGateway ? new SecretAdmin(_monitors) : null;
+        return await RunWithLatestMapAsync(
+            store => work(new BucketCopy(client, store, secrets, _monitors.Notify)),
+            token
+        );
     }
 
     private async Task<SecretSealer> GetSealerAsync(CancellationToken token)
@@ -933,6 +998,11 @@ public sealed class S3Admin
         if (error.Error == S3Error.OperationAborted)
         {
             return ErrorCode.ConcurrentChange;
+        }
+
+        if (error.Error == S3Error.QuotaExceeded)
+        {
+            return ErrorCode.LimitExceeded;
         }
 
         return (HttpStatusCode)error.HttpStatus switch

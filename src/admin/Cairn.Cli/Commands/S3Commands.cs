@@ -60,6 +60,7 @@ internal static class S3Commands
             DefineKeyGroup(),
             DefineQuotaGroup(),
             DefineBuckets(),
+            BucketCopyCommands.Create(),
             DefineUsage(),
             DefineUploads(),
             DefineRepair(),

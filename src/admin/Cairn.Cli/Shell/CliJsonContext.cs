@@ -16,6 +16,7 @@ using Cairn.Admin.Status;
 using Cairn.Admin.Support;
 using Cairn.Admin.Web;
 using Cairn.Backups;
+using Cairn.Backups.Buckets;
 using Cairn.Backups.Locking;
 using Cairn.Backups.Recovery;
 using Cairn.Bench;
@@ -120,6 +121,7 @@ namespace Cairn.Cli.Shell;
 [JsonSerializable(typeof(IReadOnlyList<S3BucketInfo>))]
 [JsonSerializable(typeof(IReadOnlyList<S3BucketSettings>))]
 [JsonSerializable(typeof(IReadOnlyList<S3UploadInfo>))]
+[JsonSerializable(typeof(BucketCopyResult))]
 [JsonSerializable(typeof(IReadOnlyList<S3User>))]
 [JsonSerializable(typeof(IReadOnlyList<S3UserUsage>))]
 [JsonSerializable(typeof(IReadOnlyList<ServiceInfo>))]

@@ -45,6 +45,7 @@ public sealed partial class OperationRecord
             OperationKind.BackupRestore => "backup-restore",
             OperationKind.BackupVerify => "backup-verify",
             OperationKind.S3Maintenance => "s3-maintenance",
+            OperationKind.BucketCopy => "bucket-copy",
             _ => Kind.ToString().ToLowerInvariant(),
         };
 
@@ -66,7 +67,7 @@ public sealed partial class OperationRecord
             OperationKind.Export => DescribeTransfer(DescribeExportedData(volume), Request.File),
             OperationKind.Backup or OperationKind.Mirror => DescribeTransfer(volume, backup),
             OperationKind.BackupRestore or OperationKind.BackupVerify => DescribeTransfer(backup, volume),
-            OperationKind.Scrub => Request.Summary,
+            OperationKind.Scrub or OperationKind.BucketCopy => Request.Summary,
             _ => volume,
         };
     }

@@ -85,7 +85,7 @@ internal static class OperationAccess
         ServiceKeyOwner? service = kind switch
         {
             OperationKind.Backup or OperationKind.Mirror or OperationKind.BackupVerify => ServiceKeyOwner.Backup,
-            OperationKind.S3Maintenance => ServiceKeyOwner.S3,
+            OperationKind.S3Maintenance or OperationKind.BucketCopy => ServiceKeyOwner.S3,
             _ => null,
         };
         if (service is null)

@@ -122,6 +122,12 @@ internal static class OperationCommandHandler
             wanted.Checkpoint = predecessor.Checkpoint;
         }
 
+        if (request.Kind == OperationKind.BucketCopy)
+        {
+            // Only its caller has the credentials, so a bucket copy is resumed by starting it again.
+            wanted.Checkpoint = predecessor?.Checkpoint;
+        }
+
         OperationRecord operation = editor.BeginOperation(wanted, predecessor);
         reply.Checkpoint = operation.Checkpoint;
         reply.Attempt = editor.Assign(operation, command.Process).CurrentAttempt;

@@ -101,7 +101,8 @@ internal static class OperationEditor
     public static void Release(this CatalogEditor editor, OperationRecord operation)
     {
         bool isResponsibleForData = operation.HasJob && operation.Kind != OperationKind.Flatten;
-        if (operation.Request.Successor == OperationSuccessor.None && !isResponsibleForData)
+        bool isContinuedByRepetition = isResponsibleForData || operation.Kind == OperationKind.BucketCopy;
+        if (operation.Request.Successor == OperationSuccessor.None && !isContinuedByRepetition)
         {
             editor.Cancel(operation, "its process has stopped");
             return;

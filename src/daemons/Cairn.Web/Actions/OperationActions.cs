@@ -45,6 +45,7 @@ internal static class OperationActions
             OperationType.BackupVerify => "The verification stops. No backup is removed.",
             OperationType.Scrub =>
                 "Nothing more is requested. The OSDs still run the scrubs and repairs that they have accepted.",
+            OperationType.BucketCopy => "The copy stops. What it has copied is kept, and a repetition continues it.",
             OperationType.S3Maintenance => "This pass stops. A gateway starts the next one within minutes.",
             _ => throw new AdminException(ErrorCode.UpgradeRequired, "this console is too old for that operation"),
         };

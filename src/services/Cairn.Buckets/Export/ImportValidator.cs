@@ -11,22 +11,36 @@ public static class ImportValidator
     /// <summary>A gateway accepts 8 KiB of metadata, and the tags and the ACL come on top of that.</summary>
     private const int MaxAttributeBytes = 48 << 10;
 
-    /// <summary>Checks everything but the ID and the parts.</summary>
-    /// <exception cref="S3Exception">The attributes are invalid.</exception>
-    public static void ValidateAttributes(ObjectRecord version)
+    /// <summary>Checks everything but the ID and the parts of a version.</summary>
+    /// <returns>What is wrong, such as "has an invalid ETag", or null if nothing is.</returns>
+    public static string? FindProblem(ObjectRecord version)
     {
-        Require(version.CalculateSize() <= MaxAttributeBytes, "has more than 48 KiB of attributes");
-        Require(version.Headers.All(IsValidHeader), "has metadata that is not allowed in a header");
-        Require(!version.Etag.Any(static c => c is < ' ' or > '~' or '"'), "has an invalid ETag");
-        Require(!version.Tags.Any(static tag => (tag.Name + tag.Value).Any(char.IsControl)), "has an invalid tag");
-        Require(
-            version.RetentionMode is "" or VersionRules.Governance or VersionRules.Compliance,
-            "has an unknown retention mode"
-        );
+        if (version.CalculateSize() > MaxAttributeBytes)
+        {
+            return "has more than 48 KiB of attributes";
+        }
 
-        long maxMs = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
-        Require(version.ModifiedMs > 0 && version.ModifiedMs <= maxMs, "has an invalid time");
-        Require(version.RetainUntilMs >= 0 && version.RetainUntilMs <= maxMs, "has an invalid retention date");
+        if (!version.Headers.All(IsValidHeader))
+        {
+            return "has metadata that is not allowed in a header";
+        }
+
+        if (version.Etag.Any(static c => c is < ' ' or > '~' or '"'))
+        {
+            return "has an invalid ETag";
+        }
+
+        if (version.Tags.Any(static tag => (tag.Name + tag.Value).Any(char.IsControl)))
+        {
+            return "has an invalid tag";
+        }
+
+        if (version.RetentionMode is not ("" or VersionRules.Governance or VersionRules.Compliance))
+        {
+            return "has an unknown retention mode";
+        }
+
+        return IsValidTime(version.ModifiedMs) && IsValidTime(version.RetainUntilMs) ? null : "has an invalid time";
     }
 
     internal static void ValidateHistory(BucketRecord bucket, string key, IReadOnlyList<VersionDescription> versions)
@@ -42,7 +56,8 @@ public static class ImportValidator
                 "has an invalid ID"
             );
             Require(attributes.IsNull || bucket.Versioning != Versioning.Unversioned, "needs a versioned bucket");
-            ValidateAttributes(attributes);
+            string? problem = FindProblem(attributes);
+            Require(problem is null, problem);
             ValidateParts(version);
         }
 
@@ -62,13 +77,16 @@ public static class ImportValidator
         Require(version.Parts.Sum(static part => part.Size) == attributes.Size, "differs in size from its parts");
     }
 
+    private static bool IsValidTime(long unixMs) =>
+        unixMs >= 0 && unixMs <= DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
+
     private static bool IsValidHeader(Pair header)
     {
         bool isValidName = header.Name.All(static c => char.IsAsciiLetterOrDigit(c) || "!#$%&'*+-.^_`|~".Contains(c));
         return isValidName && !header.Value.Any(static c => c is (< ' ' and not '\t') or '\x7f');
     }
 
-    private static void Require(bool isValid, string problem)
+    private static void Require(bool isValid, string? problem)
     {
         if (!isValid)
         {

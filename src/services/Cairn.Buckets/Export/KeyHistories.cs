@@ -19,6 +19,9 @@ public readonly struct KeyHistories(Bucket bucket)
     /// <summary>Returns the number of bytes that <see cref="OpenAsync"/> returns for a version.</summary>
     public static long GetStoredSize(VersionDescription version) => version.Parts.Sum(GetStoredSize);
 
+    /// <summary>Compares keys in the order of listings, which is that of their UTF-8 bytes.</summary>
+    public static int CompareKeys(string a, string b) => IndexNames.Compare(a, b);
+
     /// <summary>Lists the keys that have a version or a delete marker, in the order of their UTF-8 bytes.</summary>
     /// <param name="after">The key to start after, or empty.</param>
     public async IAsyncEnumerable<string> ListKeysAsync(string after, [EnumeratorCancellation] CancellationToken token)

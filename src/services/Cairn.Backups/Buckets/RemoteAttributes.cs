@@ -1,0 +1,128 @@
+using Amazon.S3;
+using Amazon.S3.Model;
+using Cairn.Buckets.Index;
+using Cairn.Buckets.Records;
+
+namespace Cairn.Backups.Buckets;
+
+/// <summary>Converts between the attributes of a version and the types of the AWS SDK.</summary>
+internal static class RemoteAttributes
+{
+    private const string RedirectHeader = "x-amz-website-redirect-location";
+
+    private const string MetadataPrefix = "x-amz-meta-";
+
+    /// <summary>The metadata in which a copy records its origin, as SOURCE/VERSION/FINGERPRINT.</summary>
+    private const string OriginHeader = MetadataPrefix + "cairn-origin";
+
+    private static readonly string[] ContentHeaders =
+    [
+        "Cache-Control",
+        "Content-Disposition",
+        "Content-Encoding",
+        "Content-Language",
+        "Content-Type",
+    ];
+
+    public static DateTime ToTime(long unixMs) => DateTimeOffset.FromUnixTimeMilliseconds(unixMs).UtcDateTime;
+
+    /// <summary>Converts an entry of a listing of objects or of versions.</summary>
+    public static ObjectRecord Parse(S3Object listed)
+    {
+        S3ObjectVersion? version = listed as S3ObjectVersion;
+        string id = string.IsNullOrEmpty(version?.VersionId) ? VersionRules.NullId : version.VersionId;
+        bool isDeleteMarker = version?.IsDeleteMarker == true;
+        return new ObjectRecord
+        {
+            Id = id,
+            IsNull = id == VersionRules.NullId,
+            IsDeleteMarker = isDeleteMarker,
+            ModifiedMs = ToUnixMs(listed.LastModified),
+            Size = isDeleteMarker ? 0 : listed.Size ?? 0,
+            Etag = isDeleteMarker ? "" : listed.ETag?.Trim('"') ?? "",
+        };
+    }
+
+    /// <summary>Returns a listed version with everything that the response to a HEAD request says about it.</summary>
+    public static ObjectRecord Parse(ObjectRecord listed, GetObjectMetadataResponse head)
+    {
+        ObjectRecord version = listed.Clone();
+        foreach (string name in ContentHeaders)
+        {
+            AddHeader(version, name, head.Headers[name]);
+        }
+
+        AddHeader(version, "expires", head.ExpiresString);
+        AddHeader(version, RedirectHeader, head.WebsiteRedirectLocation);
+        foreach (string name in head.Metadata.Keys)
+        {
+            string value = head.Metadata[name] ?? "";
+            if (!name.Equals(OriginHeader, StringComparison.OrdinalIgnoreCase))
+            {
+                version.Headers.Add(new Pair { Name = name.ToLowerInvariant(), Value = value });
+            }
+            else if (value.Split('/') is [string source, string id, string fingerprint])
+            {
+                version.Origin = new OriginRecord
+                {
+                    Source = source,
+                    VersionId = id,
+                    Fingerprint = fingerprint,
+                };
+            }
+        }
+
+        if (head.ObjectLockMode is not null && head.ObjectLockRetainUntilDate is not null)
+        {
+            version.RetentionMode = head.ObjectLockMode.Value.ToUpperInvariant();
+            version.RetainUntilMs = ToUnixMs(head.ObjectLockRetainUntilDate);
+        }
+
+        if (head.ObjectLockLegalHoldStatus is not null)
+        {
+            version.LegalHold = head.ObjectLockLegalHoldStatus == ObjectLockLegalHoldStatus.On;
+        }
+
+        string? encryption = head.ServerSideEncryptionMethod?.Value;
+        if (!string.IsNullOrEmpty(encryption))
+        {
+            version.Encryption = new EncryptionRecord { MasterKey = encryption };
+        }
+
+        return version;
+    }
+
+    /// <summary>Sets the content headers, the metadata and the origin of an upload.</summary>
+    public static void Format(ObjectRecord version, HeadersCollection headers, MetadataCollection metadata)
+    {
+        // Without a type, the SDK would guess one from the key.
+        headers.ContentType = "binary/octet-stream";
+        foreach (Pair header in version.Headers)
+        {
+            if (header.Name.StartsWith(MetadataPrefix, StringComparison.Ordinal))
+            {
+                metadata[header.Name] = header.Value;
+            }
+            else
+            {
+                headers[header.Name] = header.Value;
+            }
+        }
+
+        metadata[OriginHeader] = $"{version.Origin.Source}/{version.Origin.VersionId}/{version.Origin.Fingerprint}";
+    }
+
+    public static List<Tag> FormatTags(ObjectRecord version) =>
+        [.. version.Tags.Select(static tag => new Tag { Key = tag.Name, Value = tag.Value })];
+
+    private static long ToUnixMs(DateTime? time) =>
+        time is null ? 0 : new DateTimeOffset(time.Value.ToUniversalTime()).ToUnixTimeMilliseconds();
+
+    private static void AddHeader(ObjectRecord version, string name, string? value)
+    {
+        if (!string.IsNullOrEmpty(value))
+        {
+            version.Headers.Add(new Pair { Name = name.ToLowerInvariant(), Value = value });
+        }
+    }
+}
