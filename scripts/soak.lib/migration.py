@@ -25,7 +25,7 @@ BUCKET = "photos"
 BACKUP = "backup"
 OSD_COUNT = 4
 THREADS = 8
-KILLS = 9
+KILL_ROUNDS_MAX = 4
 CHANGED_KEYS = 20
 PART_BYTES = 5 << 20
 ODD_NAMES = ["a b+c", "ü😀", "100%25", "x&y=z?", "dir/"]
@@ -45,9 +45,14 @@ GATEWAY_URL = os.environ["AWS_ENDPOINT_URL"]
 MINIO_URL = GATEWAY_URL.rsplit(":", 1)[0] + ":9000"
 
 
-def connect(url):
+def connect(url, timeout=60):
     """Returns a client that can be shared between threads."""
-    config = Config(s3={"addressing_style": "path"}, max_pool_connections=2 * THREADS, retries={"max_attempts": 0})
+    config = Config(
+        s3={"addressing_style": "path"},
+        max_pool_connections=2 * THREADS,
+        retries={"max_attempts": 0},
+        read_timeout=timeout,
+    )
     return boto3.client("s3", endpoint_url=url, region_name="us-east-1", config=config)
 
 
@@ -166,12 +171,17 @@ def change(client, key, rng):
 
 def write_until(stop, objects, rng):
     """Changes the MinIO bucket. Half of the changes go to a few keys, so that they race with the copier."""
+    # MinIO may never answer a request that it receives while it starts.
+    client = connect(MINIO_URL, timeout=3)
+    changes = 0
     while not stop.wait(0.03):
         number = rng.randrange(30) if rng.random() < 0.5 else rng.randrange(objects + objects // 10)
         try:
-            change(minio, get_key(number), rng)
+            change(client, get_key(number), rng)
+            changes += 1
         except (BotoCoreError, ClientError):
             pass
+    log(f"the writer has made {changes} changes")
 
 
 def list_versions(client, bucket):
@@ -221,7 +231,8 @@ def compare(minio_bucket, has_times):
 
 def migrate_with_kills(servers, arguments, objects, rng):
     """Starts the copy again and again. Each time, the copier, MinIO or an OSD is killed while it runs."""
-    for victim in itertools.islice(itertools.cycle(["copier", "minio", "osd"]), KILLS):
+    rounds = min(1 + objects // 2000, KILL_ROUNDS_MAX)
+    for victim in ["minio", "osd", "copier"] * rounds:
         copier = subprocess.Popen(["cairn", "s3", "bucket", "copy", *arguments], stdout=subprocess.DEVNULL)
         try:
             wait_until_running(copier)

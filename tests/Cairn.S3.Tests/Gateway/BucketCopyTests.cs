@@ -164,6 +164,45 @@ public sealed class BucketCopyTests(GatewayFixture s3) : GatewayTestBase(s3)
         Assert.Equal(await DescribeAsync(Name, isImport), await DescribeAsync(Copy, isImport));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Content_headers_are_copied_without_being_reformatted(bool isImport)
+    {
+        // The SDK would reformat these, so they are written and read without it. Each character is one byte.
+        Pair[] headers =
+        [
+            new() { Name = "cache-control", Value = "max-age=60,public" },
+            new() { Name = "content-disposition", Value = "attachment;filename=\"\u00c3\u00a9\"" },
+            new() { Name = "content-encoding", Value = "gzip,br" },
+            new() { Name = "content-language", Value = "de,en" },
+            new() { Name = "content-type", Value = "text/plain;charset=utf-8" },
+            new() { Name = "expires", Value = "Thursday, 01-Jan-37 00:00:00 GMT" },
+            new() { Name = "x-amz-meta-name", Value = "\u00c3\u00a9" },
+        ];
+        await PutAsync("whole", "data");
+        await Client.CompleteMultipartUploadAsync(await UploadPartAsync("parts"));
+        await using CairnClient cluster = await S3.Cluster.ConnectAsync();
+        Bucket source = await OpenBucketAsync(cluster, new());
+        string[] keys = ["whole", "parts"];
+        await Task.WhenAll(keys.Select(key => source.ModifyAsync(key, versionId: null, SetHeaders, default)));
+
+        Assert.Empty((await CopyAsync(isImport)).Problems);
+
+        BucketRecord? record = await (await source.Store.Catalog.GetViewAsync()).FindBucketAsync(Copy, default);
+        foreach (string key in keys)
+        {
+            ObjectRecord? copy = await source.Store.Open(record!).FindAsync(key, versionId: null, default);
+            Assert.Empty(headers.Except(copy!.Headers));
+        }
+
+        void SetHeaders(ObjectRecord? version)
+        {
+            version!.Headers.Clear();
+            version.Headers.Add(headers);
+        }
+    }
+
     [Fact]
     public async Task Data_that_does_not_match_its_ETag_and_keys_that_the_SDK_would_alter_are_not_copied()
     {

@@ -1,5 +1,8 @@
+using System.Text;
+using System.Text.Unicode;
 using Amazon.S3;
 using Amazon.S3.Model;
+using Cairn.Backups.Stores;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
 
@@ -14,15 +17,6 @@ internal static class RemoteAttributes
 
     /// <summary>The metadata in which a copy records its origin, as SOURCE/VERSION/FINGERPRINT.</summary>
     private const string OriginHeader = MetadataPrefix + "cairn-origin";
-
-    private static readonly string[] ContentHeaders =
-    [
-        "Cache-Control",
-        "Content-Disposition",
-        "Content-Encoding",
-        "Content-Language",
-        "Content-Type",
-    ];
 
     public static DateTime ToTime(long unixMs) => DateTimeOffset.FromUnixTimeMilliseconds(unixMs).UtcDateTime;
 
@@ -47,17 +41,15 @@ internal static class RemoteAttributes
     public static ObjectRecord Parse(ObjectRecord listed, GetObjectMetadataResponse head)
     {
         ObjectRecord version = listed.Clone();
-        foreach (string name in ContentHeaders)
-        {
-            AddHeader(version, name, head.Headers[name]);
-        }
-
-        AddHeader(version, "expires", head.ExpiresString);
         AddHeader(version, RedirectHeader, head.WebsiteRedirectLocation);
         foreach (string name in head.Metadata.Keys)
         {
             string value = head.Metadata[name] ?? "";
-            if (!name.Equals(OriginHeader, StringComparison.OrdinalIgnoreCase))
+            if (name.StartsWith(VerbatimHeaderHandler.Prefix, StringComparison.OrdinalIgnoreCase))
+            {
+                AddHeader(version, name[VerbatimHeaderHandler.Prefix.Length..], value);
+            }
+            else if (!name.Equals(OriginHeader, StringComparison.OrdinalIgnoreCase))
             {
                 version.Headers.Add(new Pair { Name = name.ToLowerInvariant(), Value = value });
             }
@@ -92,6 +84,10 @@ internal static class RemoteAttributes
         return version;
     }
 
+    /// <summary>Whether the SDK can send the headers of a version, in which each character stands for one byte.</summary>
+    public static bool HasUtf8Headers(ObjectRecord version) =>
+        version.Headers.All(static header => Utf8.IsValid(Encoding.Latin1.GetBytes(header.Value)));
+
     /// <summary>Sets the content headers, the metadata and the origin of an upload.</summary>
     public static void Format(ObjectRecord version, HeadersCollection headers, MetadataCollection metadata)
     {
@@ -99,13 +95,14 @@ internal static class RemoteAttributes
         headers.ContentType = "binary/octet-stream";
         foreach (Pair header in version.Headers)
         {
+            string text = Encoding.UTF8.GetString(Encoding.Latin1.GetBytes(header.Value));
             if (header.Name.StartsWith(MetadataPrefix, StringComparison.Ordinal))
             {
-                metadata[header.Name] = header.Value;
+                metadata[header.Name] = text;
             }
             else
             {
-                headers[header.Name] = header.Value;
+                headers[header.Name] = text;
             }
         }
 

@@ -194,8 +194,15 @@ internal sealed class RemoteBucket : ICopyBucket, IDisposable
     public string? FindReadObstacle(ObjectRecord version) =>
         version.Encryption is { MasterKey: "" } ? NeedsCustomerKey : null;
 
-    public string? FindWriteObstacle(ObjectRecord original) =>
-        ReplacesNullVersion && !original.IsNull ? "needs a destination with versioning; repeat the command" : null;
+    public string? FindWriteObstacle(ObjectRecord original)
+    {
+        if (ReplacesNullVersion && !original.IsNull)
+        {
+            return "needs a destination with versioning; repeat the command";
+        }
+
+        return RemoteAttributes.HasUtf8Headers(original) ? null : "has metadata that is not valid UTF-8";
+    }
 
     public async Task<IReadOnlyList<long>> GetPartSizesAsync(string key, ObjectRecord version, CancellationToken token)
     {

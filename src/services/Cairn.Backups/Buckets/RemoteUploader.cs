@@ -101,6 +101,7 @@ internal sealed class RemoteUploader(S3Connection connection, TimeProvider time)
             ServerSideEncryptionMethod = version.Encryption is null ? null : ServerSideEncryptionMethod.AES256,
         };
         RemoteAttributes.Format(version, request.Headers, request.Metadata);
+        VerbatimHeaderHandler.Preserve(request.Headers);
         if (IsRetained(version))
         {
             request.ObjectLockMode = version.RetentionMode;
@@ -168,6 +169,7 @@ internal sealed class RemoteUploader(S3Connection connection, TimeProvider time)
             ServerSideEncryptionMethod = version.Encryption is null ? null : ServerSideEncryptionMethod.AES256,
         };
         RemoteAttributes.Format(version, request.Headers, request.Metadata);
+        VerbatimHeaderHandler.Preserve(request.Headers);
         if (IsRetained(version))
         {
             request.ObjectLockMode = version.RetentionMode;

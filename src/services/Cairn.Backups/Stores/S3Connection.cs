@@ -28,9 +28,9 @@ internal sealed class S3Connection : HttpClientFactory, IDisposable
         AllowAutoRedirect = false,
         ConnectTimeout = TimeSpan.FromSeconds(15),
 
-        // The metadata of objects is not limited to ASCII.
+        // Metadata is not limited to ASCII. The SDK signs it in UTF-8, and the index has one character for each byte.
         RequestHeaderEncodingSelector = static (_, _) => Encoding.UTF8,
-        ResponseHeaderEncodingSelector = static (_, _) => Encoding.UTF8,
+        ResponseHeaderEncodingSelector = static (_, _) => Encoding.Latin1,
     };
     private readonly TimeProvider _time;
 
@@ -84,7 +84,7 @@ internal sealed class S3Connection : HttpClientFactory, IDisposable
     public static string Canonicalize(string url) => ParseUrl(url).AbsoluteUri.TrimEnd('/');
 
     public override HttpClient CreateHttpClient(IClientConfig clientConfig) =>
-        new(_handler, disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
+        new(new VerbatimHeaderHandler(_handler), disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
 
     /// <summary>Runs a request with a timeout, and translates its failures.</summary>
     /// <param name="action">What the request does, as it follows "cannot" in the error message.</param>
