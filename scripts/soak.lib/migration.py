@@ -184,11 +184,13 @@ def write_until(stop, objects, rng):
     log(f"the writer has made {changes} changes")
 
 
-def list_versions(client, bucket):
+def list_versions(client, bucket, has_markers):
     """Returns the versions of each key and then its delete markers, both newest first."""
     entries = []
     for page in client.get_paginator("list_object_versions").paginate(Bucket=bucket):
-        entries += page.get("Versions", []) + page.get("DeleteMarkers", [])
+        entries += page.get("Versions", [])
+        if has_markers:
+            entries += page.get("DeleteMarkers", [])
     return sorted(entries, key=lambda entry: (entry["Key"], "Size" not in entry))
 
 
@@ -213,20 +215,24 @@ def describe(client, bucket, entry, has_times):
     return description
 
 
-def compare(minio_bucket, has_times):
-    """Exits unless a MinIO bucket equals the Cairn bucket."""
-    pairs = list(itertools.zip_longest(list_versions(minio, minio_bucket), list_versions(gateway, BUCKET)))
+def compare(minio_bucket, is_migration):
+    """Exits unless a MinIO bucket equals the Cairn bucket. In a copy back, IsLatest shows the delete markers."""
+    pairs = list(
+        itertools.zip_longest(
+            list_versions(minio, minio_bucket, is_migration), list_versions(gateway, BUCKET, is_migration)
+        )
+    )
 
     def find_difference(pair):
-        theirs = pair[0] and describe(minio, minio_bucket, pair[0], has_times)
-        ours = pair[1] and describe(gateway, BUCKET, pair[1], has_times)
+        theirs = pair[0] and describe(minio, minio_bucket, pair[0], has_times=is_migration)
+        ours = pair[1] and describe(gateway, BUCKET, pair[1], has_times=is_migration)
         return None if theirs == ours else f"MinIO has {theirs}\nCairn has {ours}"
 
     with ThreadPoolExecutor(THREADS) as pool:
         differences = [difference for difference in pool.map(find_difference, pairs) if difference]
     if differences:
         sys.exit(f"{len(differences)} versions differ, such as:\n{differences[0]}")
-    log(f"all {len(pairs)} versions and delete markers are equal")
+    log(f"all {len(pairs)} entries are equal")
 
 
 def migrate_with_kills(servers, arguments, objects, rng):
@@ -288,7 +294,7 @@ def migrate(servers, seed, objects):
 
     log("switching: the writer has stopped")
     require(copy(*arguments)["is_equal"], "the last copy reports differences")
-    compare(BUCKET, has_times=True)
+    compare(BUCKET, is_migration=True)
 
 
 def copy_back(seed, objects):
@@ -303,7 +309,7 @@ def copy_back(seed, objects):
 
     result = copy(*arguments)
     require(result["is_incremental"] and result["keys"] <= CHANGED_KEYS, "the second copy has examined too many keys")
-    compare(BACKUP, has_times=False)
+    compare(BACKUP, is_migration=False)
 
 
 def main():

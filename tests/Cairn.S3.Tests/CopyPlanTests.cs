@@ -151,10 +151,11 @@ public sealed class CopyPlanTests
                 return;
             }
 
-            Assert.Equal(_source.Select(static v => v.Etag), plan.Matches.Select(static match => match.Copy.Etag));
+            IEnumerable<string> expected = CopyPlan.SelectCopied(_source, rules).Select(static v => v.Etag);
+            Assert.Equal(expected, plan.Matches.Select(static match => match.Copy.Etag));
             if (plan.Kept == 0 && !plan.HasForeignVersions)
             {
-                Assert.Equal(_source.Select(static v => v.Etag), _destination.Select(static v => v.Etag));
+                Assert.Equal(expected, _destination.Select(static v => v.Etag));
             }
         }
     }

@@ -62,14 +62,15 @@ internal sealed class CopyPlan
         CopyRules rules
     )
     {
+        IReadOnlyList<ObjectRecord> copied = SelectCopied(source, rules);
         CopyPlan plan = new();
         List<ObjectRecord> unmatched = [];
         foreach (ObjectRecord candidate in destination)
         {
             int next = plan.Matches.Count;
-            if (next < source.Count && IsCopy(candidate, source[next], rules))
+            if (next < copied.Count && IsCopy(candidate, copied[next], rules))
             {
-                plan.Matches.Add(new VersionMatch(source[next], candidate));
+                plan.Matches.Add(new VersionMatch(copied[next], candidate));
             }
             else
             {
@@ -77,7 +78,7 @@ internal sealed class CopyPlan
             }
         }
 
-        List<ObjectRecord> missing = [.. source.Skip(plan.Matches.Count)];
+        List<ObjectRecord> missing = [.. copied.Skip(plan.Matches.Count)];
         bool replacesNull = rules.ReplacesNullVersion && missing.Exists(static version => version.IsNull);
         List<ObjectRecord> foreign = unmatched.FindAll(version => !IsOwn(version, rules));
         plan.HasForeignVersions = foreign.Count > 0;
@@ -94,6 +95,20 @@ internal sealed class CopyPlan
         unmatched.RemoveAll(version => !IsOwn(version, rules) || (replacesNull && version.IsNull));
         plan.PlanRemovals(source, unmatched, rules);
         return plan;
+    }
+
+    /// <summary>
+    /// Returns the versions that get copies. Another service gets only the delete markers that hide an object, because
+    /// some, such as MinIO, do not create the others.
+    /// </summary>
+    public static IReadOnlyList<ObjectRecord> SelectCopied(IReadOnlyList<ObjectRecord> source, CopyRules rules)
+    {
+        if (rules.HasMarkerOrigins)
+        {
+            return source;
+        }
+
+        return [.. source.Where((version, i) => !version.IsDeleteMarker || (i > 0 && !source[i - 1].IsDeleteMarker))];
     }
 
     /// <summary>Returns what the copy of a version records about it.</summary>
@@ -204,12 +219,12 @@ internal sealed class CopyPlan
     private void PlanRemovals(IReadOnlyList<ObjectRecord> source, List<ObjectRecord> surplus, CopyRules rules)
     {
         HashSet<string> listedIds = [.. source.Select(static version => version.GetVersionId())];
-        bool keepsObject = surplus.Exists(copy => !copy.IsDeleteMarker && MustKeep(copy));
-        bool keepsMarkers = source.Count == 0 && (keepsObject || HasForeignVersions);
+        bool keepsObject = surplus.Exists(copy => !copy.IsDeleteMarker && MustKeep(copy, listedIds, rules));
+        bool keepsMarkers = source.All(static version => version.IsDeleteMarker) && (keepsObject || HasForeignVersions);
         foreach (ObjectRecord copy in surplus)
         {
             // Without its delete marker, an object that stays would reappear under a key that the source no longer has.
-            if (copy.IsDeleteMarker ? keepsMarkers : MustKeep(copy))
+            if (copy.IsDeleteMarker ? keepsMarkers : MustKeep(copy, listedIds, rules))
             {
                 Kept++;
                 continue;
@@ -221,13 +236,13 @@ internal sealed class CopyPlan
                 AbsentIds.Add(copy.Origin.VersionId);
             }
         }
+    }
 
-        bool MustKeep(ObjectRecord copy)
-        {
-            bool isLocked = copy.LegalHold || copy.IsRetained(rules.NowMs, bypassGovernance: false);
-            bool isDuplicate =
-                !copy.IsNull && copy.Origin.Fingerprint == "" && listedIds.Contains(copy.Origin.VersionId);
-            return isLocked || (rules.KeepsRemoved && !isDuplicate);
-        }
+    /// <param name="listedIds">The IDs of the versions in the source.</param>
+    private static bool MustKeep(ObjectRecord copy, HashSet<string> listedIds, CopyRules rules)
+    {
+        bool isLocked = copy.LegalHold || copy.IsRetained(rules.NowMs, bypassGovernance: false);
+        bool isDuplicate = copy.Origin.Fingerprint == "" && listedIds.Contains(copy.Origin.VersionId);
+        return isLocked || (rules.KeepsRemoved && !isDuplicate);
     }
 }

@@ -160,7 +160,7 @@ internal sealed class LocalBucket : ICopyBucket
             return [];
         }
 
-        ObjectRecord stored = await Bucket.FindAsync(key, version.Id, token) ?? throw CreateGone(version);
+        ObjectRecord stored = await Bucket.FindAsync(key, version.Id, token) ?? throw CreateMissing(version);
         IReadOnlyList<Blob> blobs = await Bucket.GetBlobsAsync(stored.Content, token);
         return [.. blobs.Select(static blob => blob.Size)];
     }
@@ -169,7 +169,7 @@ internal sealed class LocalBucket : ICopyBucket
     {
         byte[]? cipherKey = await GetMasterKeyAsync(version.Encryption, token);
         return await Bucket.Histories.OpenDecryptedAsync(key, version.Id, cipherKey, token)
-            ?? throw CreateGone(version);
+            ?? throw CreateMissing(version);
     }
 
     public async Task<ObjectRecord?> AddAsync(string key, NewCopy copy, ObjectRecord? latest, CancellationToken token)
@@ -224,7 +224,7 @@ internal sealed class LocalBucket : ICopyBucket
         {
             if (version is null)
             {
-                throw CreateGone(stored);
+                throw CreateMissing(stored);
             }
 
             VersionRules.RequireRetentionKept(version, wanted, nowMs);
@@ -246,7 +246,7 @@ internal sealed class LocalBucket : ICopyBucket
         await bucket.Histories.RemoveAsync(key, version.Id, token);
     }
 
-    private static StaleListingException CreateGone(ObjectRecord version) =>
+    private static StaleListingException CreateMissing(ObjectRecord version) =>
         new($"version {version.GetVersionId()} is listed, but does not exist");
 
     private static Pair CreateFullControl(string user) => new() { Name = user, Value = "FULL_CONTROL" };

@@ -149,9 +149,9 @@ internal sealed class RemoteBucket : ICopyBucket, IDisposable
             // That is the answer to a request that lacks the customer's key.
             return new ObjectRecord(listed) { Encryption = new EncryptionRecord() };
         }
-        catch (BackupException e) when (IsGone(e))
+        catch (BackupException e) when (IsMissing(e))
         {
-            throw CreateGone(listed);
+            throw CreateMissing(listed);
         }
 
         if (head.ContentLength != listed.Size || (listed.IsNull && head.ETag?.Trim('"') != listed.Etag))
@@ -256,9 +256,9 @@ internal sealed class RemoteBucket : ICopyBucket, IDisposable
         {
             response = await RunAsync("read", key, token, limit => Client.GetObjectAsync(request, limit));
         }
-        catch (BackupException e) when (IsGone(e))
+        catch (BackupException e) when (IsMissing(e))
         {
-            throw CreateGone(version);
+            throw CreateMissing(version);
         }
 
         if (response.ContentLength != version.Size)
@@ -355,13 +355,13 @@ internal sealed class RemoteBucket : ICopyBucket, IDisposable
     private static HttpStatusCode? GetStatus(BackupException error) => GetRefusal(error)?.StatusCode;
 
     /// <summary>A null version can also have been replaced, with an object or with a delete marker.</summary>
-    private static bool IsGone(BackupException error) =>
+    private static bool IsMissing(BackupException error) =>
         GetStatus(error)
             is HttpStatusCode.NotFound
                 or HttpStatusCode.MethodNotAllowed
                 or HttpStatusCode.PreconditionFailed;
 
-    private static StaleListingException CreateGone(ObjectRecord version) =>
+    private static StaleListingException CreateMissing(ObjectRecord version) =>
         new($"version {version.Id} is listed, but does not exist");
 
     /// <summary>A server that does not encode keys in its listings does not say that it has.</summary>
@@ -444,9 +444,9 @@ internal sealed class RemoteBucket : ICopyBucket, IDisposable
         {
             return [];
         }
-        catch (BackupException e) when (IsGone(e))
+        catch (BackupException e) when (IsMissing(e))
         {
-            throw CreateGone(version);
+            throw CreateMissing(version);
         }
     }
 
