@@ -88,7 +88,7 @@ public sealed class GroupTests(BackupFixture fixture) : IClassFixture<BackupFixt
     }
 
     [Fact]
-    public async Task Snapshots_of_the_same_name_from_different_instants_are_no_group()
+    public async Task Snapshots_of_the_same_name_from_different_instants_are_not_a_group()
     {
         await Cluster.CairnAsync("backup", "target", "add", _name, Work);
         await fixture.Pool.Snapshots.CreateAsync(Db, "monday");

@@ -45,7 +45,7 @@ internal sealed class GroupBackup(IReadOnlyList<VolumeBackup> members)
         {
             throw new BackupException(
                 ErrorCode.InvalidArgument,
-                $"{snapshots[0].Volume} and {other.Volume} were not created by one command, so they are no group; "
+                $"{snapshots[0].Volume} and {other.Volume} were not created by one command, so they are not a group; "
                     + "back them up separately"
             );
         }

@@ -17,16 +17,7 @@ internal sealed partial class S3BackupStore : IVersionedStore
     /// <summary>A lock that ends this much before the requested time is accepted, because time stamps are rounded.</summary>
     private static readonly TimeSpan LockTolerance = TimeSpan.FromMinutes(1);
 
-    private long _serverTicks;
-
-    public DateTimeOffset Now
-    {
-        get
-        {
-            long ticks = Interlocked.Read(ref _serverTicks);
-            return ticks == 0 ? _time.GetUtcNow() : new DateTimeOffset(ticks, TimeSpan.Zero);
-        }
-    }
+    public DateTimeOffset Now => _connection.ServerTime;
 
     public async IAsyncEnumerable<StoredVersion[]> ListVersionsAsync(
         string prefix,
@@ -255,25 +246,6 @@ internal sealed partial class S3BackupStore : IVersionedStore
         {
             // The caller extends the lock, and reports it if that fails.
             return false;
-        }
-    }
-
-    /// <summary>Records the time in each response.</summary>
-    private sealed class ServerClock(S3BackupStore store, HttpMessageHandler inner) : DelegatingHandler(inner)
-    {
-        protected override async Task<HttpResponseMessage> SendAsync(
-            HttpRequestMessage request,
-            CancellationToken cancellationToken
-        )
-        {
-            HttpResponseMessage response = await base.SendAsync(request, cancellationToken);
-            DateTimeOffset? date = response.Headers.Date;
-            if (date is not null)
-            {
-                Interlocked.Exchange(ref store._serverTicks, date.Value.UtcTicks);
-            }
-
-            return response;
         }
     }
 }

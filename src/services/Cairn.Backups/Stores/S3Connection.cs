@@ -33,6 +33,7 @@ internal sealed class S3Connection : HttpClientFactory, IDisposable
         ResponseHeaderEncodingSelector = static (_, _) => Encoding.Latin1,
     };
     private readonly TimeProvider _time;
+    private long _serverTicks;
 
     /// <summary>Validates a location of the form https://HOST/BUCKET[/PREFIX], and creates a client for it.</summary>
     public S3Connection(BackupLocation location, TimeProvider time)
@@ -80,11 +81,21 @@ internal sealed class S3Connection : HttpClientFactory, IDisposable
 
     public string CanonicalUrl { get; }
 
+    /// <summary>The time in the last response, or the local time before the first.</summary>
+    public DateTimeOffset ServerTime
+    {
+        get
+        {
+            long ticks = Interlocked.Read(ref _serverTicks);
+            return ticks == 0 ? _time.GetUtcNow() : new DateTimeOffset(ticks, TimeSpan.Zero);
+        }
+    }
+
     /// <summary>Returns a URL without a default port and a final slash, and with its host in lowercase.</summary>
     public static string Canonicalize(string url) => ParseUrl(url).AbsoluteUri.TrimEnd('/');
 
     public override HttpClient CreateHttpClient(IClientConfig clientConfig) =>
-        new(new VerbatimHeaderHandler(_handler), disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
+        new(new ServerClock(this, new VerbatimHeaderHandler(_handler)), disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
 
     /// <summary>Runs a request with a timeout, and translates its failures.</summary>
     /// <param name="action">What the request does, as it follows "cannot" in the error message.</param>
@@ -182,6 +193,25 @@ internal sealed class S3Connection : HttpClientFactory, IDisposable
                 ErrorCode.Usage,
                 $"cannot access {url}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
             );
+        }
+    }
+
+    /// <summary>Records the time in each response.</summary>
+    private sealed class ServerClock(S3Connection connection, HttpMessageHandler inner) : DelegatingHandler(inner)
+    {
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        )
+        {
+            HttpResponseMessage response = await base.SendAsync(request, cancellationToken);
+            DateTimeOffset? date = response.Headers.Date;
+            if (date is not null)
+            {
+                Interlocked.Exchange(ref connection._serverTicks, date.Value.UtcTicks);
+            }
+
+            return response;
         }
     }
 }
