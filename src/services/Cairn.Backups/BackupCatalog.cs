@@ -1,3 +1,4 @@
+using Cairn.Backups.Archives;
 using Cairn.Backups.Conversion;
 using Cairn.Backups.Locking;
 using Cairn.Backups.Operations;
@@ -44,6 +45,8 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     internal TimeProvider Time => time;
 
     internal ChainRecordTable Chains { get; } = new(pool);
+
+    internal BucketSources Buckets => field ??= new BucketSources(client, keyring);
 
     /// <summary>
     /// Checks that a target can be used with these credentials and this key, prepares it if it is new, and records it.
@@ -384,8 +387,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         Add(trial);
         TargetRecord target = await RequireApprovedAsync(policy.Target, trial.Targets[policy.Target], token);
 
-        // A source is POOL or POOL/NAME.
-        IEnumerable<string> pools = policy.Sources.Select(static source => source.Split('/')[0]).Distinct();
+        BucketSources.RequireSupported(policy, target);
+
+        // A source of volumes is POOL or POOL/NAME.
+        IEnumerable<string> pools = policy
+            .Sources.Where(static source => !BucketPath.IsBucket(source))
+            .Select(static source => source.Split('/')[0])
+            .Distinct();
         BackupApprovals approvals = await GetApprovalsAsync(token);
         await grant(pools, approvals.IsAdopted && IsCluster(target));
 
@@ -545,6 +553,16 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
         CancellationToken token
     )
     {
+        string? bucket = request.FindOption(OperationRequest.BucketOption);
+        if (bucket is not null)
+        {
+            return new BackupOrder(request.BackupTarget, target, Volumes: [])
+            {
+                Bucket = await Buckets.GetAsync(bucket, token),
+                IsFull = BackupRequests.IsFull(request),
+            };
+        }
+
         List<VolumeInfo> volumes = [];
         foreach (OperationVolume member in BackupRequests.GetVolumes(request))
         {
@@ -581,7 +599,9 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
                 return held;
             }
 
-            onWaiting($"waiting for another backup of {order.GetName(chain)} to {order.Target}; see 'cairn operation ls'");
+            onWaiting(
+                $"waiting for another backup of {order.GetName(chain)} to {order.Target}; see 'cairn operation ls'"
+            );
             return await pool.LockAsync(LocksObject, GetLock(order.Target, chain), token);
         }
     }
@@ -961,7 +981,10 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
 
         if (policy.IsGroup && policy.GroupLabel != "")
         {
-            throw new BackupException(ErrorCode.InvalidArgument, "a policy is either one group, or has groups by a label");
+            throw new BackupException(
+                ErrorCode.InvalidArgument,
+                "a policy is either one group, or has groups by a label"
+            );
         }
 
         if (policy.Sources.Count == 0)
@@ -981,6 +1004,13 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// <summary>Looks up the IDs for POOL or POOL/NAME, so that the policy follows them if they are renamed.</summary>
     private async Task<PolicyRecord.Types.Source> ResolveSourceAsync(string path, CancellationToken token)
     {
+        // A policy follows the name of a bucket. The listing only shows that it exists.
+        if (BucketPath.IsBucket(path))
+        {
+            await Buckets.ListAsync(path, token);
+            return new PolicyRecord.Types.Source { Name = path };
+        }
+
         string[] parts = path.Split('/', 2);
         string poolName = parts[0];
         VolumePool volumes = await VolumePool.OpenAsync(client, poolName, token);
@@ -1006,6 +1036,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// <summary>Returns the name that a source has now, or had when it was added if it cannot be found.</summary>
     private async Task<string> GetPresentNameAsync(PolicyRecord.Types.Source source, CancellationToken token)
     {
+        if (BucketPath.IsBucket(source.Name))
+        {
+            return source.Name;
+        }
+
         try
         {
             if (source.VolumeId == "")
@@ -1026,6 +1061,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     /// <summary>Returns the name of the pool that a source is in now, or null if the source no longer exists.</summary>
     private async Task<string?> FindPoolNameAsync(PolicyRecord.Types.Source source, CancellationToken token)
     {
+        if (BucketPath.IsBucket(source.Name))
+        {
+            return null;
+        }
+
         try
         {
             if (source.VolumeId == "")

@@ -423,7 +423,7 @@ internal sealed partial class BackupChain(IBackupStore store, BackupObjectCodec 
 
     private static bool IsValid(StartRecord record)
     {
-        bool hasValidSize = record.Size >= 0 && record.Size % SegmentMap.BlockBytes == 0;
+        bool hasValidSize = record.Size >= 0 && record.BucketBytes >= 0 && record.Size % SegmentMap.BlockBytes == 0;
         bool hasValidTime = record.CreatedUnixMs is >= 0 and < EndOfTimeUnixMs;
         bool hasValidLimits = record.OperationsPerSecond >= 0 && record.BytesPerSecond >= 0;
         bool hasValidGroup = record.Group.Count <= GroupBackup.MaxVolumes && record.Group.Keys.All(IsChainId);

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Cairn.Backups.Archives;
 
 namespace Cairn.Backups;
 
@@ -9,11 +10,17 @@ namespace Cairn.Backups;
 /// </param>
 public sealed record BackupInfo(string Id, bool IsComplete)
 {
-    /// <summary>The volume's name at the time, as POOL/NAME.</summary>
-    public string Volume => Record is null ? "" : $"{Record.Pool}/{Record.Volume}";
+    /// <summary>The volume's name at the time, as POOL/NAME, or the bucket's as s3://NAME.</summary>
+    public string Volume =>
+        Record switch
+        {
+            null => "",
+            { Bucket: "" } => $"{Record.Pool}/{Record.Volume}",
+            _ => BucketPath.Prefix + Record.Bucket,
+        };
 
-    /// <summary>The size of the volume in bytes.</summary>
-    public long Size => Record?.Size ?? 0;
+    /// <summary>The size of the volume, or of all versions in the bucket, in bytes.</summary>
+    public long Size => (IsOfBucket ? Record?.BucketBytes : Record?.Size) ?? 0;
 
     /// <summary>When its snapshot was taken, by the monitors' clock.</summary>
     public DateTimeOffset? Created =>
@@ -32,6 +39,11 @@ public sealed record BackupInfo(string Id, bool IsComplete)
     public string Damage { get; init; } = "";
 
     internal StartRecord? Record { get; init; }
+
+    internal bool IsOfBucket => !string.IsNullOrEmpty(Record?.Bucket);
+
+    /// <summary>The offset that no index may exceed. The numbers of a bucket's segments are unrelated to its size.</summary>
+    internal long IndexLimit => IsOfBucket ? long.MaxValue : Size;
 
     /// <summary>Whether a new backup may build on it, provided that the volume still has its snapshot.</summary>
     internal bool CanBeParent { get; init; }

@@ -154,9 +154,21 @@ public sealed class BackupRepository : IDisposable
             cancellationToken
         );
 
-    /// <summary>Throws unless a backup has the records that a restore needs. Its data is not checked.</summary>
+    /// <summary>Throws unless a backup is of a volume, and has the records that a restore needs. Its data is not checked.</summary>
     /// <exception cref="BackupException">The backup is incomplete, or one of its records is damaged.</exception>
     public static void RequireRestorable(BackupInfo backup)
+    {
+        RequireIntactRecords(backup);
+        if (backup.IsOfBucket)
+        {
+            throw new BackupException(
+                ErrorCode.InvalidArgument,
+                $"backup {backup.Id} is of a bucket; restore it with --bucket"
+            );
+        }
+    }
+
+    internal static void RequireIntactRecords(BackupInfo backup)
     {
         string? defect = backup.FindDefect();
         if (defect is not null)

@@ -1,8 +1,10 @@
 using System.Collections.Concurrent;
+using Cairn.Backups.Archives;
 using Cairn.Backups.Locking;
 using Cairn.Backups.Operations;
 using Cairn.Backups.Recovery;
 using Cairn.Backups.Verification;
+using Cairn.Buckets.Records;
 using Cairn.Common;
 using Cairn.Control;
 using Cairn.Maps.Commands;
@@ -264,7 +266,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     private static string[] FindObsoleteKeys(IEnumerable<string> statusKeys, List<Job> jobs)
     {
         // If a source could not be listed, any record of its policy may still belong to one of its volumes.
-        IEnumerable<Job> failedSources = jobs.Where(static job => job.Volume is null);
+        IEnumerable<Job> failedSources = jobs.Where(static job => !job.CanRun);
         HashSet<string> incompletePolicyIds = [.. failedSources.Select(static job => job.Policy.Id)];
 
         IEnumerable<string> unusedKeys = statusKeys.Except(jobs.Select(static job => job.Key));
@@ -277,7 +279,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     private static long GetWaitingSinceMs(Job job)
     {
         // The first backup has been expected since both the policy and the volume have existed.
-        long volumeCreatedMs = job.Volume?.Created.ToUnixTimeMilliseconds() ?? 0;
+        long volumeCreatedMs = job.Volume?.Created.ToUnixTimeMilliseconds() ?? job.Bucket?.CreatedMs ?? 0;
         long firstExpectedMs = Math.Max(job.Policy.CreatedUnixMs, volumeCreatedMs);
         return job.Status.SuccessUnixMs > 0 ? job.Status.SuccessUnixMs : firstExpectedMs;
     }
@@ -317,6 +319,27 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
     }
 
+    private static Job CreateJob(ActivePolicy policy, BucketRecord bucket, Dictionary<string, byte[]> statusRecords)
+    {
+        string path = PrintableText.Sanitize(BucketPath.Format(bucket));
+        string? restored = BucketRestore.FindUnfinished(bucket);
+        if (restored is not null)
+        {
+            return CreateGap(
+                policy,
+                path,
+                PrintableText.Sanitize(ProtectionGaps.DescribeUnfinishedRestore(bucket.Name, restored))
+            );
+        }
+
+        Job job = new(policy.Name, policy.Record, policy.Schedule, path, Volume: null, new StatusRecord())
+        {
+            Bucket = bucket,
+            Chain = ChainKey.Of(policy.Record.Target, policy.Target, BucketPath.GetChainId(bucket)),
+        };
+        return job with { Status = ParseStatus(statusRecords, job.Key) };
+    }
+
     private static Dictionary<string, ConcurrentQueue<Work>> QueueByTarget(List<Work> all) =>
         all.GroupBy(static work => work.Queue)
             .ToDictionary(static group => group.Key, static group => new ConcurrentQueue<Work>(group));
@@ -347,15 +370,19 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         jobs = jobs.FindAll(job => !incomplete.Contains(job.Name));
 
         // A group is due if any of its members is.
-        IEnumerable<Job> runnable = jobs.Where(static job => job.Volume is not null);
-        IEnumerable<Job[]> groups = runnable.GroupBy(static job => job.GroupKey).Select(static group => group.ToArray());
+        IEnumerable<Job> runnable = jobs.Where(static job => job.CanRun);
+        IEnumerable<Job[]> groups = runnable
+            .GroupBy(static job => job.GroupKey)
+            .Select(static group => group.ToArray());
         IEnumerable<Job[]> due = groups.Where(group => group.Any(job => job.IsDue(job.Status, NowMs)));
 
         foreach (Job[] group in due.OrderBy(static group => group.Min(static job => job.LastAttemptMs)))
         {
             // While a loss may have brought old rules back, they are not passed on to a standby.
             Job first = group[0];
-            BackupSchedule[] retention = guard.IsSuspended ? [] : [.. schedules[(first.Policy.Target, first.Volume!.Id)]];
+            BackupSchedule[] retention = guard.IsSuspended
+                ? []
+                : [.. schedules[(first.Policy.Target, first.Volume?.Id)]];
 
             yield return new Work(first.Policy.Target, $"schedule the backup of {first.Path}", token =>
                 RunIfStillDueAsync(group, retention, token)
@@ -534,7 +561,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             jobs.AddRange(policyJobs);
 
             // The volumes of a source that cannot be listed have not left the policy.
-            bool hasFailedSource = policyJobs.Any(static job => job.Volume is null && job.Gap == "");
+            bool hasFailedSource = policyJobs.Any(static job => !job.CanRun && job.Gap == "");
             if (!hasFailedSource)
             {
                 fullyListed.Add(policy);
@@ -570,6 +597,13 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         {
             try
             {
+                if (BucketPath.IsBucket(source.Name))
+                {
+                    List<BucketRecord> buckets = await _catalog.Buckets.ListAsync(source.Name, token);
+                    jobs.AddRange(buckets.Select(bucket => CreateJob(policy, bucket, records)));
+                    continue;
+                }
+
                 List<VolumeInfo> volumes = await ListSourceAsync(source, poolListings, token);
                 jobs.AddRange(CreateJobs(policy, volumes, records));
                 if (source.VolumeId != "" && $"{volumes[0]}" != source.Name)
@@ -808,6 +842,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
             VolumeInfo[] volumes = [.. group.Select(static job => job.Volume).OfType<VolumeInfo>()];
             BackupOrder order = new(first.Policy.Target, target, volumes)
             {
+                Bucket = first.Bucket,
                 Policy = first.Name,
                 Retention = retention,
                 OnCompleted = RecordSuccess,
@@ -950,7 +985,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     /// <summary>The work of one policy for one volume.</summary>
     /// <param name="Name">The name of the policy.</param>
     /// <param name="Path">The name of the volume or the source, for messages.</param>
-    /// <param name="Volume">Null for a source that cannot be listed.</param>
+    /// <param name="Volume">Null for a bucket, and for a source that cannot be listed.</param>
     /// <param name="Status">The status when the job was listed.</param>
     private sealed record Job(
         string Name,
@@ -961,7 +996,13 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         StatusRecord Status
     )
     {
-        public string Key => GetStatusKey(Policy, Volume);
+        public string Key => Bucket is null ? GetStatusKey(Policy, Volume) : $"{Policy.Id}/{ChainId}";
+
+        /// <summary>The bucket that is backed up instead of a volume, or null.</summary>
+        public BucketRecord? Bucket { get; init; }
+
+        /// <summary>False if the job only shows a problem in the status.</summary>
+        public bool CanRun => Volume is not null || Bucket is not null;
 
         /// <summary>The volume's backups in the target. Null if there is no volume, or the target is a cluster.</summary>
         public ChainKey? Chain { get; init; }
@@ -975,7 +1016,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         public long LastAttemptMs => Math.Max(Status.SuccessUnixMs, Status.FailureUnixMs);
 
         /// <summary>The ID of the chain, which names the lock even if the target is a cluster.</summary>
-        public string ChainId => BackupChain.GetChainId(Volume!.OriginalId);
+        public string ChainId =>
+            Bucket is null ? BackupChain.GetChainId(Volume!.OriginalId) : BucketPath.GetChainId(Bucket);
 
         /// <summary>It is equal for the jobs that run together.</summary>
         public (string Policy, string Group) GroupKey

@@ -54,31 +54,32 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         await source.RequireNoLossSinceSnapshotAsync(token);
 
         Dictionary<long, SegmentObjects> adopted = await FindFinishedSegmentsAsync(interrupted, token);
-        BackupInfo backup = await WriteStartRecordAsync(name, record, interrupted, adopted, token);
-        await InitializeManifestAsync(name, interrupted, adopted, token);
 
-        // The new start record keeps the adopted data from being deleted, so the earlier attempt is no longer needed.
-        if (interrupted is not null)
+        // The start record names the attempts that own the adopted data, which keeps it.
+        record.Resumes.AddRange(adopted.Values.Select(static segment => segment.Owner).Distinct());
+        BackupRecorder recorder = new(chain, name);
+        IEnumerable<SegmentObjects> inherited = await recorder.StartAsync(record, parent, interrupted, token);
+        if (parent is not null)
         {
-            await RemoveInterruptedAsync(interrupted.Name, record, token);
+            await InheritAsync(inherited, token);
         }
+
+        AddToManifest(adopted.Values);
 
         CopyTotals read = await WriteChangedSegmentsAsync(name, adopted, token);
         await source.RequireNoLossSinceSnapshotAsync(token);
-        await FinishAsync(name, token);
 
-        // The two records are the start record and the manifest, which both exist now.
-        BackupInfo finished = backup with { IsComplete = true, HasBothRecords = true };
+        // Neither the data nor the list of changes can be trusted if a snapshot has been removed by force.
+        await Task.WhenAll(source.RefreshAsync(token), ParentSnapshot?.RefreshAsync(token) ?? Task.CompletedTask);
+
+        // The parent has segments beyond the end if the volume has shrunk.
+        var segments = _manifestSegments.Values.Where(segment => segment.Number * SegmentMap.Bytes < source.Size);
+        BackupInfo finished = await recorder.FinishAsync([.. segments], token);
+
         bool isFull = parent is null;
         bool isResumed = interrupted is not null;
-        return new BackupResult(finished, isFull, isResumed, read.DataBytes, _storedBytes);
+        return new BackupResult(finished, isFull, isResumed, read.DataBytes, _storedBytes + recorder.StoredBytes);
     }
-
-    private static BackupException CreateRemovedError() =>
-        new(
-            ErrorCode.ConcurrentChange,
-            "the backup, or the one that it builds on, was removed before it was complete; try again"
-        );
 
     /// <summary>Splits an extent at the segment boundaries. Each part's offset is relative to its segment.</summary>
     private static IEnumerable<(long Segment, VolumeExtent Part)> SplitBySegment(VolumeExtent extent)
@@ -105,51 +106,6 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
             interrupted.Record!.Parent == record.Parent && interrupted.Record.Snapshot == record.Snapshot,
             $"backup {name} would adopt segments of {interrupted.Id}, which has another snapshot or parent"
         );
-    }
-
-    /// <summary>Writes the start record. It names the attempts that own the adopted data, which keeps it.</summary>
-    private async Task<BackupInfo> WriteStartRecordAsync(
-        string name,
-        StartRecord record,
-        BackupInfo? interrupted,
-        Dictionary<long, SegmentObjects> adopted,
-        CancellationToken token
-    )
-    {
-        record.Resumes.AddRange(adopted.Values.Select(static segment => segment.Owner).Distinct());
-
-        string resumed = interrupted?.Name ?? "";
-        (BackupInfo backup, int startBytes) = await chain.StartAsync(name, record, resumed, token);
-        _storedBytes = startBytes;
-        return backup;
-    }
-
-    /// <summary>
-    /// Fills the new backup's manifest (its list of segments) with those of the previous backup (the parent), and then
-    /// with the newer ones that it has adopted from an interrupted attempt.
-    /// </summary>
-    /// <param name="name">The name of the new backup, whose start record has been written.</param>
-    private async Task InitializeManifestAsync(
-        string name,
-        BackupInfo? interrupted,
-        Dictionary<long, SegmentObjects> adopted,
-        CancellationToken token
-    )
-    {
-        // The new start record keeps the data of the parent and of the interrupted attempt from being deleted. If
-        // either was removed before that record was written, the calls below remove the new backup and throw.
-        if (interrupted is not null)
-        {
-            await AbandonIfRemovedAsync(name, required: interrupted.Name, token);
-        }
-
-        if (parent is not null)
-        {
-            IEnumerable<SegmentObjects> inherited = await ReadParentOrAbandonAsync(name, parent, token);
-            await InheritAsync(inherited, token);
-        }
-
-        AddToManifest(adopted.Values);
     }
 
     /// <summary>Enters the parent's segments in the future manifest, except those with damage that cannot be repaired.</summary>
@@ -294,118 +250,6 @@ internal sealed class BackupWriter(BackupChain chain, Volume source, BackupInfo?
         if (interrupted is not null)
         {
             RequireResumable(name, record, interrupted);
-        }
-    }
-
-    /// <summary>Removes the attempt that this one replaces. Its data stays if any of it has been adopted.</summary>
-    private async Task RemoveInterruptedAsync(string interrupted, StartRecord record, CancellationToken token)
-    {
-        await chain.RemoveAsync(interrupted, token);
-
-        // The data of an attempt that finished no segment is deleted now, or a backup that keeps failing would fill the
-        // target.
-        bool isAdopted = record.Resumes.Contains(interrupted);
-        List<string> unusedFiles = isAdopted ? [] : await chain.ListDataAsync(interrupted, token);
-        await chain.DeleteDataAsync(interrupted, unusedFiles, token);
-    }
-
-    /// <summary>Checks that the data can be trusted, writes the manifest, and records the backup as finished.</summary>
-    private async Task FinishAsync(string name, CancellationToken token)
-    {
-        // Neither the data nor the list of changes can be trusted if a snapshot has been removed by force.
-        Task sourceCheck = source.RefreshAsync(token);
-        Task parentCheck = ParentSnapshot?.RefreshAsync(token) ?? Task.CompletedTask;
-        await Task.WhenAll(sourceCheck, parentCheck);
-        await RequireStoredAsync(name, token);
-
-        // The parent has segments beyond the end if the volume has shrunk.
-        var segments = _manifestSegments.Values.Where(segment => segment.Number * SegmentMap.Bytes < source.Size);
-        _storedBytes += await chain.WriteManifestAsync(name, segments, token);
-
-        await AbandonIfRemovedAsync(name, required: name, token);
-        _storedBytes += await chain.FinishAsync(name, token);
-    }
-
-    /// <summary>
-    /// Returns the segments of the backup that a new one builds on. If they are missing or corrupt, it removes the new
-    /// backup and throws.
-    /// </summary>
-    private async Task<IEnumerable<SegmentObjects>> ReadParentOrAbandonAsync(
-        string newName,
-        BackupInfo parentBackup,
-        CancellationToken token
-    )
-    {
-        try
-        {
-            return await chain.ReadParentManifestAsync(parentBackup.Name, token);
-        }
-        catch (BackupException e) when (e.Code == ErrorCode.DataCorrupt)
-        {
-            await chain.RemoveAsync(newName, token);
-
-            // A parent that has just been removed also looks corrupt, but gets an error of its own.
-            await ThrowIfParentRemovedAsync(parentBackup.Id, token);
-            throw;
-        }
-    }
-
-    /// <summary>
-    /// Throws if an unreadable parent has just been removed. One that is still listed as complete is damaged instead.
-    /// </summary>
-    private async Task ThrowIfParentRemovedAsync(string parentId, CancellationToken token)
-    {
-        BackupInfo[] backups = await chain.ListAsync(token);
-        bool isStillListed = backups.Any(backup => backup.IsComplete && backup.Id == parentId);
-        if (!isStillListed)
-        {
-            throw CreateRemovedError();
-        }
-    }
-
-    /// <summary>Removes this backup and throws if the start record of a required one no longer exists.</summary>
-    /// <param name="required">The name of this backup, or of one that it builds on.</param>
-    private async Task AbandonIfRemovedAsync(string name, string required, CancellationToken token)
-    {
-        bool exists = await chain.ExistsAsync(required, token);
-        if (!exists)
-        {
-            await chain.RemoveAsync(name, token);
-            throw CreateRemovedError();
-        }
-    }
-
-    /// <summary>
-    /// Checks that the target lists all files that this attempt has written, because a target can lose a write that it
-    /// has acknowledged.
-    /// </summary>
-    private async Task RequireStoredAsync(string name, CancellationToken token)
-    {
-        List<string> listed = await chain.ListDataAsync(name, token);
-        string? lost = GetWrittenFiles(name).Except(listed).FirstOrDefault();
-        if (lost is not null)
-        {
-            throw new BackupException(ErrorCode.IoError, $"the target has lost {name}/{lost}, which was just written");
-        }
-    }
-
-    /// <summary>Returns the names of the packs and indexes that this attempt has written.</summary>
-    private IEnumerable<string> GetWrittenFiles(string name)
-    {
-        foreach (SegmentObjects segment in _manifestSegments.Values)
-        {
-            // A segment without packs is all zeros, and has no index either.
-            if (segment.Owner != name || segment.Packs.Length == 0)
-            {
-                continue;
-            }
-
-            foreach (SegmentObjects.PackId pack in segment.Packs.Where(pack => pack.Owner == name))
-            {
-                yield return DataFile.GetPackName(segment.Number, pack.Number);
-            }
-
-            yield return DataFile.GetIndexName(segment.Number);
         }
     }
 

@@ -13,6 +13,10 @@ internal static class ProtectionGaps
         $"the policy follows the volume that had this name, which is now {followed}; "
         + "to select the new one, repeat 'cairn backup policy add' with --replace";
 
+    public static string DescribeUnfinishedRestore(string bucket, string backup) =>
+        $"the restore of backup {backup} to bucket '{bucket}' is unfinished; if it is not running, repeat its command, "
+        + $"or accept the bucket as it is with 'cairn s3 approve {bucket}'";
+
     public static string DescribeDeparture() =>
         "it has left the policy, by a move or a change of its labels; "
         + "select it again, or accept that by repeating 'cairn backup policy add' with --replace";

@@ -47,6 +47,30 @@ public sealed class ServiceKeyring
         _run = request => request(monitors);
     }
 
+    private ServiceKeyring(ServiceKeyOwner owner, ServiceKeyring sibling)
+    {
+        _owner = owner;
+        _time = sibling._time;
+        _run = sibling._run;
+    }
+
+    /// <summary>Creates a keyring for another service's key, which reaches the monitors in the same way.</summary>
+    public ServiceKeyring CreateSibling(ServiceKeyOwner owner) => new(owner, this);
+
+    /// <summary>Gets the gateways' keys for SSE-S3 by name, for a backup or a restore.</summary>
+    /// <exception cref="AdminException">This client is neither an administrator, nor the backup service with access to them.</exception>
+    public async Task<IReadOnlyDictionary<string, byte[]>> GetMasterKeysAsync(
+        CancellationToken cancellationToken = default
+    )
+    {
+        GetSecretsRequest request = new() { OfS3Gateway = true };
+        GetSecretsReply reply = new();
+        await _run(async monitors =>
+            reply = await monitors.CallAsync((m, call) => m.GetSecretsAsync(request, call), cancellationToken)
+        );
+        return reply.Secrets.ToDictionary(static secret => secret.Name, static secret => secret.Value.ToByteArray());
+    }
+
     /// <summary>Gets the key for new secrets from the monitors, and creates it if the service has none.</summary>
     /// <exception cref="AdminException">The monitors are unreachable, or this client may not use the key.</exception>
     public async Task<ServiceKey> GetCurrentAsync(CancellationToken cancellationToken = default)

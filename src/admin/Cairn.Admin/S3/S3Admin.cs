@@ -5,6 +5,7 @@ using Cairn.Admin.Encryption;
 using Cairn.Admin.Losses;
 using Cairn.Admin.Pools;
 using Cairn.Backups;
+using Cairn.Backups.Archives;
 using Cairn.Backups.Buckets;
 using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
@@ -66,6 +67,23 @@ public sealed class S3Admin
         CancellationToken cancellationToken = default
     )
     {
+        string dataPoolName = await PrepareAsync(dataPool, cancellationToken);
+        IssuedCertificate issued = await new AuthAdmin(_monitors).IssueForServiceAsync(
+            Client,
+            tlsDirectory,
+            cancellationToken
+        );
+        return new S3Setup(BucketStore.Name, dataPoolName, Client, issued.TlsDirectory);
+    }
+
+    /// <summary>Gives the gateways access to the data of buckets in a pool.</summary>
+    internal Task GrantDataPoolAsync(string pool, CancellationToken token) =>
+        GrantGatewayAccessAsync(new AuthAdmin(_monitors), [pool], token);
+
+    /// <summary>Like <see cref="SetUpAsync"/>, but issues no certificate.</summary>
+    /// <returns>The name of the data pool.</returns>
+    internal async Task<string> PrepareAsync(string? dataPool, CancellationToken cancellationToken)
+    {
         // A data pool that the caller names is opened first, so that nothing is created if it does not exist.
         CairnClient client = await _monitors.GetClientAsync(cancellationToken);
         PoolContext? dataContext = dataPool is null ? null : await client.OpenPoolAsync(dataPool, cancellationToken);
@@ -98,8 +116,7 @@ public sealed class S3Admin
         await NotifyOfInaccessibleBucketsAsync(store, cancellationToken);
         await AdoptAsync(store, cancellationToken);
         await SaveSettingsAsync(store, dataContext.PoolId, isNewClient: !wasSetUpBefore, cancellationToken);
-        IssuedCertificate issued = await auth.IssueForServiceAsync(Client, tlsDirectory, cancellationToken);
-        return new S3Setup(BucketStore.Name, dataContext.PoolName, Client, issued.TlsDirectory);
+        return dataContext.PoolName;
     }
 
     /// <summary>
@@ -194,6 +211,8 @@ public sealed class S3Admin
 
             void Approve(BucketRecord record)
             {
+                // An unfinished restore must not continue once clients can write to the bucket.
+                record.Documents.Remove(BucketRestore.MarkerDocument);
                 record.LockoutId = lockoutId;
                 if (reset)
                 {
@@ -707,7 +726,7 @@ public sealed class S3Admin
     }
 
     /// <summary>Runs an action that depends on the ID of the last lockout, which is in the map.</summary>
-    private async Task<T> RunWithLatestMapAsync<T>(Func<BucketStore, Task<T>> work, CancellationToken token)
+    internal async Task<T> RunWithLatestMapAsync<T>(Func<BucketStore, Task<T>> work, CancellationToken token)
     {
         CairnClient client = await _monitors.GetClientAsync(token);
         await client.RefreshMapAsync(token);
@@ -725,7 +744,7 @@ public sealed class S3Admin
         );
     }
 
-    private async Task<SecretSealer> GetSealerAsync(CancellationToken token)
+    internal async Task<SecretSealer> GetSealerAsync(CancellationToken token)
     {
         ServiceKey key = await new ServiceKeyring(ServiceKeyOwner.S3, _monitors).GetCurrentAsync(token);
         return key.Seal;
@@ -801,7 +820,7 @@ public sealed class S3Admin
         }
     }
 
-    private static bool CanGatewaysUse(OsdMap map, string pool)
+    internal static bool CanGatewaysUse(OsdMap map, string pool)
     {
         OsdCaps caps = OsdCaps.Parse(ClientCaps.Get(map, Client).Osd);
         return caps.Allows(Access.Read | Access.Write, pool, BucketStore.Name, name: null);

@@ -3,10 +3,13 @@ using Cairn.Admin.Connection;
 using Cairn.Admin.Encryption;
 using Cairn.Admin.Operations;
 using Cairn.Admin.Pools;
+using Cairn.Admin.S3;
 using Cairn.Backups;
+using Cairn.Backups.Archives;
 using Cairn.Backups.Operations;
 using Cairn.Backups.Records;
 using Cairn.Backups.Recovery;
+using Cairn.Buckets;
 using Cairn.Client;
 using Cairn.Maps;
 using Cairn.Maps.Auth;
@@ -120,7 +123,13 @@ public sealed class BackupAdmin
     )
     {
         BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor, cancellationToken);
-        return await operations.BeginBackupAsync(operations.CreateOrder([volume]) with { IsFull = isFull }, cancellationToken);
+        return await operations.BeginBackupAsync(
+            operations.CreateOrder([volume]) with
+            {
+                IsFull = isFull,
+            },
+            cancellationToken
+        );
     }
 
     /// <summary>Begins to back up several volumes at one instant, or an existing snapshot of one or more.</summary>
@@ -159,6 +168,58 @@ public sealed class BackupAdmin
         }
 
         return await operations.BeginBackupAsync(order with { IsFull = isFull }, cancellationToken);
+    }
+
+    /// <summary>Begins to back up a bucket. Only this process can run that.</summary>
+    /// <param name="bucket">Its name, or s3://NAME.</param>
+    /// <inheritdoc cref="BeginBackupAsync" path="/param"/>
+    public async Task<StartedOperation<IReadOnlyList<BackupResult>>> BeginBucketBackupAsync(
+        string target,
+        string bucket,
+        bool isFull = false,
+        bool needsSuccessor = false,
+        CancellationToken cancellationToken = default
+    )
+    {
+        BackupCatalog catalog = await OpenAsync(create: false, cancellationToken);
+        BackupOperations operations = await OpenOperationsAsync(target, needsSuccessor, cancellationToken);
+        BackupOrder order = operations.CreateOrder(volumes: []) with
+        {
+            Bucket = await catalog.Buckets.GetAsync(bucket, cancellationToken),
+            IsFull = isFull,
+        };
+
+        BucketSources.RequireSupported(target, order.Record);
+        NotifyIfSecretsAreOmitted(target, order.Record);
+        return await operations.BeginBackupAsync(order, cancellationToken);
+    }
+
+    /// <summary>
+    /// Restores a backup to a new bucket, which is suspended until it is complete. It can be repeated after a failure or
+    /// a kill, and then continues.
+    /// </summary>
+    /// <param name="bucket">Its name, or s3://NAME.</param>
+    /// <param name="onLost">
+    /// If set, damaged versions are left out, and it receives a description of each, possibly concurrently.
+    /// </param>
+    public async Task RestoreBucketAsync(
+        BackupRepository source,
+        string backup,
+        string bucket,
+        TransferCounter count,
+        Action<string>? onLost = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        BackupInfo found = await source.GetAsync(backup, cancellationToken);
+        count.TotalBytes = found.Size;
+
+        string name = BucketPath.GetName(bucket);
+        BucketRestorer restorer = new(_monitors) { OnLost = onLost };
+        foreach (string note in await restorer.RestoreAsync(source, found, name, count, cancellationToken))
+        {
+            _monitors.Notify($"bucket '{name}': {note}");
+        }
     }
 
     /// <summary>Restores all volumes of a backup's group from the same instant. It can be repeated after a kill.</summary>
@@ -258,7 +319,7 @@ public sealed class BackupAdmin
 
     /// <summary>
     /// Adds a policy, and gives the service the profile <c>volumes-backup</c> for the policy's pools. If they are
-    /// mirrored, the service also gets the profile <c>volumes</c>.
+    /// mirrored, the service also gets the profile <c>volumes</c>. For buckets, it gets access to the pools of S3.
     /// </summary>
     public async Task AddPolicyAsync(
         BackupPolicy policy,
@@ -269,8 +330,16 @@ public sealed class BackupAdmin
         BackupCatalog catalog = await OpenAsync(create: false, cancellationToken);
         await catalog.AddPolicyAsync(policy, replace, GrantPoolsAsync, cancellationToken);
 
-        Task GrantPoolsAsync(IEnumerable<string> pools, bool isMirrored) =>
-            GrantAsync([.. pools], isMirrored, cancellationToken);
+        async Task GrantPoolsAsync(IEnumerable<string> pools, bool isMirrored)
+        {
+            await GrantAsync([.. pools], isMirrored, cancellationToken);
+            if (policy.Sources.Any(BucketPath.IsBucket))
+            {
+                TargetRecord target = await catalog.ReadTargetAsync(policy.Target, cancellationToken);
+                await GrantBucketsAsync(target, cancellationToken);
+                NotifyIfSecretsAreOmitted(policy.Target, target);
+            }
+        }
     }
 
     /// <summary>Gives the service the profile <c>volumes-backup</c> for an existing pool.</summary>
@@ -456,6 +525,43 @@ public sealed class BackupAdmin
         BackupCatalog catalog = await OpenAsync(create: false, token);
         TargetRecord record = await catalog.ReadTargetAsync(target, token);
         return new BackupOperations(_monitors, catalog, target, record) { NeedsSuccessor = needsSuccessor };
+    }
+
+    private void NotifyIfSecretsAreOmitted(string name, TargetRecord target)
+    {
+        if (!TargetSealing.IsEncrypted(target))
+        {
+            _monitors.Notify(
+                $"target '{name}' is not encrypted, so it gets no secret keys and no keys for SSE-S3; after the loss of "
+                    + "this cluster, S3 users would need new access keys, and objects with SSE-S3 could not be read"
+            );
+        }
+    }
+
+    /// <summary>
+    /// Lets the service read all buckets, and follow their changes in the indexes. Only for an encrypted target does it
+    /// get the whole pool, which includes the secret keys. The data pools are those of the gateways' capabilities,
+    /// because a gateway can write the catalog.
+    /// </summary>
+    private async Task GrantBucketsAsync(TargetRecord target, CancellationToken token)
+    {
+        const string Pool = BucketStore.Name;
+        string[] indexGrants = TargetSealing.IsEncrypted(target)
+            ? [$"allow rw pool={Pool}"]
+            : [$"allow r pool={Pool}", $"allow rw pool={Pool} object_prefix=index."];
+
+        OsdMap map = await _monitors.GetMapAsync(token);
+        IEnumerable<string> dataGrants = map
+            .Pools.Values.Where(pool => pool.Name != Pool && S3Admin.CanGatewaysUse(map, pool.Name))
+            .Select(static pool => $"allow r pool={pool.Name} namespace={BucketStore.Name}");
+
+        string[] grants = [.. indexGrants, .. dataGrants];
+        await new AuthAdmin(_monitors).EditGrantsAsync(Client, static mon => mon, osd => osd.Union(grants), token);
+
+        string secrets = TargetSealing.IsEncrypted(target) ? ", the S3 secret keys and the keys for SSE-S3" : "";
+        _monitors.Notify(
+            $"the backup service can read all buckets{secrets}; {Client} has '{string.Join(", ", grants)}'"
+        );
     }
 
     private void NotifyIfNoLongerSelected(BackupPolicy policy, VolumeInfo before, VolumeInfo after)

@@ -232,6 +232,13 @@ internal sealed class BackupOperations(
 
     private async Task<OperationSuccessor> ChooseBackupSuccessorAsync(BackupOrder order, CancellationToken token)
     {
+        // A worker cannot get the keys for SSE-S3, and the service would lend its rights to an unchecked request.
+        if (order.Bucket is not null)
+        {
+            RefuseIfSuccessorIsNeeded(NeedsSuccessor, "it backs up buckets only for policies");
+            return OperationSuccessor.None;
+        }
+
         if (order.Volumes.Count == 1)
         {
             return await ChooseSuccessorAsync(order.Volumes[0], token);

@@ -1,6 +1,7 @@
 using Cairn.Admin.Connection;
 using Cairn.Admin.Pools;
 using Cairn.Backups;
+using Cairn.Backups.Archives;
 using Cairn.Backups.Records;
 using Cairn.Backups.Recovery;
 using Cairn.Client;
@@ -101,6 +102,7 @@ public sealed class ClusterRecovery : IDisposable
             }
 
             ClusterContents contents = await ListContentsAsync(monitors, map, token);
+            contents = contents with { S3 = await new BucketRestorer(monitors).ListContentsAsync(token) };
             return new ClusterRecovery(monitors, location, repository, options, source.Description?.Content)
             {
                 Steps = new RecoveryPlanner(source, contents, options).Plan(),
@@ -212,10 +214,45 @@ public sealed class ClusterRecovery : IDisposable
             case RecoveryKind.Volume:
                 await CreateRestorer(steps).RestoreAsync(step.Backup!, step.Name, count, token);
                 return null;
+            case RecoveryKind.S3:
+                await new BucketRestorer(_monitors).SetUpAsync(_description?.S3?.DataPool ?? "", token);
+                return null;
+            case RecoveryKind.User:
+                await new BucketRestorer(_monitors).RestoreUserAsync(step.User!, token);
+                return null;
+            case RecoveryKind.Bucket:
+                return await RestoreBucketAsync(step, steps, count, token);
             default:
                 await new BackupAdmin(_monitors).AddPolicyAsync(step.Policy!, replace: false, token);
                 return null;
         }
+    }
+
+    private async Task<string> RestoreBucketAsync(
+        RecoveryStep step,
+        RecoveryStep[] steps,
+        TransferCounter count,
+        CancellationToken token
+    )
+    {
+        // The restore would create the owner without its keys, and a repeated recovery would then leave it so.
+        string owner = step.Backup!.Record!.BucketOwner;
+        if (
+            steps.Any(other => other is { Kind: RecoveryKind.User, State: RecoveryState.Failed } && other.Name == owner)
+        )
+        {
+            throw new AdminException(ErrorCode.NotFound, $"its owner '{owner}' has not been restored");
+        }
+
+        BucketRestorer restorer = new(_monitors) { GrantsDataPool = true };
+        IReadOnlyList<string> notes = await restorer.RestoreAsync(
+            _repository,
+            step.Backup,
+            BucketPath.GetName(step.Name),
+            count,
+            token
+        );
+        return string.Join("; ", notes.Prepend(step.Note).Where(static note => note != ""));
     }
 
     private VolumeRestorer CreateRestorer(RecoveryStep[] steps)
@@ -223,7 +260,9 @@ public sealed class ClusterRecovery : IDisposable
         RecoveryStep? target = steps.FirstOrDefault(static step =>
             step is { Kind: RecoveryKind.Target, State: RecoveryState.Restored }
         );
-        target ??= steps.FirstOrDefault(static step => step is { Kind: RecoveryKind.Target, State: RecoveryState.Exists });
+        target ??= steps.FirstOrDefault(static step =>
+            step is { Kind: RecoveryKind.Target, State: RecoveryState.Exists }
+        );
         return new VolumeRestorer(_monitors, _repository, target?.Name) { KeepsIdentity = !_options.IsDrill };
     }
 

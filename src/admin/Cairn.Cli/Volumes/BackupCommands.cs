@@ -1,6 +1,7 @@
 using Cairn.Admin.Operations;
 using Cairn.Admin.Volumes;
 using Cairn.Backups;
+using Cairn.Backups.Archives;
 using Cairn.Cli.Commands;
 using Cairn.Common;
 using Cairn.Volumes;
@@ -68,7 +69,7 @@ internal static class BackupCommands
         {
             Parameter<string[]> sources = Texts(
                 "--from SOURCE",
-                "Back up this volume (POOL/NAME), or every volume of this pool. Can be repeated."
+                "Back up this volume (POOL/NAME), pool or bucket (s3://NAME), or all buckets (s3://). Can be repeated."
             );
             Parameter<KeyValuePair<string, string>[]> labels = Values(
                 "--label KEY=VALUE",
@@ -85,14 +86,18 @@ internal static class BackupCommands
                 $"Run this program of {BackupScheduler.DefaultHookDirectory} before and after each snapshot."
             );
 
-            return Combine([sources, labels, group, groupBy, hook], cli =>
-                new BackupPolicy(Name: "", Target: "", Rules: [], sources.Get(cli), ToLabels(labels.Get(cli)))
-                {
-                    IsGroup = group.Get(cli),
-                    GroupLabel = groupBy.Get(cli) ?? "",
-                    Hook = hook.Get(cli) ?? "",
-                }
-            );
+            return Combine([sources, labels, group, groupBy, hook], cli => new BackupPolicy(
+                Name: "",
+                Target: "",
+                Rules: [],
+                sources.Get(cli),
+                ToLabels(labels.Get(cli))
+            )
+            {
+                IsGroup = group.Get(cli),
+                GroupLabel = groupBy.Get(cli) ?? "",
+                Hook = hook.Get(cli) ?? "",
+            });
         }
     }
 
@@ -104,6 +109,29 @@ internal static class BackupCommands
             Parameter<string> target = Text("target", $"Name of a target, or its location: {LocationHelp}");
             Parameter<string> keyFile = KeyFile;
             return Combine([target, keyFile], cli => new RepositoryArguments(target.Get(cli), keyFile.Get(cli)));
+        }
+    }
+
+    private static Parameter<RestoreDestination> Destination
+    {
+        get
+        {
+            Parameter<VolumePath?> volume = Value<VolumePath?>("--volume POOL/NAME", "Volume to create.", static text =>
+                ParsePath(text, VolumePathKind.Volume)
+            );
+            Parameter<string> bucket = Text(
+                "--bucket NAME",
+                "Bucket to create. Repeat the command after an interruption."
+            );
+            Parameter<string> file = LocalPath(
+                "--file FILE",
+                "File or block device to write, or - for standard output. A file is replaced only on success."
+            );
+            return Combine([volume, bucket, file], cli => new RestoreDestination(
+                volume.Get(cli),
+                bucket.Get(cli),
+                file.Get(cli)
+            ));
         }
     }
 
@@ -130,7 +158,7 @@ internal static class BackupCommands
     public static Command Create() =>
         Group(
             "backup",
-            "Back up volumes to S3, a directory or another cluster, and restore them.",
+            "Back up volumes and buckets to S3, a directory or another cluster, and restore them.",
             Targets,
             Policies,
             DefineSetup(),
@@ -301,8 +329,14 @@ internal static class BackupCommands
         await cli.Admin.Backups.AddPolicyAsync(policy, replace, cli.Token);
 
         IReadOnlyList<BackupStatus> statuses = await cli.Admin.Backups.GetStatusAsync(cli.Token);
-        int volumeCount = statuses.Count(status => status.Policy == name && status.Gap == "");
-        string volumes = Pluralize(volumeCount, "volume");
+        BackupStatus[] selected = [.. statuses.Where(status => status.Policy == name && status.Gap == "")];
+        int bucketCount = selected.Count(static status => BucketPath.IsBucket(status.Volume));
+        string volumes = Pluralize(selected.Length - bucketCount, "volume");
+        if (policy.Sources.Any(BucketPath.IsBucket))
+        {
+            volumes += $" and {Pluralize(bucketCount, "bucket")}";
+        }
+
         await Show(cli, $"added policy {name} for {volumes} at present; it needs the service cairn-backup");
     }
 
@@ -334,7 +368,16 @@ internal static class BackupCommands
         string sources = string.Join(' ', policy.Sources);
         string labels = string.Join(' ', policy.Labels.Select(static label => $"{label.Key}={label.Value}"));
         string group = policy.GroupLabel == "" ? "" : $"by {policy.GroupLabel}";
-        return [FormatName(policy.Name, policy.IsApproved), policy.Target, rules, sources, labels, policy.IsGroup ? "all" : group, policy.Hook];
+        return
+        [
+            FormatName(policy.Name, policy.IsApproved),
+            policy.Target,
+            rules,
+            sources,
+            labels,
+            policy.IsGroup ? "all" : group,
+            policy.Hook,
+        ];
     }
 
     private static Command DefinePolicyRemove() =>
@@ -386,9 +429,12 @@ internal static class BackupCommands
     private static Command DefineCreate() =>
         Define(
             "create",
-            "Back up volumes at one instant, even while they are in use. Only the changes are transferred.",
+            "Back up a bucket, or volumes at one instant, even while they are in use. Only the changes are transferred.",
             TargetName,
-            Texts("source", "Volumes as POOL/NAME. With @SNAPSHOT, that snapshot of all of them is backed up."),
+            Texts(
+                "source",
+                "A bucket as s3://NAME, or volumes as POOL/NAME. With @SNAPSHOT, that snapshot of all of them is backed up."
+            ),
             Flag("--full", "Use nothing of earlier backups, for example because they are damaged."),
             OperationCommands.NoWait,
             CreateAsync
@@ -396,10 +442,35 @@ internal static class BackupCommands
 
     private static async Task CreateAsync(Invocation cli, string target, string[] sources, bool isFull, bool noWait)
     {
+        if (sources.Any(BucketPath.IsBucket))
+        {
+            await CreateOfBucketAsync(cli, target, sources, isFull, noWait);
+            return;
+        }
+
         VolumePath[] paths = [.. sources.Select(static source => ParsePath(source, VolumePathKind.VolumeOrSnapshot))];
         var backup = await cli.Admin.Backups.BeginGroupBackupAsync(target, paths, isFull, noWait, cli.Token);
 
         await OperationCommands.RunAsync(cli, paths[0].Name, backup, noWait, (results, _) =>
+            cli.Show(results, static all => all.Select(FormatResult))
+        );
+    }
+
+    private static async Task CreateOfBucketAsync(
+        Invocation cli,
+        string target,
+        string[] sources,
+        bool isFull,
+        bool noWait
+    )
+    {
+        if (sources.Length > 1 || sources[0] == BucketPath.Prefix)
+        {
+            throw Usage("a bucket has no snapshots, so it cannot be in a group; specify one bucket as s3://NAME");
+        }
+
+        var backup = await cli.Admin.Backups.BeginBucketBackupAsync(target, sources[0], isFull, noWait, cli.Token);
+        await OperationCommands.RunAsync(cli, sources[0], backup, noWait, (results, _) =>
             cli.Show(results, static all => all.Select(FormatResult))
         );
     }
@@ -451,7 +522,7 @@ internal static class BackupCommands
             "ls",
             "List the backups in a target.",
             Repository,
-            Text("volume", "List only this volume's backups (POOL/NAME).").Optional(),
+            Text("volume", "List only the backups of this volume (POOL/NAME) or bucket (s3://NAME).").Optional(),
             ListAsync
         );
 
@@ -528,45 +599,46 @@ internal static class BackupCommands
     private static Command DefineRestore() =>
         Define(
             "restore",
-            "Restore a backup to a new volume, or to a raw image.",
+            "Restore a backup to a new volume or bucket, or to a raw image.",
             Repository,
             Text("backup", "ID of the backup."),
-            Value<VolumePath?>("--volume POOL/NAME", "Volume to create.", static text =>
-                ParsePath(text, VolumePathKind.Volume)
-            ),
-            LocalPath(
-                "--file FILE",
-                "File or block device to write, or - for standard output. A file is replaced only on success."
-            ),
+            Destination,
             Flag(
                 "--skip-damaged",
-                "Restore what is intact, list the ranges that are lost, and then exit with an error."
+                "Restore what is intact, list the ranges or versions that are lost, and then exit with an error."
             ),
             OperationCommands.NoWait,
             RestoreAsync
         );
 
-    /// <summary>Restores a backup either to a new volume or to a file, which can be standard output.</summary>
+    /// <summary>Restores a backup to a new volume or bucket, or to a file, which can be standard output.</summary>
     private static async Task RestoreAsync(
         Invocation cli,
         RepositoryArguments repository,
         string id,
-        VolumePath? volume,
-        string? file,
+        RestoreDestination destination,
         bool skipsDamage,
         bool noWait
     )
     {
-        bool hasVolume = volume is not null;
-        bool hasFile = file is not null;
-        if (hasVolume == hasFile)
+        (VolumePath? volume, string? bucket, string? file) = destination;
+        object?[] choices = [volume, bucket, file];
+        if (choices.Count(static choice => choice is not null) != 1)
         {
-            throw Usage("specify either --volume or --file");
+            throw Usage("specify either --volume or --file, or --bucket for the backup of a bucket");
         }
 
-        if (hasFile && noWait)
+        if (volume is null && noWait)
         {
-            throw Usage("--no-wait applies only to --volume, because the cluster cannot write a local file");
+            throw Usage(
+                "--no-wait applies only to --volume, because the cluster cannot write a local file or restore a bucket"
+            );
+        }
+
+        if (bucket is not null)
+        {
+            await RestoreToBucketAsync(cli, repository, id, bucket, skipsDamage);
+            return;
         }
 
         LostRanges? skipped = skipsDamage ? new LostRanges() : null;
@@ -588,6 +660,41 @@ internal static class BackupCommands
         }
 
         ReportLostRanges(cli, id, skipped?.ToList() ?? []);
+    }
+
+    private static async Task RestoreToBucketAsync(
+        Invocation cli,
+        RepositoryArguments repository,
+        string id,
+        string bucket,
+        bool skipsDamage
+    )
+    {
+        int losses = 0;
+        using BackupRepository source = await OpenRepositoryAsync(cli, repository);
+        TransferView moved = await TransferProgress.RunAsync(cli, id, count =>
+            cli.Admin.Backups.RestoreBucketAsync(source, id, bucket, count, skipsDamage ? ReportLoss : null, cli.Token)
+        );
+
+        if (losses > 0)
+        {
+            throw new BackupException(
+                ErrorCode.DataCorrupt,
+                $"backup {id} is damaged: the {losses} version(s) or range(s) of keys above could not be restored; everything else has been"
+            );
+        }
+
+        await VolumeTransferCommands.ShowTransfer(
+            cli,
+            moved,
+            $"restored backup {id} to bucket {bucket}: {moved.Throughput}"
+        );
+
+        void ReportLoss(string description)
+        {
+            Interlocked.Increment(ref losses);
+            cli.Notify($"lost {PrintableText.Sanitize(description)}");
+        }
     }
 
     /// <summary>Lists the ranges that a restore has skipped, and fails if there are any.</summary>
@@ -679,7 +786,11 @@ internal static class BackupCommands
         (IReadOnlyList<string> volumes, TransferView moved) = await TransferProgress.RunForResultAsync(cli, id, count =>
             cli.Admin.Backups.RestoreGroupAsync(source, target, id, GetPath, count, cli.Token)
         );
-        await VolumeTransferCommands.ShowTransfer(cli, moved, $"restored {string.Join(", ", volumes)}: {moved.Throughput}");
+        await VolumeTransferCommands.ShowTransfer(
+            cli,
+            moved,
+            $"restored {string.Join(", ", volumes)}: {moved.Throughput}"
+        );
 
         VolumePath GetPath(VolumePath original) => new(pool ?? original.Pool, original.Name + suffix);
     }
@@ -818,6 +929,9 @@ internal static class BackupCommands
 
     public static string FormatTime(DateTimeOffset? time) =>
         time is null ? "" : FormatTimestamp(time.Value.ToUnixTimeMilliseconds());
+
+    /// <summary>The options that say where a backup is restored to. Exactly one must be set.</summary>
+    private sealed record RestoreDestination(VolumePath? Volume, string? Bucket, string? File);
 
     /// <summary>
     /// The arguments that select a backup repository: the name or location of a target, and --key-file.

@@ -57,7 +57,8 @@ public sealed partial class OperationRecord
             return Host.Length > 0 ? Host : string.Join(',', Targets.Select(static target => $"osd.{target.Osd}"));
         }
 
-        string volume = Request.Volume?.Path ?? "";
+        string volume = Request.Volume?.Path
+            ?? PrintableText.Sanitize(Request.FindOption(OperationRequest.BucketOption) ?? "");
         string source = Request.Source?.Path ?? "";
         string backup = $"{Request.BackupTarget} {Request.Backup}".Trim();
         return Kind switch
@@ -90,6 +91,9 @@ public sealed partial class OperationRecord
 public sealed partial class OperationRequest
 {
     public const string DiffOption = "diff";
+
+    /// <summary>The option of a backup that names a bucket, as s3://NAME, instead of a volume.</summary>
+    public const string BucketOption = "bucket";
 
     /// <summary>The option that names the base snapshot of an exported diff.</summary>
     public const string SinceOption = "since";

@@ -4,6 +4,7 @@ using Cairn.Common;
 using Cairn.Configuration;
 using Cairn.Hosting.Options;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Maps.Commands;
 using Cairn.Maps.Stats;
 using Cairn.Monitor.Certificates;
@@ -80,6 +81,7 @@ internal sealed class CommandRpcHandler(
         // callers cannot collide.
         NormalizeOptionName(command);
         RecordCaller(command, caller.Name, caller.Via, address);
+        RecordSecretOwner(command, caller.Name, feed.State.Map!);
         command = new Command(command)
         {
             Id = GetScopedId(caller.Name, command.Id),
@@ -375,6 +377,26 @@ internal sealed class CommandRpcHandler(
         return ByteString.CopyFrom(hash, 0, CommandIdBytes);
     }
 
+    /// <summary>
+    /// Makes the caller the owner of the secret that a command changes. Only an administrator can name another owner, the
+    /// S3 gateway, in order to restore a key for SSE-S3. An administrator could also issue that client's certificate.
+    /// </summary>
+    private static void RecordSecretOwner(Command command, EntityName caller, OsdMap map)
+    {
+        Secret? secret = command.SecretPut ?? command.SecretRemove;
+        if (secret is null)
+        {
+            return;
+        }
+
+        bool isForGateway = command.SecretPut?.Owner == ClientCaps.S3Gateway;
+        bool isAdministrator = MonCaps.Parse(ClientCaps.Get(map, $"{caller}").Mon).Allows(Access.All);
+        if (!isForGateway || !isAdministrator)
+        {
+            secret.Owner = caller.ToString();
+        }
+    }
+
     /// <summary>Overwrites the fields that describe the caller with what the monitor has authenticated.</summary>
     private static void RecordCaller(Command command, EntityName caller, string via, string address)
     {
@@ -390,8 +412,6 @@ internal sealed class CommandRpcHandler(
             token.Via = via;
         }
 
-        Secret? secret = command.SecretPut ?? command.SecretRemove;
-        secret?.Owner = caller.ToString();
         command.OsdCreate?.CreatedBy = caller.ToString();
         command.AuthIssue?.Certificate?.Address = address;
     }

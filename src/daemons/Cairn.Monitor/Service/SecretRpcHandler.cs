@@ -35,6 +35,12 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
         RequireSecretAccess(caller, state);
 
         string owner = $"{caller.Name}";
+        if (request.OfS3Gateway)
+        {
+            RequireMasterKeyAccess(caller, state.Map ?? throw new NotRaftLeaderException("the cluster has no map yet"));
+            owner = ClientCaps.S3Gateway;
+        }
+
         IEnumerable<Secret> owned = state.Secrets.Of(owner).Values;
         GetSecretsReply reply = new();
         reply.Secrets.AddRange(owned.Where(secret => request.Name == "" || secret.Name == request.Name));
@@ -85,6 +91,19 @@ internal sealed class SecretRpcHandler(RaftNode node, StateFeed feed)
 
         // A service key yields credentials: S3 access keys, or those of the backup targets.
         return RpcAuthorizer.GetGrantDenial(caller, map);
+    }
+
+    private static void RequireMasterKeyAccess(RpcCaller caller, OsdMap map)
+    {
+        string name = $"{caller.Name}";
+        bool isAdministrator = MonCaps.Parse(ClientCaps.Get(map, name).Mon).Allows(Access.All);
+        if (!isAdministrator && name != ClientCaps.BackupService)
+        {
+            string denial = $"{name} cannot access the keys for SSE-S3; that requires the mon capability 'allow *'";
+            throw RpcAuthorizer.CreateDeniedException(caller, map, denial);
+        }
+
+        RequireServiceKeyAccess(caller, map, ServiceKeyOwner.S3);
     }
 
     private static void RequireServiceKeyAccess(RpcCaller caller, OsdMap map, ServiceKeyOwner owner)

@@ -1,12 +1,21 @@
+using Cairn.Backups.Archives;
+using Cairn.Buckets.Records;
+
 namespace Cairn.Backups.Operations;
 
 /// <summary>What one run backs up, and how.</summary>
 /// <param name="Record">The target's record. The run does not read it again, so its caller's checks stay true.</param>
-/// <param name="Volumes">One volume, or the members of a group.</param>
+/// <param name="Volumes">One volume, or the members of a group. It is empty for a bucket.</param>
 internal sealed record BackupOrder(string Target, TargetRecord Record, IReadOnlyList<VolumeInfo> Volumes)
 {
+    /// <summary>The bucket to back up instead of volumes, or null.</summary>
+    public BucketRecord? Bucket { get; init; }
+
     /// <summary>The IDs of the chains that the run writes.</summary>
-    public IReadOnlyList<string> Chains => [.. Volumes.Select(static volume => BackupChain.GetChainId(volume.OriginalId))];
+    public IReadOnlyList<string> Chains =>
+        Bucket is not null
+            ? [BucketPath.GetChainId(Bucket)]
+            : [.. Volumes.Select(static volume => BackupChain.GetChainId(volume.OriginalId))];
 
     /// <inheritdoc cref="GroupBackup.ExistingSnapshot"/>
     public string ExistingSnapshot { get; init; } = "";
@@ -29,5 +38,8 @@ internal sealed record BackupOrder(string Target, TargetRecord Record, IReadOnly
     public Action<IReadOnlyList<BackupResult>> OnCompleted { get; init; } = static _ => { };
 
     /// <summary>Returns the name of what one of the chains is for.</summary>
-    public string GetName(string chain) => $"{Volumes.First(volume => BackupChain.GetChainId(volume.OriginalId) == chain)}";
+    public string GetName(string chain) =>
+        Bucket is not null
+            ? BucketPath.Format(Bucket)
+            : $"{Volumes.First(volume => BackupChain.GetChainId(volume.OriginalId) == chain)}";
 }

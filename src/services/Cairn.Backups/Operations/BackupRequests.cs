@@ -1,7 +1,9 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
+using Cairn.Backups.Archives;
 using Cairn.Backups.Verification;
+using Cairn.Buckets.Records;
 using Cairn.Maps.Commands;
 
 namespace Cairn.Backups.Operations;
@@ -27,9 +29,17 @@ internal static class BackupRequests
     public static OperationRequest ForBackup(BackupOrder order)
     {
         RequireValid(order);
+        if (order.Bucket is not null)
+        {
+            return ForBucket(order, order.Bucket);
+        }
 
         bool isMirror = BackupCatalog.IsCluster(order.Record);
-        OperationRequest request = Create(isMirror ? OperationKind.Mirror : OperationKind.Backup, order.Target, order.Record);
+        OperationRequest request = Create(
+            isMirror ? OperationKind.Mirror : OperationKind.Backup,
+            order.Target,
+            order.Record
+        );
 
         VolumeInfo first = order.Volumes[0];
         request.Volume = new OperationVolume { Pool = first.PoolId, Id = first.Id };
@@ -175,10 +185,26 @@ internal static class BackupRequests
         }
     }
 
+    private static OperationRequest ForBucket(BackupOrder order, BucketRecord bucket)
+    {
+        BucketSources.RequireSupported(order.Target, order.Record);
+
+        OperationRequest request = Create(OperationKind.Backup, order.Target, order.Record);
+        request.Key = $"{order.Target}/{BucketPath.GetChainId(bucket)}";
+        request.AddOption(OperationRequest.BucketOption, BucketPath.Format(bucket));
+        if (order.IsFull)
+        {
+            request.AddOption(FullOption, "true");
+        }
+
+        return request;
+    }
+
     private static BackupException CreateMalformed() =>
         new(ErrorCode.InvalidArgument, "the operation does not name its volumes");
 
-    private static string Digest(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
+    private static string Digest(string text) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
 
     private static OperationRequest Create(OperationKind kind, string name, TargetRecord target)
     {

@@ -1,8 +1,12 @@
+using Cairn.Backups.Archives;
 using Cairn.Backups.Locking;
 using Cairn.Backups.Recovery;
 using Cairn.Backups.Verification;
+using Cairn.Buckets;
+using Cairn.Buckets.Records;
 using Cairn.Common;
 using Cairn.Maps;
+using Cairn.Maps.Auth;
 using Cairn.Messaging.Operations;
 using Cairn.Volumes.Copying;
 using Cairn.Volumes.Operations;
@@ -23,6 +27,12 @@ internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, Operat
         }
 
         using BackupRepository repository = await catalog.OpenTargetAsync(order.Target, order.Record, token);
+        if (order.Bucket is not null)
+        {
+            BucketBackup bucket = await CreateBucketBackupAsync(repository, order.Bucket, token);
+            return await RunAndPruneAsync(repository, bucket.RunAsync, bucket.PruneAsync, token);
+        }
+
         GroupBackup backup = await CreateGroupBackupAsync(repository, token);
         run.GetWaitReason = () => backup.WaitReason;
 
@@ -98,6 +108,41 @@ internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, Operat
         {
             Findings = lastCheck.Record,
             Origin = DescribeOrigin(volume.PoolId),
+        };
+    }
+
+    private async Task<BucketBackup> CreateBucketBackupAsync(
+        BackupRepository repository,
+        BucketRecord bucket,
+        CancellationToken token
+    )
+    {
+        // The target may have been replaced since the grant. The description of the cluster would then lack the users.
+        bool needsSecrets = order.Policy != "" && TargetSealing.IsEncrypted(order.Record);
+        if (needsSecrets && !ServiceKeyOwner.S3.IsAccessibleTo(catalog.Client.Map, ClientCaps.BackupService))
+        {
+            throw new BackupException(
+                ErrorCode.PermissionDenied,
+                "the service cannot read the S3 secret keys; repeat 'cairn backup policy add' with --replace"
+            );
+        }
+
+        BackupChain chain = repository.GetChain(BucketPath.GetChainId(bucket));
+        chain.OnStep = run.ReportStep;
+
+        StartRecord origin = DescribeOrigin(bucket.DataPool);
+        origin.Target = order.Target;
+        origin.Policy = order.Policy;
+        origin.CreatedUnixMs = catalog.Time.GetUtcNow().ToUnixTimeMilliseconds();
+
+        BucketStore store = await catalog.Buckets.OpenAsync(token);
+        ChainEntry lastCheck = await catalog.Chains.ReadAsync(GetKey(chain.Id), token);
+        return new BucketBackup(chain, store, bucket, origin)
+        {
+            IsFull = order.IsFull,
+            Findings = lastCheck.Record,
+            GetMasterKeysAsync = TargetSealing.IsEncrypted(order.Record) ? catalog.Buckets.GetMasterKeysAsync : null,
+            Progress = new OperationProgress(run, order.Progress),
         };
     }
 

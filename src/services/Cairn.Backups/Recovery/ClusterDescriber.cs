@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
+using Cairn.Backups.Archives;
 using Cairn.Backups.Verification;
+using Cairn.Buckets.Records;
 using Cairn.Maps;
 
 namespace Cairn.Backups.Recovery;
@@ -110,6 +112,11 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
             description.Policies.Add(policy.ToDescription());
         }
 
+        if (description.Policies.Any(policy => policy.Target == name && policy.Sources.Any(BucketPath.IsBucket)))
+        {
+            description.S3 = await catalog.Buckets.DescribeAsync(target, token);
+        }
+
         return description;
     }
 
@@ -150,6 +157,13 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
     {
         Lookup lookup = new(catalog.Time.GetTimestamp());
         ChainRecord record = chain.Record;
+        if (BucketPath.IsBucket(record.Volume))
+        {
+            lookup = lookup with { IsRemoved = await IsBucketRemovedAsync(chain, token) };
+            _lookups[chain.Key] = lookup;
+            return lookup;
+        }
+
         if (record.OriginalId == "")
         {
             // No check has read the chain yet, or its backups do not say which volume they are from.
@@ -158,7 +172,12 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
 
         try
         {
-            (_, VolumeInfo volume) = await VolumePool.FindAsync(catalog.Client, record.OriginalPool, record.OriginalId, token);
+            (_, VolumeInfo volume) = await VolumePool.FindAsync(
+                catalog.Client,
+                record.OriginalPool,
+                record.OriginalId,
+                token
+            );
             lookup = lookup with { Path = $"{volume}" };
         }
         catch (CairnException e) when (e is VolumeNotFoundException or PoolNotFoundException)
@@ -172,6 +191,20 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
 
         _lookups[chain.Key] = lookup;
         return lookup;
+    }
+
+    private async Task<bool> IsBucketRemovedAsync(ChainEntry chain, CancellationToken token)
+    {
+        try
+        {
+            BucketRecord bucket = await catalog.Buckets.GetAsync(chain.Record.Volume, token);
+            return BucketPath.GetChainId(bucket) != chain.Key.Chain;
+        }
+        catch (CairnException e) when (e.Status is CairnStatus.NotFound or CairnStatus.PermissionDenied)
+        {
+            // If no policy has opened S3 to the service, a recovery assumes that the bucket exists.
+            return e.Status == CairnStatus.NotFound;
+        }
     }
 
     /// <summary>What the monitors have said about the volume of a chain.</summary>

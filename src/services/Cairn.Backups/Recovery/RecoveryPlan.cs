@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Cairn.Buckets.Records;
 
 namespace Cairn.Backups.Recovery;
 
@@ -35,6 +36,10 @@ public enum RecoveryKind
 
     [JsonStringEnumMemberName("volume")]
     Volume,
+
+    /// <summary>What 'cairn s3 setup' creates, except for the certificate.</summary>
+    [JsonStringEnumMemberName("s3")]
+    S3,
 
     [JsonStringEnumMemberName("user")]
     User,
@@ -83,6 +88,8 @@ public sealed record RecoveryStep(RecoveryKind Kind, string Name, RecoveryState 
     internal PoolDescription? Pool { get; init; }
 
     internal BackupPolicy? Policy { get; init; }
+
+    internal UserDescription? User { get; init; }
 }
 
 /// <summary>What the cluster has before a recovery.</summary>
@@ -92,4 +99,11 @@ internal sealed record ClusterContents(
     IReadOnlyList<VolumeInfo> Volumes,
     IReadOnlyList<BackupTarget> Targets,
     IReadOnlySet<string> Policies
-);
+)
+{
+    /// <summary>Null if S3 has not been set up.</summary>
+    public S3Contents? S3 { get; init; }
+}
+
+/// <summary>The S3 users and buckets that the cluster has before a recovery, by name.</summary>
+internal sealed record S3Contents(IReadOnlySet<string> Users, IReadOnlyDictionary<string, BucketRecord> Buckets);

@@ -1,3 +1,7 @@
+using Cairn.Backups.Archives;
+using Cairn.Buckets;
+using Cairn.Buckets.Records;
+
 namespace Cairn.Backups.Recovery;
 
 /// <summary>Decides what a recovery restores, from what the target and the cluster have. It does no I/O.</summary>
@@ -22,7 +26,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         List<RecoveryStep> data = PlanData();
         RequireKnownSelection(data);
 
-        List<RecoveryStep> steps = [.. PlanPools(data), .. data];
+        List<RecoveryStep> steps = [.. PlanPools(data), .. PlanS3(data), .. data];
         if (!options.IsDrill)
         {
             RecoveryStep target = PlanTarget(data);
@@ -36,7 +40,10 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     private static string GetPoolName(string path) => path.Split('/')[0];
 
     private static bool Includes(string selection, string path) =>
-        selection == path || selection == GetPoolName(path);
+        selection == path || selection == (BucketPath.IsBucket(path) ? BucketPath.Prefix : GetPoolName(path));
+
+    private static RecoveryKind GetKind(string path) =>
+        BucketPath.IsBucket(path) ? RecoveryKind.Bucket : RecoveryKind.Volume;
 
     private static RecoveryStep Skip(RecoveryStep step, string reason) =>
         step with
@@ -99,7 +106,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         // The description has the later name if the volume was renamed after its backup.
         bool isDescriptionNewer = source.Description?.Written > backup.Created;
         string name = isDescriptionNewer ? _description.Names.GetValueOrDefault(chain, backup.Volume) : backup.Volume;
-        RecoveryStep step = new(RecoveryKind.Volume, name, RecoveryState.Planned) { Backup = backup };
+        RecoveryStep step = new(GetKind(name), name, RecoveryState.Planned) { Backup = backup };
 
         if (IsRemoved(backup) && !options.IncludesRemoved)
         {
@@ -123,7 +130,7 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     private RecoveryStep PlanChainWithoutBackup(string chain, BackupInfo[] all)
     {
         string name = all.LastOrDefault(static backup => backup.Record is not null)?.Volume ?? chain;
-        RecoveryStep step = new(RecoveryKind.Volume, name, RecoveryState.Planned);
+        RecoveryStep step = new(GetKind(name), name, RecoveryState.Planned);
 
         if (all.All(backup => backup.Created > options.At))
         {
@@ -184,6 +191,11 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
 
     private RecoveryStep CompareWithCluster(RecoveryStep step)
     {
+        if (step.Kind == RecoveryKind.Bucket)
+        {
+            return CompareWithBuckets(step);
+        }
+
         VolumeInfo? same = _volumesByChain[step.Backup!.Chain].FirstOrDefault();
         if (same is not null)
         {
@@ -205,6 +217,80 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         return Fail(step, "another volume has this name; rename it, and repeat the command");
     }
 
+    private RecoveryStep CompareWithBuckets(RecoveryStep step)
+    {
+        BucketRecord? namesake = cluster.S3?.Buckets.GetValueOrDefault(BucketPath.GetName(step.Name));
+        if (namesake is null)
+        {
+            return step;
+        }
+
+        string? restored = BucketRestore.FindUnfinished(namesake);
+        if (restored is not null)
+        {
+            return restored == step.Backup!.Id
+                ? step
+                : Fail(step, ProtectionGaps.DescribeUnfinishedRestore(namesake.Name, restored));
+        }
+
+        if (BucketPath.GetChainId(namesake) == step.Backup!.Chain)
+        {
+            return step with { State = RecoveryState.Exists };
+        }
+
+        return Fail(step, "another bucket has this name; remove it, or use 'cairn backup restore' with another name");
+    }
+
+    /// <summary>Plans the setup of S3, and its users. With --only, those are the owners of the selected buckets.</summary>
+    private List<RecoveryStep> PlanS3(List<RecoveryStep> data)
+    {
+        string[] owners = [.. ListRestoredBuckets(data).Select(static start => start.BucketOwner)];
+        if (owners.Length == 0 && (_description.S3 is null || options.Only.Count > 0))
+        {
+            return [];
+        }
+
+        RecoveryStep setup = new(RecoveryKind.S3, "setup", RecoveryState.Exists);
+        if (cluster.S3 is null)
+        {
+            setup = setup with
+            {
+                State = RecoveryState.Planned,
+                Note = "run 'cairn s3 setup' on the hosts of the gateways",
+            };
+        }
+
+        IEnumerable<UserDescription> users = _description.S3?.Users.Where(static user => user.Settings is not null)
+            ?? [];
+        return
+        [
+            setup,
+            .. users.Where(user => options.Only.Count == 0 || owners.Contains(user.Settings.Name)).Select(PlanUser),
+        ];
+    }
+
+    private static IEnumerable<StartRecord> ListRestoredBuckets(List<RecoveryStep> data) =>
+        data.Where(static step => step is { Kind: RecoveryKind.Bucket, State: RecoveryState.Planned })
+            .Select(static step => step.Backup!.Record!);
+
+    private RecoveryStep PlanUser(UserDescription user)
+    {
+        string name = user.Settings.Name;
+        if (cluster.S3?.Users.Contains(name) == true)
+        {
+            return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Exists);
+        }
+
+        string missingKeys =
+            $"{user.OmittedKeys.Count} access key(s) were unusable, or were not stored because the target is not "
+            + $"encrypted; run 'cairn s3 key create {name}'";
+        return new RecoveryStep(RecoveryKind.User, name, RecoveryState.Planned)
+        {
+            User = user,
+            Note = user.OmittedKeys.Count == 0 ? "" : missingKeys,
+        };
+    }
+
     /// <summary>Plans the pools of the description, and those that only the backups name.</summary>
     private IEnumerable<RecoveryStep> PlanPools(List<RecoveryStep> data)
     {
@@ -216,9 +302,19 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             pools[name] = new PoolDescription(step.Backup!.Record!.PoolSettings ?? new()) { Name = name };
         }
 
+        foreach (
+            PoolDescription dataPool in ListRestoredBuckets(data)
+                .Select(static start => start.PoolSettings)
+                .OfType<PoolDescription>()
+        )
+        {
+            pools[dataPool.Name] = dataPool;
+        }
+
         foreach (PoolDescription described in _description.Pools)
         {
-            if (options.Only.Count == 0 || pools.ContainsKey(described.Name))
+            bool isForBuckets = described.Name == BucketStore.Name && ListRestoredBuckets(data).Any();
+            if (options.Only.Count == 0 || isForBuckets || pools.ContainsKey(described.Name))
             {
                 pools[described.Name] = described;
             }
@@ -301,8 +397,14 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
     /// <summary>Whether a source of a policy exists after the recovery, once every failure has been dealt with.</summary>
     private bool WillExist(string path, List<RecoveryStep> data)
     {
+        if (path == BucketPath.Prefix)
+        {
+            return cluster.S3 is not null || _description.S3 is not null;
+        }
+
+        bool isBucket = BucketPath.IsBucket(path) && cluster.S3?.Buckets.ContainsKey(BucketPath.GetName(path)) == true;
         bool isPool = cluster.Pools.Contains(path) || _description.Pools.Any(pool => pool.Name == path);
         bool isRestored = data.Any(step => step.Name == path && step.State != RecoveryState.Skipped);
-        return isPool || isRestored || _volumesByPath.Contains(path);
+        return isBucket || isPool || isRestored || _volumesByPath.Contains(path);
     }
 }

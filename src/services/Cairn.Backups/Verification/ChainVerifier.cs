@@ -46,7 +46,7 @@ internal sealed class ChainVerifier(
         List<ChainObject> damaged = [];
         foreach ((int position, SegmentObjects segment) in segments.Index())
         {
-            await VerifySegmentAsync(segment, backup.Size, token);
+            await VerifySegmentAsync(segment, backup.IndexLimit, token);
 
             // The packs of a damaged index have not been read, so a later check must not take them for intact.
             ChainObject[] objects = [.. ChainObject.List(segment)];

@@ -1,0 +1,169 @@
+using Cairn.Admin.S3;
+using Cairn.Backups;
+using Cairn.Backups.Archives;
+using Cairn.Backups.Records;
+using Cairn.Backups.Recovery;
+using Cairn.Buckets;
+using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Records;
+using Cairn.Client;
+using Cairn.Common;
+using Cairn.Maps;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Transfer;
+
+namespace Cairn.Admin.Volumes;
+
+/// <summary>Restores S3 users, and buckets with what they need: an owner, a data pool and the keys for SSE-S3.</summary>
+internal sealed class BucketRestorer(MonitorConnection monitors)
+{
+    private readonly S3Admin _s3 = new(monitors);
+
+    /// <summary>Whether the gateways get access to the original data pool of a bucket if they lack it.</summary>
+    public bool GrantsDataPool { get; init; }
+
+    /// <inheritdoc cref="BucketRestore.OnLost"/>
+    public Action<string>? OnLost { get; init; }
+
+    /// <returns>Null if S3 has not been set up.</returns>
+    public async Task<S3Contents?> ListContentsAsync(CancellationToken token)
+    {
+        try
+        {
+            return await _s3.RunWithLatestMapAsync(ListAsync, token);
+        }
+        catch (CairnException e) when (e.Status == CairnStatus.NotFound)
+        {
+            return null;
+        }
+
+        async Task<S3Contents> ListAsync(BucketStore store)
+        {
+            List<UserRecord> users = await store.Catalog.ListUsersAsync(token).ToListAsync(token);
+            List<BucketRecord> buckets = await store.Catalog.ListBucketsAsync(token).ToListAsync(token);
+            return new S3Contents(
+                users.Select(static user => user.Name).ToHashSet(),
+                buckets.ToDictionary(static bucket => bucket.Name)
+            );
+        }
+    }
+
+    /// <param name="dataPool">The pool for new buckets. The default one is used if it does not exist.</param>
+    public async Task SetUpAsync(string dataPool, CancellationToken token)
+    {
+        OsdMap map = await monitors.GetMapAsync(token);
+        await _s3.PrepareAsync(map.FindPool(dataPool)?.Name, token);
+    }
+
+    public async Task RestoreUserAsync(UserDescription user, CancellationToken token)
+    {
+        SecretSealer seal = await _s3.GetSealerAsync(token);
+        await _s3.RunWithLatestMapAsync(store => store.Users.ImportAsync(user, seal, token), token);
+    }
+
+    /// <returns>What the user should know about the result.</returns>
+    public async Task<IReadOnlyList<string>> RestoreAsync(
+        BackupRepository source,
+        BackupInfo backup,
+        string name,
+        TransferCounter count,
+        CancellationToken token
+    )
+    {
+        BucketRestore restore = await BucketRestore.OpenAsync(source.GetChain(backup.Id), backup, token);
+        restore.OnLost = OnLost;
+        ArchiveHeader header = restore.Header;
+        return await _s3.RunWithLatestMapAsync(RunAsync, token);
+
+        async Task<List<string>> RunAsync(BucketStore store)
+        {
+            // Nothing is changed if the name is taken.
+            await restore.FindDestinationAsync(store, name, token);
+
+            List<string> notes = [];
+            await RestoreMasterKeysAsync(header, notes, token);
+            await RestoreOwnerAsync(store, header, notes, token);
+            long dataPool = await ChooseDataPoolAsync(header.Bucket.DataPool, notes, token);
+            await restore.RunAsync(store, name, dataPool, count, token);
+
+            if (header.Bucket.IsSuspended)
+            {
+                notes.Add("it is suspended, as it was at its backup; see 'cairn s3 review'");
+            }
+
+            return [.. notes.Select(PrintableText.Sanitize)];
+        }
+    }
+
+    /// <summary>Stores the keys that the gateways lack. It never replaces one.</summary>
+    private async Task RestoreMasterKeysAsync(ArchiveHeader header, List<string> notes, CancellationToken token)
+    {
+        if (header.MasterKeys.Count == 0)
+        {
+            return;
+        }
+
+        IReadOnlyDictionary<string, byte[]> present = await new ServiceKeyring(
+            ServiceKeyOwner.S3,
+            monitors
+        ).GetMasterKeysAsync(token);
+        foreach (ArchiveHeader.Types.MasterKey key in header.MasterKeys.Where(key => !present.ContainsKey(key.Name)))
+        {
+            if (key.Value.IsEmpty)
+            {
+                notes.Add(
+                    $"its objects with SSE-S3 CANNOT BE READ: the cluster lacks their key '{key.Name}', which only an "
+                        + "encrypted target stores; restore the monitors' backup, or delete those objects"
+                );
+                continue;
+            }
+
+            Secret secret = new()
+            {
+                Owner = S3Admin.Client,
+                Name = key.Name,
+                Value = key.Value,
+            };
+            await monitors.ApplyAsync(new() { SecretPut = secret }, token);
+        }
+    }
+
+    private async Task RestoreOwnerAsync(
+        BucketStore store,
+        ArchiveHeader header,
+        List<string> notes,
+        CancellationToken token
+    )
+    {
+        string owner = header.Bucket.Settings.Owner;
+        S3CatalogView view = await store.Catalog.GetViewAsync();
+        if (await view.FindUserAsync(owner, token) is not null)
+        {
+            return;
+        }
+
+        await RestoreUserAsync(new UserDescription { Settings = header.Owner?.Settings }, token);
+        notes.Add($"its owner has been created without access keys; run 'cairn s3 key create {owner}'");
+    }
+
+    /// <returns>The ID of the original pool if the gateways can use it, or else 0.</returns>
+    private async Task<long> ChooseDataPoolAsync(string original, List<string> notes, CancellationToken token)
+    {
+        OsdMap map = await monitors.GetMapAsync(token);
+        Pool? pool = map.FindPool(original);
+        if (pool is not null && S3Admin.CanGatewaysUse(map, pool.Name))
+        {
+            return pool.Id;
+        }
+
+        if (pool is not null && GrantsDataPool)
+        {
+            await _s3.GrantDataPoolAsync(pool.Name, token);
+            return pool.Id;
+        }
+
+        notes.Add($"its data is in the pool for new buckets, because the gateways have no pool '{original}'");
+        return 0;
+    }
+}

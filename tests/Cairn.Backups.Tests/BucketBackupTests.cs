@@ -1,0 +1,314 @@
+using System.Collections.Concurrent;
+using Cairn.Backups.Archives;
+using Cairn.Backups.Verification;
+using Cairn.Buckets.Records;
+using Cairn.Client;
+
+namespace Cairn.Backups.Tests;
+
+/// <summary>A cluster with S3 and one user.</summary>
+public sealed class BucketFixture : IAsyncLifetime
+{
+    public InProcessCluster Cluster { get; private set; } = null!;
+
+    public CairnClient Client { get; private set; } = null!;
+
+    public static async Task SetUpS3Async(InProcessCluster cluster)
+    {
+        await cluster.CreatePoolAsync("s3");
+        await cluster.CreatePoolAsync("s3-data");
+        await cluster.CairnAsync("s3", "setup");
+        await cluster.CairnAsync("s3", "user", "create", TestBucket.Owner);
+    }
+
+    public async ValueTask InitializeAsync()
+    {
+        Cluster = await InProcessCluster.StartAsync();
+        await SetUpS3Async(Cluster);
+        Client = await Cluster.ConnectAsync();
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await Client.DisposeAsync();
+        await Cluster.DisposeAsync();
+    }
+}
+
+/// <summary>Backs real buckets up to a target in memory, with pages and segments that are tiny.</summary>
+public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFixture>
+{
+    private static readonly ArchiveOptions Tiny = new()
+    {
+        DataSegmentBytes = 5000,
+        PageBytes = 1000,
+        CheckpointBytes = 6000,
+    };
+
+    private readonly ConcurrentDictionary<string, byte[]> _target = [];
+
+    private TestBucket _bucket = null!;
+
+    [Theory]
+    [InlineData(Versioning.Unversioned)]
+    [InlineData(Versioning.Enabled)]
+    public async Task Every_retained_backup_has_the_content_of_its_time_despite_kills(Versioning versioning)
+    {
+        Random random = new((int)versioning);
+        await CreateBucketAsync(versioning, keys: 0);
+        Queue<(BackupInfo Backup, List<string> Content)> retained = [];
+        for (int round = 0; round < 12; round++)
+        {
+            await ChangeAsync(random, count: random.Next(25));
+            for (int kills = random.Next(3); kills > 0; kills--)
+            {
+                await Record.ExceptionAsync(() => BackUpAsync(MemoryBackupStore.KillAt(random.Next(70))));
+                await ChangeAsync(random, count: 2);
+            }
+
+            BackupResult result = await BackUpAsync();
+            retained.Enqueue((result.Backup, await _bucket.DescribeAsync()));
+            if (retained.Count > 2)
+            {
+                await OpenChain().RemoveAsync(retained.Dequeue().Backup.Name, default);
+            }
+
+            Assert.Null(await OpenChain().CollectAsync(default));
+            foreach ((BackupInfo backup, List<string> content) in retained)
+            {
+                Assert.Equal(content, await DescribeAsync(backup));
+            }
+        }
+
+        Assert.Equal(retained.Last().Content, await RestoreAsync(retained.Last().Backup));
+    }
+
+    [Fact]
+    public async Task The_cost_follows_the_changes_and_dead_data_is_dropped()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 60);
+        await BackUpAsync();
+        await _bucket.PutAsync("k30", 700);
+
+        int requests = 0;
+        BackupResult increment = await BackUpAsync(_ => Task.FromResult(Interlocked.Increment(ref requests)));
+
+        // A data segment, a page and the header each have a pack and an index, and the backup has its marker.
+        Assert.Equal(700, increment.ReadBytes);
+        Assert.Equal(7, (await OpenChain().ListDataAsync(increment.Backup.Name, default)).Count);
+        Assert.InRange(requests, 0, 50);
+
+        await _bucket.Bucket.Changes.DropAsync("backup to memory", default);
+        BackupResult comparison = await BackUpAsync();
+        Assert.Equal((false, 0), (comparison.IsFull, comparison.ReadBytes));
+        Assert.Equal(3, (await OpenChain().ListDataAsync(comparison.Backup.Name, default)).Count);
+
+        foreach (int i in Enumerable.Range(0, 60).Where(static i => i % 5 != 0))
+        {
+            await _bucket.DeleteAsync($"k{i:d2}");
+        }
+
+        await BackUpAsync();
+        BackupResult compacted = await BackUpAsync();
+        ArchiveBase content = (await ArchiveBase.TryReadAsync(OpenChain(), compacted.Backup.Name, default))!;
+        Assert.Equal(11_700, content.Header.Data.Sum(static data => data.Bytes));
+        Assert.Equal(await _bucket.DescribeAsync(), await DescribeAsync(compacted.Backup));
+    }
+
+    [Fact]
+    public async Task A_killed_backup_continues_at_its_checkpoint()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 30);
+        await Assert.ThrowsAsync<BackupException>(() => BackUpAsync(MemoryBackupStore.KillAt(45)));
+
+        BackupResult resumed = await BackUpAsync();
+
+        Assert.True(resumed.IsResumed);
+        Assert.InRange(resumed.ReadBytes, 1, 24_000);
+        Assert.Null(await OpenChain().CollectAsync(default));
+        Assert.Equal(await _bucket.DescribeAsync(), await DescribeAsync(resumed.Backup));
+    }
+
+    [Fact]
+    public async Task A_key_that_is_replaced_during_the_backup_is_not_taken_for_deleted()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 10);
+        await _bucket.PutAsync("large", 1_100_000);
+        bool isReplaced = false;
+
+        BackupResult result = await BackUpAsync(ReplaceAsync);
+
+        Assert.True(isReplaced);
+        Assert.Equal(await _bucket.DescribeAsync(), await DescribeAsync(result.Backup));
+
+        // All histories have been read when the first data is stored, but the large version has not been opened.
+        async Task ReplaceAsync(int _)
+        {
+            if (!isReplaced && _target.Keys.Any(static path => path.StartsWith("data/", StringComparison.Ordinal)))
+            {
+                isReplaced = true;
+                await _bucket.PutAsync("large", 10);
+            }
+        }
+    }
+
+    [Fact]
+    public async Task The_next_backup_avoids_any_damaged_file()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 12);
+        await BackUpAsync();
+        KeyValuePair<string, byte[]>[] intact = [.. _target];
+        List<string> content = await _bucket.DescribeAsync();
+
+        var files = intact.Where(static file =>
+            file.Key.StartsWith("data/", StringComparison.Ordinal) && file.Value.Length > 0
+        );
+        foreach ((string path, _) in files)
+        {
+            _target.Clear();
+            Array.ForEach(intact, file => _target[file.Key] = file.Value);
+            _target[path] = [1, 2, 3];
+            VerificationProgress progress = new(null, static (_, _, _) => { });
+            ChainRecord findings = await ChainCheck.RunAsync(OpenChain(), new(), isScrubDue: true, progress, default);
+
+            BackupResult next = await BackUpAsync(findings: findings);
+
+            Assert.Equal(content, await DescribeAsync(next.Backup));
+        }
+    }
+
+    [Fact]
+    public async Task A_page_whose_damage_is_unknown_does_not_stop_the_next_backup()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 12);
+        BackupInfo first = (await BackUpAsync()).Backup;
+        ArchiveBase content = (await ArchiveBase.TryReadAsync(OpenChain(), first.Name, default))!;
+        _target[$"data/{first.Chain}/{first.Name}/{content.Header.Pages[0].Number}.0"] = [1];
+        await _bucket.PutAsync("k00", 10);
+
+        BackupResult next = await BackUpAsync();
+
+        Assert.Equal(await _bucket.DescribeAsync(), await DescribeAsync(next.Backup));
+    }
+
+    [Fact]
+    public async Task A_failed_restore_leaves_a_suspended_bucket_and_can_skip_the_damage()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 12);
+        BackupInfo backup = (await BackUpAsync()).Backup;
+        List<string> content = await _bucket.DescribeAsync();
+        _target[$"data/{backup.Chain}/{backup.Name}/0.0"] = [1];
+        BucketRestore restore = await BucketRestore.OpenAsync(OpenChain(), backup, default);
+        string original = _bucket.Bucket.Record.Name;
+
+        BackupException taken = await Assert.ThrowsAsync<BackupException>(() => RunAsync(original));
+        BackupException damage = await Assert.ThrowsAsync<BackupException>(() => RunAsync("partial"));
+        _bucket = await TestBucket.OpenAsync(s3.Client, "partial");
+        BackupException refusal = await Assert.ThrowsAsync<BackupException>(() => BackUpAsync());
+
+        Assert.Equal(
+            [ErrorCode.AlreadyExists, ErrorCode.DataCorrupt, ErrorCode.Refused],
+            [taken.Code, damage.Code, refusal.Code]
+        );
+        Assert.True(_bucket.Store.Catalog.IsSuspended(_bucket.Bucket.Record));
+
+        ConcurrentQueue<string> lost = [];
+        restore.OnLost = lost.Enqueue;
+        await RunAsync("partial");
+
+        _bucket = await TestBucket.OpenAsync(s3.Client, "partial");
+        Assert.Equal(5, lost.Count);
+        Assert.Equal(content[5..], await _bucket.DescribeAsync());
+        Assert.False(_bucket.Store.Catalog.IsSuspended(_bucket.Bucket.Record));
+
+        Task RunAsync(string name) => restore.RunAsync(_bucket.Store, name, dataPool: 0, progress: null, default);
+    }
+
+    private async Task CreateBucketAsync(Versioning versioning, int keys)
+    {
+        _bucket = await TestBucket.CreateAsync(s3.Client, $"{Guid.NewGuid():N}", versioning);
+        for (int i = 0; i < keys; i++)
+        {
+            await _bucket.PutAsync($"k{i:d2}", 1000);
+        }
+    }
+
+    private async Task ChangeAsync(Random random, int count)
+    {
+        // The last two sort differently in UTF-8 and in UTF-16.
+        string[] prefixes = ["a", "\uFF21", "\U0001F600"];
+        for (int i = 0; i < count; i++)
+        {
+            string key = $"{prefixes[random.Next(prefixes.Length)]}{random.Next(10)}";
+            List<VersionDescription> history = await _bucket.Bucket.Histories.ReadAsync(key, default);
+            ObjectRecord? version = history.Count == 0 ? null : history[random.Next(history.Count)].Attributes;
+            Pair tag = new() { Name = $"{random.Next()}" };
+
+            await (
+                random.Next(6) switch
+                {
+                    0 => _bucket.DeleteAsync(key),
+                    1 when version is not null => _bucket.DeleteAsync(key, version.Id),
+                    2 when version is { IsDeleteMarker: false } => _bucket.Bucket.ModifyAsync(
+                        key,
+                        version.Id,
+                        v => v!.Tags.Add(tag),
+                        default
+                    ),
+                    _ => _bucket.PutAsync(key, size: random.Next(4) * random.Next(2500)),
+                }
+            );
+        }
+    }
+
+    private BackupChain OpenChain(Func<int, Task>? beforeRequest = null)
+    {
+        MemoryBackupStore store = new(_target) { BeforeRequest = beforeRequest ?? (static _ => Task.CompletedTask) };
+        return new BackupChain(store, new BackupObjectCodec(key: null), BucketPath.GetChainId(_bucket.Bucket.Record));
+    }
+
+    private async Task<BackupResult> BackUpAsync(Func<int, Task>? beforeRequest = null, ChainRecord? findings = null)
+    {
+        BucketBackup backup = new(
+            OpenChain(beforeRequest),
+            _bucket.Store,
+            _bucket.Bucket.Record,
+            new StartRecord { Target = "memory" }
+        )
+        {
+            Options = Tiny,
+            Findings = findings ?? new ChainRecord(),
+        };
+        return Assert.Single(await backup.RunAsync(default));
+    }
+
+    private async Task<List<string>> DescribeAsync(BackupInfo backup)
+    {
+        ArchiveReader reader = new(OpenChain(), await OpenChain().ReadManifestAsync(backup.Name, default));
+        ArchiveHeader header = await reader.ReadHeaderAsync(default);
+        List<string> lines = [];
+        long liveBytes = 0;
+        foreach (ArchiveHeader.Types.Page page in header.Pages)
+        {
+            foreach (ArchivedKey key in (await reader.ReadPageAsync(page.Number, default)).Keys)
+            {
+                foreach (ArchivedVersion version in key.Versions)
+                {
+                    lines.Add(await TestBucket.DescribeAsync(key.Key, version.Description, reader.Open(version)));
+                    liveBytes += version.Description.Attributes.Size;
+                }
+            }
+        }
+
+        Assert.Equal(liveBytes, header.Data.Sum(static data => data.LiveBytes));
+        return lines;
+    }
+
+    private async Task<List<string>> RestoreAsync(BackupInfo backup)
+    {
+        string name = $"{Guid.NewGuid():N}";
+        BucketRestore restore = await BucketRestore.OpenAsync(OpenChain(), backup, default);
+        await restore.RunAsync(_bucket.Store, name, dataPool: 0, progress: null, default);
+        return await (await TestBucket.OpenAsync(s3.Client, name)).DescribeAsync();
+    }
+}

@@ -1,0 +1,159 @@
+using System.Security.Cryptography;
+using Cairn.BackupService;
+using Cairn.Buckets;
+using Cairn.Buckets.Records;
+using Cairn.Client;
+using Cairn.Control;
+using Cairn.Maps.Auth;
+
+namespace Cairn.Backups.Tests;
+
+/// <summary>Tests policies for buckets, and the recovery of S3 into another cluster.</summary>
+public sealed class BucketRecoveryTests
+{
+    private const string MasterKeyName = "sse-s3/test";
+
+    private static readonly byte[] MasterKey = RandomNumberGenerator.GetBytes(32);
+
+    [Fact]
+    public async Task Buckets_come_back_with_their_users_and_keys_and_continue_their_chains()
+    {
+        await using InProcessCluster lost = await InProcessCluster.StartAsync();
+        await using InProcessCluster fresh = await InProcessCluster.StartAsync();
+        await using CairnClient client = await lost.ConnectAsync();
+        string target = Directory.CreateDirectory($"{lost.DataDirectory}/target").FullName;
+        string keyFile = $"{lost.DataDirectory}/key";
+        await File.WriteAllTextAsync(keyFile, new string('k', 64));
+
+        TestBucket photos = await CreatePhotosAsync(lost, client);
+        TestBucket scratch = await TestBucket.CreateAsync(client, "scratch", Versioning.Unversioned);
+        await lost.CairnAsync("backup", "target", "add", "local", target, "--key-file", keyFile);
+        await lost.CairnAsync("backup", "policy", "add", "all", "local", "yearly=1", "--from", "s3://");
+        await lost.CairnAsync("backup", "setup");
+        await RunServiceAsync(lost, ["backup", "status"], static status => status.Split(" ok\n").Length == 3);
+
+        string[] recover = ["backup", "recover", target, "--key-file", keyFile];
+        await scratch.Bucket.RemoveAsync();
+        await RunServiceAsync(lost, [.. recover, "--dry-run"], static plan =>
+            plan.Contains("it had been removed", StringComparison.Ordinal)
+        );
+
+        // Without a recovery key, the monitors refuse to store the key for SSE-S3.
+        CliResult refused = await fresh.TryCairnAsync([.. recover, "--only", "s3://photos"]);
+        ErrorAssert.Mentions(refused.Output, "failed: 1", "cairn encryption recovery-key create");
+        await CreateRecoveryKeyAsync(fresh);
+        await fresh.CairnAsync(recover);
+        Assert.DoesNotContain("planned", await fresh.CairnAsync([.. recover, "--dry-run"]));
+
+        await using CairnClient freshClient = await fresh.ConnectAsync();
+        TestBucket restored = await TestBucket.OpenAsync(freshClient, "photos");
+        Assert.Equal(await photos.DescribeAsync(), await restored.DescribeAsync());
+        Assert.Equal(await lost.CairnAsync("s3", "user", "ls"), await fresh.CairnAsync("s3", "user", "ls"));
+        Assert.Equal(await lost.CairnAsync("backup", "policy", "ls"), await fresh.CairnAsync("backup", "policy", "ls"));
+        await fresh.CairnAsync("secret", "check");
+        await fresh.CairnAsync("s3", "setup");
+        await using ServiceClient gateway = Connect(fresh, ClientCaps.S3Gateway);
+        Assert.Equal(MasterKey, await gateway.Secrets.GetAsync(MasterKeyName));
+
+        await restored.PutAsync("new", 100);
+        ErrorAssert.Mentions(
+            await fresh.CairnAsync("backup", "create", "local", "s3://photos"),
+            "incremental",
+            "read 100 B"
+        );
+    }
+
+    [Fact]
+    public async Task An_unencrypted_target_and_its_service_get_no_secrets_and_a_full_cluster_is_backed_up()
+    {
+        await using InProcessCluster cluster = await InProcessCluster.StartAsync();
+        await using CairnClient client = await cluster.ConnectAsync();
+        string target = Directory.CreateDirectory($"{cluster.DataDirectory}/target").FullName;
+        TestBucket photos = await CreatePhotosAsync(cluster, client);
+        await cluster.CairnAsync("backup", "target", "add", "local", target);
+
+        string[] add = ["backup", "policy", "add", "all", "local", "yearly=1", "--from", "s3://photos"];
+        CliResult grouped = await cluster.TryCairnAsync([.. add, "--group"]);
+        CliResult added = await cluster.TryCairnAsync(add);
+        await cluster.CairnAsync("backup", "setup");
+        await RunServiceAsync(cluster, ["backup", "status"], static status =>
+            status.Contains(" ok\n", StringComparison.Ordinal)
+        );
+        await RunServiceAsync(cluster, ["backup", "recover", target, "--dry-run"], static plan =>
+            plan.Contains("alice", StringComparison.Ordinal)
+        );
+
+        Assert.Contains("cannot have a group", grouped.Error);
+        ErrorAssert.Mentions(added.Error, "is not encrypted", "object_prefix=index.");
+        foreach (string entity in new[] { ClientCaps.BackupService, ClientCaps.S3Gateway })
+        {
+            ServiceKeyring keyring = new(ServiceKeyOwner.S3, () => Connect(cluster, entity), TimeProvider.System);
+            await Assert.ThrowsAsync<AdminException>(() => keyring.GetMasterKeysAsync());
+        }
+
+        await photos.PutAsync("new", 100);
+        await cluster.CairnAsync("osd", "set", "full");
+        await Hang.UntilAsync(async () =>
+            await Record.ExceptionAsync(() => photos.PutAsync($"{Guid.NewGuid()}", 1)) is NoSpaceException
+        );
+        string created = await cluster.CairnAsync("backup", "create", "local", "s3://photos");
+        await cluster.CairnAsync("osd", "unset", "full");
+        await cluster.WaitForCleanAsync();
+
+        string id = created.Split(':')[0].Split(' ')[^1];
+        CliResult asFile = await cluster.TryCairnAsync("backup", "restore", "local", id, "--file", $"{target}/image");
+        await cluster.CairnAsync("backup", "restore", "local", id, "--bucket", "copy");
+        Assert.Contains("restore it with --bucket", asFile.Error);
+        Assert.Equal(await photos.DescribeAsync(), await (await TestBucket.OpenAsync(client, "copy")).DescribeAsync());
+
+        await using (ServiceClient gateway = Connect(cluster, ClientCaps.S3Gateway))
+        {
+            await gateway.Secrets.RemoveAsync(MasterKeyName);
+        }
+
+        CliResult withoutKey = await cluster.TryCairnAsync("backup", "restore", "local", id, "--bucket", "unreadable");
+        Assert.Contains("CANNOT BE READ", withoutKey.Error);
+    }
+
+    private static ServiceClient Connect(InProcessCluster cluster, string entity) =>
+        new(CairnClientOptions.FromFile(cluster.ConfPath, entity));
+
+    private static Task<string> CreateRecoveryKeyAsync(InProcessCluster cluster) =>
+        cluster.CairnAsync("encryption", "recovery-key", "create", $"{cluster.DataDirectory}/recovery.key");
+
+    /// <summary>Creates a bucket with several versions, one of which needs two packs, and one a key for SSE-S3.</summary>
+    private static async Task<TestBucket> CreatePhotosAsync(InProcessCluster cluster, CairnClient client)
+    {
+        await BucketFixture.SetUpS3Async(cluster);
+        await cluster.CreatePoolAsync(BackupCatalog.PoolName);
+        await CreateRecoveryKeyAsync(cluster);
+        await using ServiceClient gateway = Connect(cluster, ClientCaps.S3Gateway);
+        await gateway.Secrets.PutAsync(MasterKeyName, MasterKey);
+
+        TestBucket photos = await TestBucket.CreateAsync(client, "photos", Versioning.Enabled);
+        await photos.PutAsync("cat", 4_200_000);
+        await photos.PutAsync("cat", 10);
+        await photos.DeleteAsync("cat");
+        Payload secret = new(new MemoryStream(new byte[9000]), 9000, MasterKey);
+        await photos.PutAsync("secret", secret, new EncryptionRecord { MasterKey = MasterKeyName });
+        return photos;
+    }
+
+    /// <summary>Runs the backup service until the output of a command meets a condition.</summary>
+    private static async Task RunServiceAsync(InProcessCluster cluster, string[] command, Func<string, bool> isDone)
+    {
+        await using InProcessService service = InProcessService.Start(
+            BackupCommandLine.Build(),
+            "--conf",
+            cluster.ConfPath
+        );
+        await Hang.UntilAsync(
+            () => cluster.CairnAsync(command),
+            output =>
+            {
+                Assert.DoesNotContain("failed", output);
+                return isDone(output);
+            }
+        );
+    }
+}
