@@ -58,7 +58,9 @@ def wait_until(condition):
 
 
 def connect(endpoint, key):
-    return boto3.client("s3", endpoint_url=endpoint, aws_access_key_id=key[0], aws_secret_access_key=key[1], region_name="us-east-1")
+    return boto3.client(
+        "s3", endpoint_url=endpoint, aws_access_key_id=key[0], aws_secret_access_key=key[1], region_name="us-east-1"
+    )
 
 
 def list_versions(client, bucket, prefix=""):
@@ -97,7 +99,9 @@ class Cluster:
         """Starts an S3 gateway, and returns a client once it is ready."""
         self.cairn("s3", "setup")
         address = f"{self.host}:7490"
-        self.gateway = start(f"{self.name}-s3.log", "cairn-s3", "--conf", self.conf, "--no-access-log", "--http", address)
+        self.gateway = start(
+            f"{self.name}-s3.log", "cairn-s3", "--conf", self.conf, "--no-access-log", "--http", address
+        )
         wait_until(lambda: run("curl", "-s", f"http://{address}/", check=False).returncode == 0)
         return connect(f"http://{address}", key)
 
@@ -163,7 +167,9 @@ def fill_buckets(client, rng):
     """Writes objects with metadata and tags, versions, delete markers, locks and a multipart upload."""
     for key in range(40):
         body = rng.randbytes(rng.choice([0, 100, 5000, 300_000]))
-        client.put_object(Bucket="plain", Key=f"a b/{key}", Body=body, Metadata={"n": str(key)}, Tagging=f"t={rng.random()}")
+        client.put_object(
+            Bucket="plain", Key=f"a b/{key}", Body=body, Metadata={"n": str(key)}, Tagging=f"t={rng.random()}"
+        )
 
     for _ in range(60):
         key = f"k{rng.randrange(15)}"
@@ -208,7 +214,9 @@ def describe_version(client, bucket, entry):
 
 def describe(cluster, client):
     """Returns the state that a recovery must bring back."""
-    state = {"policies": [policy for policy in cluster.query("backup", "policy", "ls") if policy["target"] == "offsite"]}
+    state = {
+        "policies": [policy for policy in cluster.query("backup", "policy", "ls") if policy["target"] == "offsite"]
+    }
     for pool in cluster.query("pool", "ls"):
         state[pool["name"]] = (pool["type"], pool["size"], pool["data_shards"])
 
@@ -239,7 +247,9 @@ def recover(cluster, location, key, expected):
     assert not cluster.query("pool", "ls"), "the dry run has created a pool"
 
     killed = start(f"{cluster.name}-recover.log", "cairn", "--conf", cluster.conf, *command)
-    wait_until(lambda: cluster.cairn("volume", "ls", "vms", check=False).stdout.count("\n") > 2 or killed.poll() is not None)
+    wait_until(
+        lambda: cluster.cairn("volume", "ls", "vms", check=False).stdout.count("\n") > 2 or killed.poll() is not None
+    )
     stop(killed)
 
     steps = cluster.query(*command)
@@ -247,13 +257,19 @@ def recover(cluster, location, key, expected):
 
     client = cluster.start_gateway(key)
     found = describe(cluster, client)
-    differences = {name: (expected.get(name), found.get(name)) for name in expected | found if expected.get(name) != found.get(name)}
+    differences = {
+        name: (expected.get(name), found.get(name))
+        for name in expected | found
+        if expected.get(name) != found.get(name)
+    }
     assert not differences, differences
 
     log = cluster.run_service(rows=len(cluster.list_volumes()) + len(S3_BUCKETS))
     assert "full=True" not in log, log
     resumed = sum(step["state"] == "exists" for step in steps)
-    print(f"{cluster.name}: {len(steps)} steps, {resumed} before the kill; all bytes match; {log.count('full=False')} increments")
+    print(
+        f"{cluster.name}: {len(steps)} steps, {resumed} before the kill; all bytes match; {log.count('full=False')} increments"
+    )
     return client
 
 
@@ -265,7 +281,9 @@ def check_locks_are_extended(cluster, endpoint, location):
     root = connect(endpoint, ROOT_KEY)
     oldest = min(list_versions(root, BUCKET, "prefix/data/"), key=lambda entry: entry["LastModified"])
     wanted = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=44)
-    wait_until(lambda: root.get_object_retention(Bucket=BUCKET, Key=oldest["Key"])["Retention"]["RetainUntilDate"] > wanted)
+    wait_until(
+        lambda: root.get_object_retention(Bucket=BUCKET, Key=oldest["Key"])["Retention"]["RetainUntilDate"] > wanted
+    )
     print("the service has extended the lock of the oldest data")
 
 
@@ -274,9 +292,13 @@ def add_standby(cluster, standby):
     conf = str(Path("mirror-key", "mirror.conf").resolve())
     profile = "profile volumes pool=standby"
     standby.cairn("pool", "create", "standby")
-    standby.cairn("auth", "add", "client.mirror", "mon", f"{profile}, profile volumes-backup pool=standby", "osd", profile)
+    standby.cairn(
+        "auth", "add", "client.mirror", "mon", f"{profile}, profile volumes-backup pool=standby", "osd", profile
+    )
     token = standby.cairn("auth", "token", "client.mirror", "--keep-old").stdout
-    subprocess.run(["cairn", "auth", "join", "--conf", conf, "-"], input=token, text=True, capture_output=True, check=True)
+    subprocess.run(
+        ["cairn", "auth", "join", "--conf", conf, "-"], input=token, text=True, capture_output=True, check=True
+    )
 
     cluster.cairn("backup", "target", "add-cluster", "dr", conf, "client.mirror", "standby")
     cluster.cairn("backup", "create", "dr", *GROUP)
@@ -295,7 +317,9 @@ def attack_bucket(cluster, endpoint, rng):
         version = {"Bucket": BUCKET, "Key": entry["Key"], "VersionId": entry["VersionId"]}
         for until in past, forever:
             retention = {"Mode": "COMPLIANCE", "RetainUntilDate": until}
-            assert is_refused(client.put_object_retention, **version, Retention=retention, BypassGovernanceRetention=True)
+            assert is_refused(
+                client.put_object_retention, **version, Retention=retention, BypassGovernanceRetention=True
+            )
         assert is_refused(client.delete_object, **version, BypassGovernanceRetention=True), version
 
         if entry["IsLatest"] and rng.random() < 0.5:

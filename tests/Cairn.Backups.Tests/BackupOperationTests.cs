@@ -65,7 +65,14 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
         BackupInfo stored = await source.ListAsync().SingleAsync();
         OperationRequest request = BackupRequests.ForRestore(_name, await ReadTargetAsync(), stored.Id);
         request.Successor = OperationSuccessor.Worker;
-        var job = await RestoreJob.BeginAsync(request, stored, fixture.Pool, $"{_name}-2", new RestoreOptions(), default);
+        var job = await RestoreJob.BeginAsync(
+            request,
+            stored,
+            fixture.Pool,
+            $"{_name}-2",
+            new RestoreOptions(),
+            default
+        );
         await job.Volume.WriteAsync(0, _data);
         job.Run.SetCheckpoint(new OperationCheckpoint { Offset = SegmentMap.Bytes });
         ConcurrentQueue<string> read = new();
@@ -296,7 +303,8 @@ public sealed class BackupOperationTests(BackupFixture fixture) : IClassFixture<
         await run.RunAsync(BackUpAsync, default);
         return Assert.Single(results).Backup.Id;
 
-        async Task BackUpAsync(CancellationToken token) => results = await new BackupRun(_catalog, order, run).RunAsync(token);
+        async Task BackUpAsync(CancellationToken token) =>
+            results = await new BackupRun(_catalog, order, run).RunAsync(token);
     }
 
     private async Task<MemoryBucket> UseBucketAsync()

@@ -50,7 +50,18 @@ public sealed class ClusterRecoveryTests
         await cluster.CairnAsync("volume", "set", "vms/db", "label", "vm=one");
         await cluster.CairnAsync("volume", "set", "vms/log", "label", "vm=one");
         await cluster.CairnAsync("backup", "target", "add", "local", target);
-        await cluster.CairnAsync("backup", "policy", "add", "all", "local", "yearly=1", "--from", "vms", "--group-by", "vm");
+        await cluster.CairnAsync(
+            "backup",
+            "policy",
+            "add",
+            "all",
+            "local",
+            "yearly=1",
+            "--from",
+            "vms",
+            "--group-by",
+            "vm"
+        );
         await cluster.CairnAsync("backup", "setup");
 
         await using (StartService(cluster))

@@ -44,7 +44,9 @@ internal sealed class LockedBucket(LockRule rule) : IVersionedStore
     public Task<List<string>> ListAsync(string path, CancellationToken token)
     {
         IEnumerable<string> names = _objects
-            .Where(entry => entry.Key.StartsWith($"{path}/", StringComparison.Ordinal) && entry.Value[0].Content is not null)
+            .Where(entry =>
+                entry.Key.StartsWith($"{path}/", StringComparison.Ordinal) && entry.Value[0].Content is not null
+            )
             .Select(entry => entry.Key[(path.Length + 1)..].Split('/')[0]);
         return Task.FromResult(names.Distinct().ToList());
     }
@@ -52,7 +54,11 @@ internal sealed class LockedBucket(LockRule rule) : IVersionedStore
     public IAsyncEnumerable<StoredVersion[]> ListVersionsAsync(string prefix, CancellationToken token)
     {
         List<StoredVersion[]> listed = [];
-        foreach ((string path, List<Entry> versions) in _objects.Where(o => o.Key.StartsWith(prefix, StringComparison.Ordinal)))
+        foreach (
+            (string path, List<Entry> versions) in _objects.Where(o =>
+                o.Key.StartsWith(prefix, StringComparison.Ordinal)
+            )
+        )
         {
             listed.Add([.. versions.Select(entry => entry.Describe(path, isLatest: entry == versions[0]))]);
         }
@@ -70,7 +76,8 @@ internal sealed class LockedBucket(LockRule rule) : IVersionedStore
     public Task<bool> IsLockedAsync(string path, DateTimeOffset until, CancellationToken token) =>
         Task.FromResult(_objects[path][0].LockedUntil >= until);
 
-    public Task ReinstateAsync(StoredVersion version, CancellationToken token) => Add(version.Path, Find(version).Content);
+    public Task ReinstateAsync(StoredVersion version, CancellationToken token) =>
+        Add(version.Path, Find(version).Content);
 
     public Task<BucketProtection> InspectAsync(CancellationToken token) =>
         Task.FromResult(new BucketProtection(rule, HasVersions: true, CanDeleteVersions: false));

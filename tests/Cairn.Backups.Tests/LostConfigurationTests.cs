@@ -61,7 +61,7 @@ public sealed class LostConfigurationTests(BackupFixture fixture) : IClassFixtur
         VolumeInfo volume = await fixture.Pool.GetAsync("db");
         TargetRecord target = await catalog.ReadTargetAsync(Name, default);
         BackupOrder order = new(Name, target, [volume]) { Policy = Name };
-        await using BackupLocks held = await catalog.LockAsync(order, static _ => { }, default);
+        await using ChainLocks held = await catalog.LockAsync(order, static _ => { }, default);
         OperationRun? run = await catalog.TryStartAsync(BackupRequests.ForPolicy(order), default);
         await run!.RunAsync(new BackupRun(catalog, order, run).RunAsync, default);
 

@@ -49,7 +49,9 @@ public sealed class ObjectLockTests : IAsyncLifetime
         await TargetRewinder.RunAsync(_bucket, beforeAttack, isDryRun: false, default);
 
         await AssertRestorableAsync();
-        StoredVersion[] unneeded = await _bucket.ListVersionsAsync($"data/{ChainId}/{First}/1.0", default).SingleAsync();
+        StoredVersion[] unneeded = await _bucket
+            .ListVersionsAsync($"data/{ChainId}/{First}/1.0", default)
+            .SingleAsync();
         Assert.DoesNotContain(unneeded, version => !version.IsDeleteMarker && version.Written <= beforeAttack);
 
         RewindResult repeated = await TargetRewinder.RunAsync(_bucket, beforeAttack, isDryRun: false, default);
@@ -66,7 +68,9 @@ public sealed class ObjectLockTests : IAsyncLifetime
         await RunServiceAsync(days: 100);
 
         Assert.Equal(1, _tamperReports);
-        StoredVersion[] versions = await _bucket.ListVersionsAsync($"data/{ChainId}/{First}/0.0", default).SingleAsync();
+        StoredVersion[] versions = await _bucket
+            .ListVersionsAsync($"data/{ChainId}/{First}/0.0", default)
+            .SingleAsync();
         Assert.Contains(versions, version => version.Written == beforeAttack);
     }
 
@@ -136,7 +140,10 @@ public sealed class ObjectLockTests : IAsyncLifetime
     {
         SegmentIndex index = new()
         {
-            Packs = { new SegmentIndex.Types.Pack { Owner = First, Blocks = 1 } },
+            Packs =
+            {
+                new SegmentIndex.Types.Pack { Owner = First, Blocks = 1 },
+            },
             Extents = { new SegmentIndex.Types.Extent { Count = 1 } },
         };
         await Chain.EncodePack(First, number, number: 0, new byte[SegmentMap.BlockBytes])(default);

@@ -580,14 +580,14 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
     }
 
     /// <summary>Takes the locks of some chains in a target, or returns null if one of them is held.</summary>
-    internal Task<BackupLocks?> TryLockAsync(string target, IEnumerable<string> chains, CancellationToken token) =>
-        BackupLocks.TakeAsync(chains, chain => TryLockChainAsync(target, chain, token));
+    internal Task<ChainLocks?> TryLockAsync(string target, IEnumerable<string> chains, CancellationToken token) =>
+        ChainLocks.TakeAsync(chains, chain => TryLockChainAsync(target, chain, token));
 
     /// <summary>Takes the locks of an order.</summary>
     /// <param name="onWaiting">Receives the reason if that has to wait.</param>
-    internal async Task<BackupLocks> LockAsync(BackupOrder order, Action<string> onWaiting, CancellationToken token)
+    internal async Task<ChainLocks> LockAsync(BackupOrder order, Action<string> onWaiting, CancellationToken token)
     {
-        BackupLocks? locks = await BackupLocks.TakeAsync(order.Chains, LockChainAsync);
+        ChainLocks? locks = await ChainLocks.TakeAsync(order.Chains, LockChainAsync);
         Invariant.Require(locks is not null, "waiting for a lock must yield it");
         return locks;
 

@@ -115,7 +115,7 @@ public sealed class BackupRepository : IDisposable
             );
         }
 
-        RestorePoints points = await RestorePoints.ReadAsync([GetChain(id)], cancellationToken);
+        BackupListing points = await BackupListing.ReadAsync([GetChain(id)], cancellationToken);
         List<BackupInfo> members = [];
         foreach ((string chain, string volume) in backup.Record!.Group)
         {

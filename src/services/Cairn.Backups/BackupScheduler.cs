@@ -243,7 +243,8 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
         }
     }
 
-    private static bool IsRemoval(CairnException failure) => failure is VolumeNotFoundException or PoolNotFoundException;
+    private static bool IsRemoval(CairnException failure) =>
+        failure is VolumeNotFoundException or PoolNotFoundException;
 
     /// <summary>Returns the status of a source whose volumes cannot be listed.</summary>
     private static StatusRecord CreateSourceFailure(CairnException failure)
@@ -804,7 +805,7 @@ public sealed class BackupScheduler(CairnClient client, PoolContext pool, Servic
     {
         // A group that is too large fails without using a chain, and its locks could exceed the limit of their object.
         IEnumerable<string> chains = group.Take(GroupBackup.MaxVolumes).Select(static job => job.ChainId);
-        await using BackupLocks? held = await _catalog.TryLockAsync(group[0].Policy.Target, chains, token);
+        await using ChainLocks? held = await _catalog.TryLockAsync(group[0].Policy.Target, chains, token);
         if (held is null)
         {
             return;

@@ -39,7 +39,7 @@ internal static class ChainPruner
             return [];
         }
 
-        RestorePoints points = await RestorePoints.ReadAsync([.. chains.Select(static pruned => pruned.Chain)], token);
+        BackupListing points = await BackupListing.ReadAsync([.. chains.Select(static pruned => pruned.Chain)], token);
 
         List<BackupInfo> expired = [];
         foreach (PrunedChain pruned in chains)

@@ -51,7 +51,7 @@ internal sealed class BackupOperations(
         request.Successor = await ChooseBackupSuccessorAsync(order, token);
 
         BackupStarter starter = new(catalog, request, monitors.Notify);
-        (OperationRun run, BackupLocks held) = await starter.StartBackupAsync(order, token);
+        (OperationRun run, ChainLocks held) = await starter.StartBackupAsync(order, token);
 
         // Each attempt takes a new snapshot.
         string names = string.Join(' ', order.Chains.Select(order.GetName));

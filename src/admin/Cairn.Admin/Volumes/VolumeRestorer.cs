@@ -104,7 +104,11 @@ internal sealed class VolumeRestorer(MonitorConnection monitors, BackupRepositor
     }
 
     /// <summary>Returns the operation that has restored a backup to a volume, or has begun to, or null.</summary>
-    private async Task<OperationRecord?> FindRestoreAsync(BackupInfo backup, VolumeInfo? volume, CancellationToken token)
+    private async Task<OperationRecord?> FindRestoreAsync(
+        BackupInfo backup,
+        VolumeInfo? volume,
+        CancellationToken token
+    )
     {
         if (volume is null)
         {

@@ -24,7 +24,10 @@ internal static class BackupRecoveryCommands
                 "Restore only this pool, volume (POOL/NAME) or bucket (s3://NAME), and no policies. Can be repeated."
             );
             Parameter<bool> removed = Flag("--include-removed", "Also restore what the cluster had removed.");
-            Parameter<Guid?> cluster = Value<Guid?>("--cluster ID", "The lost cluster, if several have used the target.");
+            Parameter<Guid?> cluster = Value<Guid?>(
+                "--cluster ID",
+                "The lost cluster, if several have used the target."
+            );
             Parameter<bool> drill = Flag(
                 "--drill",
                 "Restore only the data, and never write to the target, because the original cluster still uses it."
@@ -121,7 +124,9 @@ internal static class BackupRecoveryCommands
         }
 
         bool hasPolicies = !options.IsDrill && steps.Any(static step => step.Kind == RecoveryKind.Policy);
-        return hasPolicies ? $"{summary}; to continue the backups, run 'cairn backup setup' and start cairn-backup" : summary;
+        return hasPolicies
+            ? $"{summary}; to continue the backups, run 'cairn backup setup' and start cairn-backup"
+            : summary;
     }
 
     private static async Task RewindAsync(Invocation cli, string url, DateTimeOffset? time, bool isDryRun)
@@ -137,6 +142,8 @@ internal static class BackupRecoveryCommands
         string verb = isDryRun ? "would return" : "returned";
         string counts = $"{result.Reinstated} reinstated, {result.Hidden} hidden, {result.Unchanged} unchanged";
         string next = isDryRun ? "" : "; run 'cairn backup verify' for it";
-        await cli.Show(result, _ => [$"{verb} the target to {BackupCommands.FormatTime(time)} (objects: {counts}){next}"]);
+        await cli.Show(result, _ =>
+            [$"{verb} the target to {BackupCommands.FormatTime(time)} (objects: {counts}){next}"]
+        );
     }
 }

@@ -48,6 +48,8 @@ internal static class VolumeOriginPolicy
     public static CatalogVolume Apply(CatalogEditor editor, CatalogVolume volume, VolumeOrigin origin)
     {
         RequireAllowed(editor, origin);
-        return editor.Update(volume, record => record.Former.Add(new FormerVolume { Pool = origin.Pool, Id = origin.Id }));
+        return editor.Update(volume, record =>
+            record.Former.Add(new FormerVolume { Pool = origin.Pool, Id = origin.Id })
+        );
     }
 }

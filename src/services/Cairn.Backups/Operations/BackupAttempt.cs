@@ -46,10 +46,7 @@ internal sealed class BackupAttempt(
 
     /// <summary>Carries out an order whose locks the caller holds.</summary>
     /// <returns>The new backup, preceded by an interrupted one if that was completed first.</returns>
-    public async Task<IReadOnlyList<BackupResult>> BackUpAsync(
-        BackupOrder order,
-        CancellationToken token
-    )
+    public async Task<IReadOnlyList<BackupResult>> BackUpAsync(BackupOrder order, CancellationToken token)
     {
         IReadOnlyList<BackupResult> results = [];
         await RunAsync(async stopping => results = await BackUpLockedAsync(order, stopping), token);
@@ -136,7 +133,7 @@ internal sealed class BackupAttempt(
             throw new BackupException(ErrorCode.PermissionDenied, "the service continues only backups of one volume");
         }
 
-        await using BackupLocks held = await catalog.LockAsync(order, SetWaitReason, token);
+        await using ChainLocks held = await catalog.LockAsync(order, SetWaitReason, token);
         SetWaitReason(null);
         await BackUpLockedAsync(order, token);
 

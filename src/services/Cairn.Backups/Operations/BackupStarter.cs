@@ -13,11 +13,11 @@ internal sealed class BackupStarter(BackupCatalog catalog, OperationRequest requ
     private string _lastNotice = "";
 
     /// <returns>The run, and the locks of the chains, which the caller releases after the run.</returns>
-    public async Task<(OperationRun Run, BackupLocks Locks)> StartBackupAsync(BackupOrder order, CancellationToken token)
+    public async Task<(OperationRun Run, ChainLocks Locks)> StartBackupAsync(BackupOrder order, CancellationToken token)
     {
         while (true)
         {
-            BackupLocks held = await catalog.LockAsync(order, Announce, token);
+            ChainLocks held = await catalog.LockAsync(order, Announce, token);
             OperationRun? run = null;
             try
             {

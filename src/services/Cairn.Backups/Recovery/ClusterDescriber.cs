@@ -40,7 +40,15 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
             if (_errors.TryGetValue(target.Id, out string? error))
             {
                 const string Subject = "the cluster's description";
-                yield return new BackupStatus("", name, Subject, LastSuccess: null, LastBackup: "", IsLate: false, error);
+                yield return new BackupStatus(
+                    "",
+                    name,
+                    Subject,
+                    LastSuccess: null,
+                    LastBackup: "",
+                    IsLate: false,
+                    error
+                );
             }
         }
     }

@@ -39,7 +39,8 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
             return;
         }
 
-        long sequence = names.Count == 0 ? 1 : long.Parse(names[^1][..SequenceDigits], CultureInfo.InvariantCulture) + 1;
+        long sequence =
+            names.Count == 0 ? 1 : long.Parse(names[^1][..SequenceDigits], CultureInfo.InvariantCulture) + 1;
         if (sequence > MaxSequence)
         {
             throw new BackupException(ErrorCode.LimitExceeded, $"{Directory}/{names[^1]} is forged; delete it");
@@ -59,11 +60,7 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
 
     /// <summary>Returns the newest intact description from a time or before, or null if there is none.</summary>
     /// <param name="notify">Receives a message for each damaged description.</param>
-    public async Task<DatedDescription?> FindAsync(
-        DateTimeOffset time,
-        Action<string> notify,
-        CancellationToken token
-    )
+    public async Task<DatedDescription?> FindAsync(DateTimeOffset time, Action<string> notify, CancellationToken token)
     {
         List<string> names = await ListAsync(token);
         foreach (string name in names.Where(name => GetTimeMs(name) <= time.ToUnixTimeMilliseconds()).Reverse())
@@ -75,14 +72,19 @@ internal sealed partial class DescriptionHistory(IBackupStore store, BackupObjec
             }
             else
             {
-                return new DatedDescription(cluster, description, DateTimeOffset.FromUnixTimeMilliseconds(GetTimeMs(name)));
+                return new DatedDescription(
+                    cluster,
+                    description,
+                    DateTimeOffset.FromUnixTimeMilliseconds(GetTimeMs(name))
+                );
             }
         }
 
         return null;
     }
 
-    private static long GetTimeMs(string name) => long.Parse(name[(SequenceDigits + 1)..], CultureInfo.InvariantCulture);
+    private static long GetTimeMs(string name) =>
+        long.Parse(name[(SequenceDigits + 1)..], CultureInfo.InvariantCulture);
 
     private async Task<List<string>> ListAsync(CancellationToken token)
     {

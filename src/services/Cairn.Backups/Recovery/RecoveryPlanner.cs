@@ -113,10 +113,13 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
             return Skip(step, "it had been removed; to restore it, use --include-removed");
         }
 
-        BackupInfo? newest = RestorePoints.FindNewest(ListUsable(all));
+        BackupInfo? newest = BackupListing.FindNewest(ListUsable(all));
         if (newest != backup)
         {
-            return step with { Note = $"this is its group's newest restore point, but it has the newer backup {newest?.Id}" };
+            return step with
+            {
+                Note = $"this is its group's newest restore point, but it has the newer backup {newest?.Id}",
+            };
         }
 
         BackupInfo? damaged = all.LastOrDefault(other => other.Damage != "" || !other.HasBothRecords);
@@ -157,10 +160,10 @@ internal sealed class RecoveryPlanner(RecoverySource source, ClusterContents clu
         BackupInfo? scheduled = consistent.LastOrDefault(backup => IsCurrentGroupPolicy(backup.Policy));
         if (scheduled is not null)
         {
-            return RestorePoints.FindNewest(consistent.Where(b => scheduled.GroupChains.All(b.GroupChains.Contains)));
+            return BackupListing.FindNewest(consistent.Where(b => scheduled.GroupChains.All(b.GroupChains.Contains)));
         }
 
-        return RestorePoints.FindNewest(consistent) ?? RestorePoints.FindNewest(usable);
+        return BackupListing.FindNewest(consistent) ?? BackupListing.FindNewest(usable);
     }
 
     private BackupInfo[] ListUsable(BackupInfo[] all) =>

@@ -4,7 +4,7 @@ namespace Cairn.Backups.Recovery;
 /// <param name="Url">The target's location.</param>
 /// <param name="Points">The backups of the cluster's volumes and buckets.</param>
 /// <param name="Description">Null if no service has described the cluster by the time that is restored.</param>
-internal sealed record RecoverySource(string Url, RestorePoints Points, DatedDescription? Description)
+internal sealed record RecoverySource(string Url, BackupListing Points, DatedDescription? Description)
 {
     /// <summary>The description of each cluster that has used the chains.</summary>
     private IReadOnlyList<DatedDescription> AllDescriptions { get; init; } = [];
@@ -34,7 +34,7 @@ internal sealed record RecoverySource(string Url, RestorePoints Points, DatedDes
 
         // The backups of release 0.1 do not name their cluster, so they count for any.
         var selected = chains.Where(chain => GetClusters(chain.Value).All(lineage.Contains));
-        RestorePoints points = new(selected.ToDictionary());
+        BackupListing points = new(selected.ToDictionary());
 
         List<DatedDescription> descriptions = [];
         foreach (Guid cluster in lineage)
@@ -48,13 +48,20 @@ internal sealed record RecoverySource(string Url, RestorePoints Points, DatedDes
         }
 
         // The destination's own description lacks whatever an unfinished recovery has not restored yet.
-        DatedDescription? foreign = descriptions.Where(other => other.Cluster != destination).MaxBy(static d => d.Written);
-        return new RecoverySource(url, points, foreign ?? descriptions.FirstOrDefault()) { AllDescriptions = descriptions };
+        DatedDescription? foreign = descriptions
+            .Where(other => other.Cluster != destination)
+            .MaxBy(static d => d.Written);
+        return new RecoverySource(url, points, foreign ?? descriptions.FirstOrDefault())
+        {
+            AllDescriptions = descriptions,
+        };
     }
 
     /// <summary>Returns whether a cluster has found a backup's volume or bucket to be removed since.</summary>
     public bool IsRemoved(BackupInfo backup) =>
-        AllDescriptions.Any(found => found.Written > backup.Created && found.Content.RemovedChains.Contains(backup.Chain));
+        AllDescriptions.Any(found =>
+            found.Written > backup.Created && found.Content.RemovedChains.Contains(backup.Chain)
+        );
 
     /// <summary>Returns the IDs of a cluster and of those that have continued its chains, or whose chains it has.</summary>
     /// <param name="wanted">One of those IDs. If it is null, all clusters in the target must be related.</param>

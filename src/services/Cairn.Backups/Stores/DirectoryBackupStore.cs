@@ -53,7 +53,9 @@ internal sealed class DirectoryBackupStore(string root) : IBackupStore
             using FileStream input = new(file, FileMode.Open, FileAccess.Read, share, bufferSize: 0);
 
             // The file may have been replaced since its length was checked.
-            byte[] content = GC.AllocateUninitializedArray<byte>((int)Math.Min(input.Length, IBackupStore.MaxObjectBytes));
+            byte[] content = GC.AllocateUninitializedArray<byte>(
+                (int)Math.Min(input.Length, IBackupStore.MaxObjectBytes)
+            );
             input.ReadExactly(content);
             return content;
         }

@@ -125,7 +125,8 @@ internal sealed partial class S3BackupStore : IVersionedStore
         );
 
         bool hasVersions = probe.VersionId is not (null or "" or NullVersion);
-        bool canDeleteVersions = hasVersions && await TryDeleteVersionAsync(ProbePath, probe.VersionId!, isLocked: rule is not null, token);
+        bool canDeleteVersions =
+            hasVersions && await TryDeleteVersionAsync(ProbePath, probe.VersionId!, isLocked: rule is not null, token);
         if (!canDeleteVersions)
         {
             await DeleteAsync(ProbePath, token);
@@ -160,7 +161,8 @@ internal sealed partial class S3BackupStore : IVersionedStore
 
     private void ContinueListing(ListVersionsRequest request, ListVersionsResponse page, string prefix)
     {
-        bool isSamePosition = page.NextKeyMarker == request.KeyMarker && page.NextVersionIdMarker == request.VersionIdMarker;
+        bool isSamePosition =
+            page.NextKeyMarker == request.KeyMarker && page.NextVersionIdMarker == request.VersionIdMarker;
         if (string.IsNullOrEmpty(page.NextKeyMarker) || isSamePosition)
         {
             throw new BackupException(
@@ -205,7 +207,12 @@ internal sealed partial class S3BackupStore : IVersionedStore
                 or HttpStatusCode.MethodNotAllowed
                 or HttpStatusCode.NotImplemented;
 
-    private async Task<bool> TryDeleteVersionAsync(string path, string versionId, bool isLocked, CancellationToken token)
+    private async Task<bool> TryDeleteVersionAsync(
+        string path,
+        string versionId,
+        bool isLocked,
+        CancellationToken token
+    )
     {
         DeleteObjectRequest request = new()
         {
@@ -226,7 +233,12 @@ internal sealed partial class S3BackupStore : IVersionedStore
         }
     }
 
-    private async Task<bool> IsLockedAsync(string path, string? versionId, DateTimeOffset until, CancellationToken token)
+    private async Task<bool> IsLockedAsync(
+        string path,
+        string? versionId,
+        DateTimeOffset until,
+        CancellationToken token
+    )
     {
         GetObjectRetentionRequest request = new()
         {

@@ -95,7 +95,10 @@ internal sealed class S3Connection : HttpClientFactory, IDisposable
     public static string Canonicalize(string url) => ParseUrl(url).AbsoluteUri.TrimEnd('/');
 
     public override HttpClient CreateHttpClient(IClientConfig clientConfig) =>
-        new(new ServerClock(this, new VerbatimHeaderHandler(_handler)), disposeHandler: false) { Timeout = Timeout.InfiniteTimeSpan };
+        new(new ServerClock(this, new VerbatimHeaderHandler(_handler)), disposeHandler: false)
+        {
+            Timeout = Timeout.InfiniteTimeSpan,
+        };
 
     /// <summary>Runs a request with a timeout, and translates its failures.</summary>
     /// <param name="action">What the request does, as it follows "cannot" in the error message.</param>

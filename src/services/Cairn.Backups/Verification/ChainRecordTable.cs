@@ -103,11 +103,7 @@ internal sealed class ChainRecordTable(PoolContext pool)
     {
         try
         {
-            IReadOnlyDictionary<string, byte[]> values = await pool.GetOmapAsync(
-                StatusObject,
-                key.All,
-                token
-            );
+            IReadOnlyDictionary<string, byte[]> values = await pool.GetOmapAsync(StatusObject, key.All, token);
             return ChainEntry.Parse(values, key);
         }
         catch (ObjectNotFoundException)

@@ -109,7 +109,7 @@ internal static class CheckPolicy
         record.Cluster = newest?.Record!.Cluster ?? "";
 
         HashSet<string> damaged = [.. failures.Select(static found => found.Backup.Name)];
-        BackupInfo? verified = RestorePoints.FindNewest(backups.Where(backup => !damaged.Contains(backup.Name)));
+        BackupInfo? verified = BackupListing.FindNewest(backups.Where(backup => !damaged.Contains(backup.Name)));
         record.VerifiedBackup = verified?.Name ?? "";
         record.VerifiedCreatedUnixMs = verified?.Record?.CreatedUnixMs ?? 0;
         return record;

@@ -2,12 +2,12 @@ namespace Cairn.Backups;
 
 /// <summary>The backups of some chains, and which of them form the complete restore points of groups.</summary>
 /// <param name="backupsByChain">The backups of each chain, oldest first.</param>
-internal sealed class RestorePoints(IReadOnlyDictionary<string, BackupInfo[]> backupsByChain)
+internal sealed class BackupListing(IReadOnlyDictionary<string, BackupInfo[]> backupsByChain)
 {
     public IEnumerable<string> Chains => backupsByChain.Keys;
 
     /// <summary>Lists the backups of some chains, and of all chains that have been in a group with them.</summary>
-    public static async Task<RestorePoints> ReadAsync(IReadOnlyList<BackupChain> chains, CancellationToken token)
+    public static async Task<BackupListing> ReadAsync(IReadOnlyList<BackupChain> chains, CancellationToken token)
     {
         Dictionary<string, BackupInfo[]> listed = [];
         foreach (BackupChain chain in chains)
@@ -22,13 +22,13 @@ internal sealed class RestorePoints(IReadOnlyDictionary<string, BackupInfo[]> ba
             listed[other] = await chains[0].GetSibling(other).ListAsync(token);
         }
 
-        return new RestorePoints(listed);
+        return new BackupListing(listed);
     }
 
     /// <summary>Returns the backup with the newest content, or null if there is none.</summary>
     /// <remarks>
-    /// The order of the names decides, because a clock can be wrong. Only the backup of an existing snapshot can be
-    /// older than the one before it.
+    /// The order of the names decides, because a clock can be wrong. A backup can be older than the one before it only
+    /// if it is of an existing snapshot, or if the target was hiding the others when that one was named.
     /// </remarks>
     /// <param name="backups">Backups of one chain, in the order of their names.</param>
     public static BackupInfo? FindNewest(IEnumerable<BackupInfo> backups)
@@ -36,7 +36,10 @@ internal sealed class RestorePoints(IReadOnlyDictionary<string, BackupInfo[]> ba
         BackupInfo? newest = null;
         foreach (BackupInfo backup in backups)
         {
-            bool isOlder = backup.Record is { IsOfExistingSnapshot: true } && backup.Created < newest?.Created;
+            bool isOutOfOrder =
+                backup.Record is { IsOfExistingSnapshot: true }
+                || (backup.Cluster == newest?.Cluster && backup.Record?.SnapshotId < newest?.Record?.SnapshotId);
+            bool isOlder = isOutOfOrder && backup.Created < newest?.Created;
             if (!isOlder)
             {
                 newest = backup;

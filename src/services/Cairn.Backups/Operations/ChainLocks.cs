@@ -7,16 +7,16 @@ namespace Cairn.Backups.Operations;
 /// The key of an operation cannot replace them. It is free as soon as the operation is canceled, although the runner
 /// writes to the target until it learns of that.
 /// </remarks>
-internal sealed class BackupLocks : IAsyncDisposable
+internal sealed class ChainLocks : IAsyncDisposable
 {
     private readonly List<IObjectLock> _held = [];
 
     /// <summary>Takes all locks in the order of their chains, so that two groups cannot wait for each other.</summary>
     /// <param name="take">Takes the lock of one chain, or returns null if it is held.</param>
     /// <returns>Null if one of the locks is held. None is then taken.</returns>
-    public static async Task<BackupLocks?> TakeAsync(IEnumerable<string> chains, Func<string, Task<IObjectLock?>> take)
+    public static async Task<ChainLocks?> TakeAsync(IEnumerable<string> chains, Func<string, Task<IObjectLock?>> take)
     {
-        BackupLocks locks = new();
+        ChainLocks locks = new();
         bool isComplete = false;
         try
         {
