@@ -1,6 +1,7 @@
 using Cairn.Admin.Operations;
 using Cairn.Admin.Volumes;
 using Cairn.Backups;
+using Cairn.Backups.Archives;
 using Cairn.Common;
 using Cairn.Volumes;
 using static Cairn.Web.Actions.ActionField;
@@ -17,7 +18,7 @@ internal static class BackupActions
     private static readonly ActionField Policy = Text("policy", "Policy");
     private static readonly ActionField NewVolume = Text("--volume", "New volume", "POOL/NAME").Required();
     private static readonly ActionField Rules = List("rules", "Keep", "hourly=24 daily=7");
-    private static readonly ActionField Sources = List("--from", "Pools or volumes").Required();
+    private static readonly ActionField Sources = List("--from", "Pools, volumes or buckets").Required();
 
     public static ConsoleAction[] All { get; } =
     [
@@ -32,8 +33,6 @@ internal static class BackupActions
 
     private static async Task<ActionPlan> PlanBackupAsync(PlanContext context)
     {
-        (_, VolumeInfo volume) = await VolumeActions.FindAsync(context);
-
         string targetName = context["target"];
         BackupCatalog catalog = await OpenCatalogAsync(context, context.Token);
         IReadOnlyList<BackupTarget> targets = await catalog.ListTargetsAsync(context.Token);
@@ -41,6 +40,14 @@ internal static class BackupActions
             ?? throw new AdminException(ErrorCode.NotFound, $"target '{targetName}' does not exist");
 
         string effect = $"The changes since its last backup are copied to {target.Url}.";
+        string source = context["volume"];
+        if (BucketPath.IsBucket(source))
+        {
+            string name = source[BucketPath.Prefix.Length..];
+            return new ActionPlan(run => BackUpBucketAsync(context, name, run), effect) { Identity = target.Url };
+        }
+
+        (_, VolumeInfo volume) = await VolumeActions.FindAsync(context);
         return new ActionPlan(run => BackUpAsync(context, volume, run), effect)
         {
             Identity = $"{volume.Id} {target.Url}",
@@ -52,6 +59,16 @@ internal static class BackupActions
         StartedOperation<IReadOnlyList<BackupResult>> backup = await context.Admin.Backups.BeginBackupAsync(
             context["target"],
             volume,
+            cancellationToken: run.Token
+        );
+        return await run.LeaveOrRunAsync(backup);
+    }
+
+    private static async Task<string> BackUpBucketAsync(PlanContext context, string bucket, ActionRun run)
+    {
+        StartedOperation<IReadOnlyList<BackupResult>> backup = await context.Admin.Backups.BeginBucketBackupAsync(
+            context["target"],
+            bucket,
             cancellationToken: run.Token
         );
         return await run.LeaveOrRunAsync(backup);

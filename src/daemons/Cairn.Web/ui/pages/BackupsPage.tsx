@@ -5,9 +5,12 @@ import { Card } from "../components/Card";
 import { Loaded } from "../components/Loaded";
 import { Page } from "../components/Page";
 import { formatAge } from "../format";
-import { linkColumn, statusColumn, type Column } from "../table/columns";
+import { linkTo } from "../routes";
+import { statusColumn, type Column } from "../table/columns";
 import { Table } from "../table/Table";
 import type { Status, Tone } from "../tone";
+
+const BUCKET_PREFIX = "s3://";
 
 const STATE_TONES: Record<Api["BackupStatus"]["state"], Tone> = {
   ok: "ok",
@@ -18,7 +21,7 @@ const STATE_TONES: Record<Api["BackupStatus"]["state"], Tone> = {
   unprotected: "warn",
 };
 
-/** Shows the latest backup of each volume, and the policies and targets that produce them. */
+/** Shows the latest backup of each volume and bucket, and the policies and targets that produce them. */
 export function BackupsPage() {
   const query = useQuery("/api/backups");
   return (
@@ -36,9 +39,15 @@ export function BackupsPage() {
   );
 }
 
+function SourceLink({ name }: { name: string }) {
+  const isBucket = name.startsWith(BUCKET_PREFIX);
+  const address = isBucket ? linkTo("s3", name.slice(BUCKET_PREFIX.length)) : linkTo("volumes", name);
+  return <a href={address}>{name}</a>;
+}
+
 function VolumesCard({ status }: Api["BackupOverview"]) {
   const columns: Column<Api["BackupStatus"]>[] = [
-    linkColumn("Volume", "volumes", (row) => row.volume),
+    { title: "Source", value: (row) => row.volume, render: (row) => <SourceLink name={row.volume} /> },
     statusColumn("State", getBackupStatus),
     { title: "Policy", value: (row) => row.policy },
     { title: "Target", value: (row) => row.target },
@@ -59,14 +68,14 @@ function VolumesCard({ status }: Api["BackupOverview"]) {
   }
 
   return (
-    <Card title="Volumes">
+    <Card title="Volumes and buckets">
       <Table
         name="backed-up volumes"
         rows={status}
         columns={columns}
         getId={(row) => `${row.policy} ${row.target} ${row.volume}`}
         actions={renderActions}
-        emptyText="No policy selects a volume."
+        emptyText="No policy selects a volume or a bucket."
       />
     </Card>
   );
