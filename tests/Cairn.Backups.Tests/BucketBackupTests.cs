@@ -1,8 +1,15 @@
 using System.Collections.Concurrent;
 using Cairn.Backups.Archives;
+using Cairn.Backups.Recovery;
 using Cairn.Backups.Verification;
+using Cairn.Buckets;
 using Cairn.Buckets.Records;
 using Cairn.Client;
+using Cairn.Control;
+using Cairn.Maps.Auth;
+using Cairn.Maps.Commands;
+using Cairn.Maps.Losses;
+using Google.Protobuf;
 
 namespace Cairn.Backups.Tests;
 
@@ -43,6 +50,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         DataSegmentBytes = 5000,
         PageBytes = 1000,
         CheckpointBytes = 6000,
+        MaxHistoryBytes = 8000,
     };
 
     private readonly ConcurrentDictionary<string, byte[]> _target = [];
@@ -224,6 +232,261 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         Task RunAsync(string name) => restore.RunAsync(_bucket.Store, name, dataPool: 0, progress: null, default);
     }
 
+    [Fact]
+    public async Task Any_tag_is_restored_and_an_invalid_version_is_named_and_can_be_skipped()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 2);
+        await _bucket.Bucket.ModifyAsync("k00", null, static v => v!.Tags.Add(new Pair { Name = "a\nb" }), default);
+        await _bucket.Bucket.ModifyAsync("k01", null, static v => v!.RetentionMode = "unknown", default);
+        BucketRestore restore = await BucketRestore.OpenAsync(OpenChain(), (await BackUpAsync()).Backup, default);
+
+        BackupException failure = await Assert.ThrowsAsync<BackupException>(RunAsync);
+        ConcurrentQueue<string> lost = [];
+        restore.OnLost = lost.Enqueue;
+        await RunAsync();
+
+        Assert.Contains("'k01'", failure.Message);
+        Assert.Contains("'k01'", Assert.Single(lost));
+        TestBucket restored = await TestBucket.OpenAsync(s3.Client, "tagged");
+        Assert.Equal((await _bucket.DescribeAsync())[..1], await restored.DescribeAsync());
+
+        Task RunAsync() => restore.RunAsync(_bucket.Store, "tagged", dataPool: 0, progress: null, default);
+    }
+
+    [Fact]
+    public async Task An_unacknowledged_loss_stops_backups_and_expiry_and_keeps_the_description()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 1);
+        await BackUpAsync();
+        BucketBackup beforeLoss = CreateBackup(hour: 2);
+        await beforeLoss.RunAsync(default);
+
+        await AddTargetAsync("described");
+        await s3.Cluster.CairnAsync("backup", "policy", "add", "all", "described", "daily=1", "--from", "s3://");
+        ServiceKeyring keyring = new(
+            ServiceKeyOwner.Backup,
+            () => new ServiceClient(CairnClientOptions.FromFile(s3.Cluster.ConfPath)),
+            TimeProvider.System
+        );
+        PoolContext pool = await s3.Client.OpenPoolAsync(BackupCatalog.PoolName);
+        BackupCatalog catalog = new(s3.Client, pool, keyring, TimeProvider.System);
+        TargetRecord target = await catalog.ReadTargetAsync("described", default);
+        await s3.Cluster.CairnAsync("s3", "user", "create", "vanishing");
+        ClusterDescription described = await DescribeClusterAsync([]);
+
+        LossRecordUnfound loss = new()
+        {
+            Pg = $"{(await s3.Client.OpenPoolAsync("s3")).PoolId}.0",
+            Count = 1,
+            Objects = { new LostObject("", "index.unknown").ToWire() },
+        };
+        await s3.Cluster.CairnAsync("s3", "user", "rm", "vanishing", "--yes-i-really-mean-it");
+        await s3.Client.SendCommandAsync(new Command { LossRecordUnfound = loss }.ToByteArray());
+        try
+        {
+            BackupException refusal = await Assert.ThrowsAsync<BackupException>(() => BackUpAsync());
+            Assert.Contains("cairn loss ls", refusal.Message);
+            Assert.Equal(2, await PruneAndCountAsync(beforeLoss));
+
+            ChainEntry missing = await catalog.Chains.ReadAsync(
+                ChainKey.Of("described", target, "0123456789abcdef"),
+                default
+            );
+            missing.Record.Volume = "s3://missing";
+            missing.Record.Cluster = $"{s3.Client.Map.Fsid}";
+            Assert.Equal(described, await DescribeClusterAsync([missing]));
+        }
+        finally
+        {
+            string advice = (await s3.Cluster.CairnAsync("loss", "ls")).Split("'cairn loss ack ")[^1];
+            await s3.Cluster.CairnAsync("loss", "ack", advice.Split('\'')[0]);
+            await s3.Client.RefreshMapAsync(default);
+        }
+
+        await BackUpAsync();
+        CliResult removed = await s3.Cluster.TryCairnAsync("backup", "policy", "rm", "all");
+        CliResult revoked = await s3.Cluster.TryCairnAsync("backup", "revoke", "--yes-i-really-mean-it");
+        Assert.Contains("osd \"allow rw pool=cairn-backup\"", removed.Error);
+        Assert.Contains("cairn s3 revoke", revoked.Output);
+
+        async Task<ClusterDescription> DescribeClusterAsync(ChainEntry[] chains)
+        {
+            Dictionary<string, string> selected = [];
+            await new ClusterDescriber(catalog).UpdateAsync("described", target, selected, chains, default);
+            using BackupRepository repository = await catalog.OpenTargetAsync("described");
+            DescriptionHistory history = repository.GetDescriptions(s3.Client.Map.Fsid);
+            return (await history.FindAsync(DateTimeOffset.MaxValue, Assert.Fail, default))!.Content;
+        }
+    }
+
+    [Theory]
+    [InlineData("data")]
+    [InlineData("manifest")]
+    [InlineData("history")]
+    public async Task An_unreadable_key_keeps_its_earlier_state_and_is_reported_until_it_can_be_read(string fault)
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 2);
+        await BackUpAsync();
+        string earlier = (await _bucket.DescribeAsync())[0];
+        await _bucket.PutAsync("k00", 10_000);
+        await _bucket.PutAsync("k01", 10);
+        string later = (await _bucket.DescribeAsync())[1];
+        await _bucket.Bucket.ModifyAsync("k00", null, Break, default);
+
+        // The key does not change before the second of these backups.
+        for (int hour = 1; hour <= 2; hour++)
+        {
+            BucketBackup backup = CreateBackup(hour);
+            BackupResult result = Assert.Single(await backup.RunAsync(default));
+            Assert.Equal([earlier, later], await DescribeAsync(result.Backup));
+            Assert.Contains("'k00'", Assert.Throws<BackupException>(backup.RequireNoOmission).Message);
+            Assert.Equal(hour + 1, await PruneAndCountAsync(backup));
+        }
+
+        await _bucket.PutAsync("k00", 10);
+        BucketBackup whole = CreateBackup(hour: 3);
+        await whole.RunAsync(default);
+        whole.RequireNoOmission();
+        Assert.Equal(1, await PruneAndCountAsync(whole));
+
+        void Break(ObjectRecord? version)
+        {
+            Blob lost = new(version!.Content.Blobs[0]) { Id = $"{Guid.NewGuid():N}" };
+            switch (fault)
+            {
+                case "data":
+                    version.Content = new Content { Blobs = { lost } };
+                    break;
+                case "manifest":
+                    version.Content = new Content { Manifest = lost };
+                    break;
+                default:
+                    version.Tags.Add(new Pair { Name = new string('t', Tiny.MaxHistoryBytes) });
+                    break;
+            }
+        }
+    }
+
+    [Fact]
+    public async Task A_running_restore_leaves_the_objects_of_clients_alone_once_its_bucket_is_approved()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 1);
+        BackupInfo backup = (await BackUpAsync()).Backup;
+        Lazy<Task> approval = new(ApproveAndWriteAsync);
+        List<string> written = [];
+        int requests = int.MinValue;
+
+        // The page takes two requests, so the third one reads data, after the restore has checked its marker.
+        BackupChain chain = OpenChain(_ =>
+            Interlocked.Increment(ref requests) > 2 ? approval.Value : Task.CompletedTask
+        );
+        BucketRestore restore = await BucketRestore.OpenAsync(chain, backup, default);
+        requests = 0;
+        await Assert.ThrowsAsync<S3Exception>(() => restore.RunAsync(_bucket.Store, "approved", 0, null, default));
+
+        TestBucket approved = await TestBucket.OpenAsync(s3.Client, "approved");
+        Assert.Equal(Assert.Single(written), Assert.Single(await approved.DescribeAsync()));
+        Assert.NotEqual(_bucket.Bucket.Record.CreatedMs, approved.Bucket.Record.CreatedMs);
+
+        async Task ApproveAndWriteAsync()
+        {
+            CliResult refused = await s3.Cluster.TryCairnAsync("s3", "approve", "approved");
+            Assert.Contains("is unfinished", refused.Error);
+            await s3.Cluster.CairnAsync("s3", "approve", "approved", "--yes-i-really-mean-it");
+
+            TestBucket bucket = await TestBucket.OpenAsync(s3.Client, "approved");
+            await bucket.PutAsync("k00", 10);
+            written = await bucket.DescribeAsync();
+        }
+    }
+
+    [Fact]
+    public async Task A_forged_backup_changes_no_user_and_plants_no_key()
+    {
+        await CreateBucketAsync(Versioning.Unversioned, keys: 0);
+        BackupInfo genuine = (await BackUpAsync()).Backup;
+        BackupInfo otherOwner = await ForgeAsync(static header => header.Bucket.Settings.Owner = "mallory");
+        BackupInfo withKey = await ForgeAsync(static header =>
+        {
+            header.Bucket.Settings.Owner = "limited";
+            header.Owner.Settings = new UserRecord { Name = "limited", MaxBuckets = 0 };
+            header.MasterKeys.Add(
+                new ArchiveHeader.Types.MasterKey { Name = "sse-s3/x", Value = ByteString.CopyFrom(new byte[32]) }
+            );
+        });
+
+        string directory = await AddTargetAsync("forged");
+        foreach ((string path, byte[] content) in _target)
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName($"{directory}/{path}")!);
+            await File.WriteAllBytesAsync($"{directory}/{path}", content);
+        }
+
+        CliResult refused = await s3.Cluster.TryCairnAsync(
+            "backup",
+            "restore",
+            "forged",
+            otherOwner.Id,
+            "--bucket",
+            "one"
+        );
+        CliResult keyless = await s3.Cluster.TryCairnAsync(
+            "backup",
+            "restore",
+            "forged",
+            withKey.Id,
+            "--bucket",
+            "two"
+        );
+        UserDescription existing = new() { Settings = new() { Name = TestBucket.Owner } };
+        UserRecord kept = await _bucket.Store.Users.ImportAsync(existing, static (secret, _) => secret, default);
+
+        Assert.Contains("tampered with", refused.Error);
+        Assert.Contains("CANNOT BE READ", keyless.Error);
+        Assert.NotEqual(0, kept.MaxBuckets);
+
+        async Task<BackupInfo> ForgeAsync(Action<ArchiveHeader> change)
+        {
+            BackupChain chain = OpenChain();
+            ArchiveHeader header = (await ArchiveBase.TryReadAsync(chain, genuine.Name, default))!.Header;
+            change(header);
+
+            string name = chain.CreateName(await chain.ListAsync(default));
+            BackupRecorder recorder = new(chain, name);
+            await recorder.StartAsync(genuine.Record!.Clone(), null, null, default);
+            await using ArchiveDraft draft = new(chain, name, ArchiveBase.CreateEmpty(), Tiny);
+            return await recorder.FinishAsync(await draft.CompleteAsync(header, default), default);
+        }
+    }
+
+    private async Task<string> AddTargetAsync(string name)
+    {
+        string directory = Directory.CreateDirectory($"{s3.Cluster.DataDirectory}/{name}").FullName;
+        await s3.Cluster.CairnAsync("backup", "target", "add", name, directory);
+        return directory;
+    }
+
+    private async Task<int> PruneAndCountAsync(BucketBackup backup)
+    {
+        await backup.PruneAsync(new ExpiryRules("hourly", new BackupSchedule(["hourly=1"])), default);
+        return (await OpenChain().ListAsync(default)).Length;
+    }
+
+    private BucketBackup CreateBackup(int hour, Func<int, Task>? beforeRequest = null, ChainRecord? findings = null)
+    {
+        StartRecord origin = new()
+        {
+            Target = "memory",
+            Policy = "hourly",
+            CreatedUnixMs = hour * 3_600_000L,
+        };
+        return new BucketBackup(OpenChain(beforeRequest), _bucket.Store, _bucket.Bucket.Record, origin)
+        {
+            Options = Tiny,
+            Findings = findings ?? new ChainRecord(),
+        };
+    }
+
     private async Task CreateBucketAsync(Versioning versioning, int keys)
     {
         _bucket = await TestBucket.CreateAsync(s3.Client, $"{Guid.NewGuid():N}", versioning);
@@ -269,16 +532,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
 
     private async Task<BackupResult> BackUpAsync(Func<int, Task>? beforeRequest = null, ChainRecord? findings = null)
     {
-        BucketBackup backup = new(
-            OpenChain(beforeRequest),
-            _bucket.Store,
-            _bucket.Bucket.Record,
-            new StartRecord { Target = "memory" }
-        )
-        {
-            Options = Tiny,
-            Findings = findings ?? new ChainRecord(),
-        };
+        BucketBackup backup = CreateBackup(hour: 0, beforeRequest, findings);
         return Assert.Single(await backup.RunAsync(default));
     }
 

@@ -162,6 +162,11 @@ public sealed class BackupCatalog(CairnClient client, PoolContext pool, ServiceK
             await VolumeBackup.RemoveSnapshotsAsync(volumes, snapshots, token);
         }
 
+        if (!IsCluster(initial.Targets[name]))
+        {
+            await Buckets.DropFollowersAsync(name, token);
+        }
+
         List<OperationRecord> operations = await ListOperationsAsync(token);
         RequireUnusedTarget(await ReadAsync(token), target);
         await CancelIdleAsync(operations.Where(operation => operation.Request.BackupTarget == name), token);

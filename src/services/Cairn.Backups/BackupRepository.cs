@@ -35,6 +35,9 @@ public sealed class BackupRepository : IDisposable
         _codec = codec;
     }
 
+    /// <summary>Whether the files are encrypted and authenticated. Otherwise anyone who can write them can forge them.</summary>
+    internal bool IsEncrypted => _codec.IsEncrypted;
+
     /// <summary>
     /// Returns the chains that a backup is running for. They are not adopted, and may have unfinished backups.
     /// </summary>

@@ -15,7 +15,7 @@ internal static class ProtectionGaps
 
     public static string DescribeUnfinishedRestore(string bucket, string backup) =>
         $"the restore of backup {backup} to bucket '{bucket}' is unfinished; if it is not running, repeat its command, "
-        + $"or accept the bucket as it is with 'cairn s3 approve {bucket}'";
+        + $"or accept the bucket as it is with 'cairn s3 approve {bucket} --yes-i-really-mean-it'";
 
     public static string DescribeDeparture() =>
         "it has left the policy, by a move or a change of its labels; "

@@ -78,7 +78,8 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         return new Bucket(this, record, owner, GetMap(record), blobs);
     }
 
-    internal Task RefreshMapAsync(CancellationToken token) => client.RefreshAsync(token);
+    /// <summary>Fetches the current map, because a read can show the effect of a loss before its map has arrived.</summary>
+    public Task RefreshMapAsync(CancellationToken token) => client.RefreshAsync(token);
 
     /// <summary>Creates the guard for removals that will be based on later reads of the catalog.</summary>
     internal RemovalGuard CreateRemovalGuard() => new(client, pool.PoolId);
@@ -89,7 +90,11 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// One transaction then replaces the orphan with the bucket.
     /// </remarks>
     /// <param name="template">The name, the owner, the configuration, and optionally a data pool.</param>
-    public async Task<BucketRecord> CreateAsync(BucketRecord template, CancellationToken token)
+    public Task<BucketRecord> CreateAsync(BucketRecord template, CancellationToken token) =>
+        CreateAsync(template, ignoresLimit: false, token);
+
+    /// <summary>Creates a bucket, optionally even if its owner has as many as it may have.</summary>
+    public async Task<BucketRecord> CreateAsync(BucketRecord template, bool ignoresLimit, CancellationToken token)
     {
         BucketRecord bucket = template.Clone();
         bucket.Id = options.NewId();
@@ -97,11 +102,14 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
         bucket.PieceBytes = options.PieceBytes;
         bucket.LockoutId = Catalog.LockoutId;
 
-        await Catalog.UpdateAsync(transaction => BeginCreationAsync(transaction, bucket), token);
+        await Catalog.UpdateAsync(transaction => BeginCreationAsync(transaction, bucket, ignoresLimit), token);
         await GetMap(bucket).Editor.CreateRootAsync(token);
         try
         {
-            return await Catalog.UpdateAsync(transaction => FinishCreationAsync(transaction, bucket), token);
+            return await Catalog.UpdateAsync(
+                transaction => FinishCreationAsync(transaction, bucket, ignoresLimit),
+                token
+            );
         }
         catch (S3Exception)
         {
@@ -166,7 +174,11 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// <summary>
     /// Checks that the name is free and that the owner can have another bucket, and returns the owner.
     /// </summary>
-    private static async Task<UserRecord> CheckCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
+    private static async Task<UserRecord> CheckCreationAsync(
+        CatalogTransaction transaction,
+        BucketRecord bucket,
+        bool ignoresLimit
+    )
     {
         UserRecord owner = await transaction.GetUserAsync(bucket.Owner);
         BucketRecord? existing = await transaction.GetAsync<BucketRecord>(S3Catalog.Buckets + bucket.Name);
@@ -177,7 +189,7 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
             throw new S3Exception(error, $"The bucket '{bucket.Name}' already exists.");
         }
 
-        if (owner.Buckets >= owner.MaxBuckets)
+        if (!ignoresLimit && owner.Buckets >= owner.MaxBuckets)
         {
             throw new S3Exception(
                 S3Error.TooManyBuckets,
@@ -189,9 +201,13 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     }
 
     /// <summary>Replaces the pending orphan with the bucket, unless maintenance has claimed the orphan.</summary>
-    private static async Task<BucketRecord> FinishCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
+    private static async Task<BucketRecord> FinishCreationAsync(
+        CatalogTransaction transaction,
+        BucketRecord bucket,
+        bool ignoresLimit
+    )
     {
-        UserRecord owner = await CheckCreationAsync(transaction, bucket);
+        UserRecord owner = await CheckCreationAsync(transaction, bucket, ignoresLimit);
         OrphanRecord? orphan = await transaction.GetAsync<OrphanRecord>(S3Catalog.Orphans + bucket.Id);
         if (orphan is not { IsPending: true })
         {
@@ -233,14 +249,18 @@ public sealed class BucketStore(CairnClient client, PoolContext pool, BucketOpti
     /// <summary>
     /// Chooses the data pool of a new bucket, records its index as a pending orphan, and returns the owner.
     /// </summary>
-    private async Task<UserRecord> BeginCreationAsync(CatalogTransaction transaction, BucketRecord bucket)
+    private async Task<UserRecord> BeginCreationAsync(
+        CatalogTransaction transaction,
+        BucketRecord bucket,
+        bool ignoresLimit
+    )
     {
         SettingsRecord? settings = await transaction.GetAsync<SettingsRecord>(S3Catalog.Settings);
         bucket.DataPool = bucket.DataPool == 0 ? settings!.DataPool : bucket.DataPool;
         client.OpenPool(bucket.DataPool); // This throws if the pool has been removed.
 
         transaction.Set(S3Catalog.Orphans + bucket.Id, new OrphanRecord { Bucket = bucket, IsPending = true });
-        return await CheckCreationAsync(transaction, bucket);
+        return await CheckCreationAsync(transaction, bucket, ignoresLimit);
     }
 
     /// <summary>

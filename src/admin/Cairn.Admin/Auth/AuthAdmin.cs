@@ -377,7 +377,7 @@ public sealed class AuthAdmin
         return _monitors.ApplyAsync(new Command { AuthCaps = replace }, cancellationToken);
     }
 
-    private static string[] SplitGrants(string? caps) =>
+    internal static string[] SplitGrants(string? caps) =>
         (caps ?? "").Split([',', ';'], StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 
     private static bool HasSameGrants(string caps, string[] grants) =>

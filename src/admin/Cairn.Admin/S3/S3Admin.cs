@@ -183,9 +183,11 @@ public sealed class S3Admin
     /// Whether to leave access only to the owner: to remove the policy and the lifecycle and CORS rules, and to disable
     /// the ACLs of the bucket and of all its objects.
     /// </param>
-    /// <param name="confirm">Confirms that its <see cref="S3BucketSettings.Aliases"/> are removed.</param>
+    /// <param name="confirm">
+    /// Confirms that its <see cref="S3BucketSettings.Aliases"/> are removed, and that an unfinished restore ends.
+    /// </param>
     /// <exception cref="AdminException">
-    /// The bucket does not exist, is not suspended, or has aliases and <paramref name="confirm"/> is false.
+    /// The bucket does not exist, is not suspended, or needs a confirmation.
     /// </exception>
     public Task<S3BucketSettings> ApproveBucketAsync(
         string bucket,
@@ -205,14 +207,28 @@ public sealed class S3Admin
             }
 
             await RemoveAliasesAsync(store, current, confirm, cancellationToken);
+            if (BucketRestore.FindUnfinished(current) is not null && !confirm)
+            {
+                throw new AdminException(
+                    ErrorCode.ConfirmationRequired,
+                    $"the restore of bucket '{bucket}' is unfinished; repeat it, or pass --yes-i-really-mean-it to end "
+                        + "it for good, and to serve the bucket although objects are missing"
+                );
+            }
+
             ulong lockoutId = store.Catalog.LockoutId;
             BucketRecord approved = await store.Catalog.UpdateBucketAsync(current, Approve, cancellationToken);
             return DescribeSettings(approved);
 
             void Approve(BucketRecord record)
             {
-                // An unfinished restore must not continue once clients can write to the bucket.
-                record.Documents.Remove(BucketRestore.MarkerDocument);
+                // An unfinished restore must not continue once clients can write to the bucket. The new time gives it a
+                // chain of its own, so that its backups do not make those of the complete bucket expire.
+                if (record.Documents.Remove(BucketRestore.MarkerDocument))
+                {
+                    record.CreatedMs = store.NowMs;
+                }
+
                 record.LockoutId = lockoutId;
                 if (reset)
                 {

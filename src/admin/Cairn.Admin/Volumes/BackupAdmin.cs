@@ -375,7 +375,47 @@ public sealed class BackupAdmin
         string nextStep = hasRemovedConfiguration
             ? "add all targets and policies again, because the configuration was unreadable and has been removed"
             : "run 'cairn secret check', which shows how to add them again";
-        return outcome with { Message = $"{outcome.Message}; replace the credentials of the targets, and {nextStep}" };
+        string message = $"{outcome.Message}; replace the credentials of the targets, and {nextStep}";
+
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        if (AuthAdmin.SplitGrants(ClientCaps.Get(map, Client).Osd).Any(IsBucketGrant))
+        {
+            message +=
+                "; the service has access to the buckets, so also lock out the S3 gateway with "
+                + "'cairn s3 revoke --yes-i-really-mean-it'";
+        }
+
+        return outcome with
+        {
+            Message = message,
+        };
+    }
+
+    /// <summary>
+    /// Removes a policy. After the last one for buckets, it sends a notice with the command that withdraws the service's
+    /// access to them.
+    /// </summary>
+    public async Task RemovePolicyAsync(string name, CancellationToken cancellationToken = default)
+    {
+        BackupCatalog catalog = await OpenAsync(create: false, cancellationToken);
+        await catalog.RemovePolicyAsync(name, cancellationToken);
+
+        BackupConfig config = await catalog.ReadAsync(cancellationToken);
+        bool backsUpBuckets = config
+            .Policies.Values.SelectMany(static policy => policy.Sources)
+            .Any(static source => BucketPath.IsBucket(source.Name));
+
+        OsdMap map = await _monitors.GetMapAsync(cancellationToken);
+        ClientCaps caps = ClientCaps.Get(map, Client);
+        string[] grants = AuthAdmin.SplitGrants(caps.Osd);
+        if (!backsUpBuckets && grants.Any(IsBucketGrant))
+        {
+            string remaining = string.Join(", ", grants.Where(static grant => !IsBucketGrant(grant)));
+            _monitors.Notify(
+                "no policy backs up buckets, but the service still has access to them; to withdraw that, run "
+                    + $"'cairn auth caps {Client} mon \"{caps.Mon}\" osd \"{remaining}\"'"
+            );
+        }
     }
 
     /// <summary>
@@ -505,6 +545,9 @@ public sealed class BackupAdmin
             );
         }
     }
+
+    private static bool IsBucketGrant(string grant) =>
+        grant.Split(' ').Any(static word => word is $"pool={BucketStore.Name}" or $"namespace={BucketStore.Name}");
 
     private async Task AdoptAsync(BackupCatalog catalog, CancellationToken token)
     {

@@ -56,8 +56,15 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
         await _s3.PrepareAsync(map.FindPool(dataPool)?.Name, token);
     }
 
-    public async Task RestoreUserAsync(UserDescription user, CancellationToken token)
+    /// <summary>Creates a user, unless one has its name.</summary>
+    public async Task RestoreUserAsync(BackupRepository source, UserDescription user, CancellationToken token)
     {
+        // Cairn writes no secrets to an unencrypted target, so any that it has are forged.
+        if (!source.IsEncrypted)
+        {
+            user = new UserDescription { Settings = user.Settings };
+        }
+
         SecretSealer seal = await _s3.GetSealerAsync(token);
         await _s3.RunWithLatestMapAsync(store => store.Users.ImportAsync(user, seal, token), token);
     }
@@ -82,8 +89,8 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             await restore.FindDestinationAsync(store, name, token);
 
             List<string> notes = [];
-            await RestoreMasterKeysAsync(header, notes, token);
-            await RestoreOwnerAsync(store, header, notes, token);
+            await RestoreMasterKeysAsync(source, header, notes, token);
+            await RestoreOwnerAsync(source, store, header, notes, token);
             long dataPool = await ChooseDataPoolAsync(header.Bucket.DataPool, notes, token);
             await restore.RunAsync(store, name, dataPool, count, token);
 
@@ -97,7 +104,12 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     }
 
     /// <summary>Stores the keys that the gateways lack. It never replaces one.</summary>
-    private async Task RestoreMasterKeysAsync(ArchiveHeader header, List<string> notes, CancellationToken token)
+    private async Task RestoreMasterKeysAsync(
+        BackupRepository source,
+        ArchiveHeader header,
+        List<string> notes,
+        CancellationToken token
+    )
     {
         if (header.MasterKeys.Count == 0)
         {
@@ -110,7 +122,8 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
         ).GetMasterKeysAsync(token);
         foreach (ArchiveHeader.Types.MasterKey key in header.MasterKeys.Where(key => !present.ContainsKey(key.Name)))
         {
-            if (key.Value.IsEmpty)
+            // A key in an unencrypted target is forged, and its author could read whatever is encrypted with it.
+            if (key.Value.IsEmpty || !source.IsEncrypted)
             {
                 notes.Add(
                     $"its objects with SSE-S3 CANNOT BE READ: the cluster lacks their key '{key.Name}', which only an "
@@ -130,6 +143,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
     }
 
     private async Task RestoreOwnerAsync(
+        BackupRepository source,
         BucketStore store,
         ArchiveHeader header,
         List<string> notes,
@@ -143,7 +157,7 @@ internal sealed class BucketRestorer(MonitorConnection monitors)
             return;
         }
 
-        await RestoreUserAsync(new UserDescription { Settings = header.Owner?.Settings }, token);
+        await RestoreUserAsync(source, new UserDescription { Settings = header.Owner.Settings }, token);
         notes.Add($"its owner has been created without access keys; run 'cairn s3 key create {owner}'");
     }
 

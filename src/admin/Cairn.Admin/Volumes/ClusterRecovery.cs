@@ -218,7 +218,7 @@ public sealed class ClusterRecovery : IDisposable
                 await new BucketRestorer(_monitors).SetUpAsync(_description?.S3?.DataPool ?? "", token);
                 return null;
             case RecoveryKind.User:
-                await new BucketRestorer(_monitors).RestoreUserAsync(step.User!, token);
+                await new BucketRestorer(_monitors).RestoreUserAsync(_repository, step.User!, token);
                 return null;
             case RecoveryKind.Bucket:
                 return await RestoreBucketAsync(step, steps, count, token);

@@ -239,7 +239,9 @@ internal static class S3Commands
             "Serve a suspended bucket again.",
             Text("bucket", "Name of the bucket."),
             Flag("--reset", "Remove its policy and its lifecycle and CORS rules, and disable all its ACLs."),
-            Confirm("Confirm that other buckets which refer to the same objects are removed."),
+            Confirm(
+                "Confirm that other buckets with the same objects are removed, or that an unfinished restore ends."
+            ),
             (cli, bucket, reset, confirm) =>
                 cli.ShowAsync(cli.Admin.S3.ApproveBucketAsync(bucket, reset, confirm, cli.Token), FormatBucketSettings)
         );

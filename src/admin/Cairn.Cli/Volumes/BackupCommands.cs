@@ -385,8 +385,7 @@ internal static class BackupCommands
 
     private static async Task RemovePolicyAsync(Invocation cli, string name)
     {
-        BackupCatalog catalog = await OpenAsync(cli);
-        await catalog.RemovePolicyAsync(name, cli.Token);
+        await cli.Admin.Backups.RemovePolicyAsync(name, cli.Token);
         await Show(cli, $"removed policy {name}");
     }
 

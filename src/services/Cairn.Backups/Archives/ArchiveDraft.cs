@@ -107,7 +107,7 @@ internal sealed class ArchiveDraft : IAsyncDisposable
         _openKeyBytes += key.CalculateSize();
 
         // A page is split late, so that the rest is at least half a page.
-        if (_openKeys.Count > 1 && _openKeyBytes >= _options.PageBytes * 3L / 2)
+        while (_openKeys.Count > 1 && _openKeyBytes >= _options.PageBytes * 3L / 2)
         {
             await CompletePageAsync(_options.PageBytes, token);
         }

@@ -15,7 +15,7 @@ internal sealed class ArchiveMerger(
 )
 {
     /// <summary>The number of keys that are read at the same time.</summary>
-    private const int BatchKeys = 32;
+    public const int BatchKeys = 32;
 
     private readonly ArchiveReader _reader = new(chain, basis.Segments);
 

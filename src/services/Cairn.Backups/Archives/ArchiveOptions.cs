@@ -12,6 +12,9 @@ internal sealed record ArchiveOptions
 
     public int PageBytes { get; init; } = 256 << 10;
 
+    /// <summary>The most that is read of the descriptions of one key's versions. They must fit in one segment.</summary>
+    public int MaxHistoryBytes { get; init; } = 48 << 20;
+
     /// <summary>The amount of data after which a checkpoint is written.</summary>
     public long CheckpointBytes { get; init; } = 1L << 30;
 }

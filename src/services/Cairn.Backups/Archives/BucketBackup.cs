@@ -18,7 +18,16 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
 {
     private readonly Bucket _bucket = store.Open(record);
 
+    /// <summary>It notices a loss of data in the catalog or the index, after which a missing key proves nothing.</summary>
+    private readonly BucketMaintenance _lossDetector = new(store);
+
     private bool _hasUncollectedData;
+
+    /// <summary>Whether the newest backup is known to have omitted no key, so that it can take the place of others.</summary>
+    private bool _isNewestWhole;
+
+    /// <summary>What the new backup has omitted, or null.</summary>
+    private string? _omission;
 
     /// <summary>Whether to use nothing of earlier backups.</summary>
     public bool IsFull { get; init; }
@@ -33,6 +42,10 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
 
     public IProgress<CopyProgress>? Progress { get; init; }
 
+    /// <summary>Returns the name under which the backups to a target follow the changes of a bucket.</summary>
+    public static string GetFollower(string target) => $"backup to {target}";
+
+    /// <summary>Creates a backup. <see cref="RequireNoOmission"/> tells afterward whether it has all keys.</summary>
     public async Task<IReadOnlyList<BackupResult>> RunAsync(CancellationToken token)
     {
         try
@@ -46,8 +59,34 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
     }
 
     /// <summary>Removes the expired backups of the policy, and frees space.</summary>
-    public Task PruneAsync(ExpiryRules rules, CancellationToken token) =>
-        ChainPruner.RunAsync([new PrunedChain(chain, Findings.VerifiedBackup, _hasUncollectedData)], rules, token);
+    public async Task PruneAsync(ExpiryRules rules, CancellationToken token)
+    {
+        if (!_isNewestWhole || await HasLossAsync(token))
+        {
+            rules = rules with { Schedule = null };
+        }
+
+        await ChainPruner.RunAsync(
+            [new PrunedChain(chain, Findings.VerifiedBackup, _hasUncollectedData)],
+            rules,
+            token
+        );
+    }
+
+    /// <summary>Throws if the new backup has omitted keys.</summary>
+    public void RequireNoOmission()
+    {
+        if (_omission is not null)
+        {
+            throw new BackupException(ErrorCode.IoError, _omission);
+        }
+    }
+
+    private async Task<bool> HasLossAsync(CancellationToken token)
+    {
+        await store.RefreshMapAsync(token);
+        return _lossDetector.IsSuspended;
+    }
 
     private async Task<BackupResult> RunWithFallbackAsync(CancellationToken token)
     {
@@ -67,6 +106,8 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
         await ReadCurrentRecordAsync(token);
         BackupInfo[] backups = await chain.ListAsync(token);
         (BackupInfo? parent, ArchiveBase parentContent) = await FindParentAsync(backups, token);
+        _isNewestWhole = parentContent.Header.OmittedKeys == 0;
+
         (BackupInfo? interrupted, ArchiveBase? checkpoint) = await FindResumableAsync(
             backups,
             parent,
@@ -89,15 +130,28 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
         };
 
         await using ArchiveDraft draft = new(chain, name, basis, Options);
-        long readBytes = await MergeAsync(basis, draft, changes, start.BucketBytes, token);
+        OmittedKeys omitted = new(changes);
+        long readBytes = await MergeAsync(basis, draft, changes, omitted, start.BucketBytes, token);
 
         // If no new cursor could be had, the old one still precedes every change that this backup lacks.
         ArchiveHeader header = await DescribeBucketAsync(token);
-        header.Cursor = changes?.Cursor ?? parentContent.Header.Cursor;
+        header.Cursor = omitted.ArePostponed ? changes?.Cursor ?? parentContent.Header.Cursor : null;
+        header.OmittedKeys = omitted.Count;
         await AddMasterKeysAsync(header, draft.MasterKeyNames, parentContent.Header, token);
 
         List<SegmentObjects> segments = await draft.CompleteAsync(header, token);
+
+        // The backup can become the newest even if this step fails.
+        _isNewestWhole = _isNewestWhole && omitted.Count == 0;
         BackupInfo backup = await recorder.FinishAsync(segments, token);
+        _isNewestWhole = omitted.Count == 0;
+        if (omitted.Count > 0)
+        {
+            _omission =
+                $"backup {backup.Id} lacks the present state of {omitted.Count} key(s), and no backup of the bucket "
+                + $"expires until they can be read or the affected versions are deleted: {omitted.Describe()}";
+        }
+
         return new BackupResult(
             backup,
             IsFull: parent is null,
@@ -182,7 +236,7 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
     {
         try
         {
-            return await _bucket.Changes.BeginAsync($"backup to {origin.Target}", since, token);
+            return await _bucket.Changes.BeginAsync(GetFollower(origin.Target), since, token);
         }
         catch (NoSpaceException)
         {
@@ -195,6 +249,7 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
         ArchiveBase basis,
         ArchiveDraft draft,
         ChangeSet? changes,
+        OmittedKeys omitted,
         long bucketBytes,
         CancellationToken token
     )
@@ -205,7 +260,8 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
             : changes!.ListKeysAsync(after: "", token);
 
         await using IAsyncEnumerator<string> keys = listing.GetAsyncEnumerator(token);
-        await new ArchiveMerger(chain, basis, draft, new KeyArchiver(_bucket, draft, Count), keys).RunAsync(token);
+        KeyArchiver archiver = new(_bucket, draft, Options, omitted, Count);
+        await new ArchiveMerger(chain, basis, draft, archiver, keys).RunAsync(token);
         return readBytes;
 
         void Count(int bytes)
@@ -220,6 +276,15 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
     {
         S3CatalogView view = await store.Catalog.GetViewAsync();
         BucketRecord? current = await view.FindBucketAsync(record.Name, token);
+        if (await HasLossAsync(token))
+        {
+            throw new BackupException(
+                ErrorCode.Refused,
+                $"the pool s3 has lost data, and a backup of {BucketPath.Format(record)} would record that as deleted; "
+                    + "restore what 'cairn loss ls' lists, and acknowledge the loss"
+            );
+        }
+
         if (current?.Id != record.Id)
         {
             throw new BackupException(ErrorCode.NotFound, $"{BucketPath.Format(record)} has been removed");

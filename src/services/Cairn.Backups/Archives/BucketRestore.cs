@@ -1,14 +1,17 @@
 using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
+using Cairn.Buckets.Export;
 using Cairn.Buckets.Index;
 using Cairn.Buckets.Records;
+using Cairn.Common;
 
 namespace Cairn.Backups.Archives;
 
 /// <summary>Restores a backup to a new bucket. Repeating it transfers only what is still missing.</summary>
 /// <remarks>
 /// The bucket is created with a document that names the backup, and is suspended until it is complete. Clients and
-/// lifecycle rules therefore cannot change it, it is not backed up, and no other bucket is ever written.
+/// lifecycle rules therefore cannot change it, it is not backed up, and no other bucket is ever written. An approval or
+/// another run can open it to clients at any time, so a restore only adds versions, and stops once the document is gone.
 /// </remarks>
 internal sealed class BucketRestore
 {
@@ -50,7 +53,16 @@ internal sealed class BucketRestore
         }
 
         ArchiveReader reader = new(chain, await chain.ReadManifestAsync(backup.Name, token));
-        return new BucketRestore(backup.Id, reader, await reader.ReadHeaderAsync(token));
+        ArchiveHeader header = await reader.ReadHeaderAsync(token);
+        if (header.Owner?.Settings?.Name != header.Bucket.Settings.Owner)
+        {
+            throw new BackupException(
+                ErrorCode.DataCorrupt,
+                $"backup {backup.Id} has been tampered with: the user in it is not the owner of its bucket"
+            );
+        }
+
+        return new BucketRestore(backup.Id, reader, header);
     }
 
     /// <summary>Returns the bucket that an earlier run has left, or null. It throws if any other has the name.</summary>
@@ -101,12 +113,17 @@ internal sealed class BucketRestore
 
         async Task RestoreAndCountAsync(ArchivedKey key)
         {
+            S3CatalogView view = await store.Catalog.GetViewAsync();
+            BucketRecord? current = await view.FindBucketAsync(name, token);
+            RequireUnfinished(name, current?.Id == record.Id ? current : null);
+
             await RestoreKeyAsync(bucket, key, token);
             progress?.Report(key.Versions.Sum(static version => version.Description.Attributes.Size));
         }
 
         void Release(BucketRecord current)
         {
+            RequireUnfinished(name, current);
             current.Documents.Remove(MarkerDocument);
 
             // The suspension has inverted the ID. If there has been a lockout since, the bucket stays suspended.
@@ -121,6 +138,24 @@ internal sealed class BucketRestore
     {
         ArchiveExtent? newest = key.Versions.SelectMany(static version => version.Extents).LastOrDefault();
         return (newest?.Segment ?? 0, newest?.Offset ?? 0);
+    }
+
+    /// <summary>Returns whether a failure means that the backup's content is damaged or invalid.</summary>
+    private static bool IsDamage(Exception failure) =>
+        failure
+            is BackupException { Code: ErrorCode.DataCorrupt }
+                or S3Exception { Error: S3Error.InvalidArgument or S3Error.IncompleteBody or S3Error.EntityTooLarge };
+
+    /// <param name="current">The bucket's present record, or null if it has been removed.</param>
+    private void RequireUnfinished(string name, BucketRecord? current)
+    {
+        if (current is null || FindUnfinished(current) != _id)
+        {
+            throw new BackupException(
+                ErrorCode.ConcurrentChange,
+                $"the restore has stopped, because bucket '{name}' has been approved, or completed by another run"
+            );
+        }
     }
 
     /// <summary>Creates the bucket unless an earlier run has, suspends it, and gives it its configuration.</summary>
@@ -139,20 +174,20 @@ internal sealed class BucketRestore
             Documents = { [MarkerDocument] = _id },
         };
         BucketRecord bucket = await FindDestinationAsync(store, name, token)
-            ?? await store.CreateAsync(template, token);
+            ?? await store.CreateAsync(template, ignoresLimit: true, token);
 
         // Only the import below sets the original time, so until then the owner may have written to the bucket.
         if (bucket.CreatedMs != Header.Bucket.Settings.CreatedMs)
         {
-            ulong suspendedId = ~store.Catalog.LockoutId;
-            bucket = await store.Catalog.UpdateBucketAsync(bucket, current => current.LockoutId = suspendedId, token);
+            bucket = await store.Catalog.UpdateBucketAsync(bucket, Suspend, token);
 
             BucketUsage usage = await store.Open(bucket).GetUsageAsync(publish: false, token);
             if (usage.Objects > 0)
             {
                 throw new BackupException(
                     ErrorCode.AlreadyExists,
-                    $"a client has written to bucket '{name}'; run 'cairn s3 approve {name}', and choose another name"
+                    $"a client has written to bucket '{name}'; choose another name, and run "
+                        + $"'cairn s3 approve {name} --yes-i-really-mean-it'"
                 );
             }
         }
@@ -160,7 +195,13 @@ internal sealed class BucketRestore
         BucketDescription description = new(Header.Bucket) { IsSuspended = true };
         description.Settings.Name = name;
         description.Settings.Documents[MarkerDocument] = _id;
-        return await store.Transfer.ImportBucketAsync(description, token);
+        return await store.Transfer.ImportBucketAsync(description, current => RequireUnfinished(name, current), token);
+
+        void Suspend(BucketRecord current)
+        {
+            RequireUnfinished(name, current);
+            current.LockoutId = ~store.Catalog.LockoutId;
+        }
     }
 
     private async Task<IList<ArchivedKey>> ReadPageAsync(int position, CancellationToken token)
@@ -179,28 +220,66 @@ internal sealed class BucketRestore
         }
     }
 
-    private async Task RestoreKeyAsync(Bucket bucket, ArchivedKey key, CancellationToken token)
+    private void ReportLoss(string key, string id, Exception damage)
+    {
+        string description = $"version {id} of the key '{key}': {damage.Message}";
+        if (OnLost is null)
+        {
+            throw new BackupException(
+                ErrorCode.DataCorrupt,
+                $"cannot restore {PrintableText.Sanitize(description)}",
+                damage
+            );
+        }
+
+        OnLost(description);
+    }
+
+    /// <summary>Returns the versions of a key that can be imported, by ID, and reports the others as lost.</summary>
+    private Dictionary<string, ArchivedVersion> SelectValidVersions(BucketRecord bucket, ArchivedKey key)
     {
         Dictionary<string, ArchivedVersion> versions = [];
+        VersionDescription[] nullVersion = [];
         foreach (ArchivedVersion version in key.Versions)
         {
-            versions[version.Description.Attributes.Id] = version;
+            VersionDescription description = version.Description;
+            try
+            {
+                ImportValidator.ValidateHistory(bucket, key.Key, [.. nullVersion, description]);
+            }
+            catch (S3Exception e)
+            {
+                ReportLoss(key.Key, description.Attributes.Id, e);
+                continue;
+            }
+
+            versions[description.Attributes.Id] = version;
+            if (description.Attributes.IsNull)
+            {
+                nullVersion = [description];
+            }
         }
+
+        return versions;
+    }
+
+    private async Task RestoreKeyAsync(Bucket bucket, ArchivedKey key, CancellationToken token)
+    {
+        Dictionary<string, ArchivedVersion> versions = SelectValidVersions(bucket.Record, key);
 
         // The versions of a key are imported one after the other, so damage is in the one that was opened last.
         string openedId = "";
-        while (true)
+        while (versions.Count > 0)
         {
             try
             {
                 VersionDescription[] history = [.. versions.Values.Select(static version => version.Description)];
-                await bucket.Histories.SetAsync(key.Key, history, OpenAsync, token);
+                await bucket.Histories.AddMissingAsync(key.Key, history, OpenAsync, token);
                 return;
             }
-            catch (BackupException e)
-                when (e.Code == ErrorCode.DataCorrupt && OnLost is not null && versions.ContainsKey(openedId))
+            catch (Exception e) when (IsDamage(e) && versions.ContainsKey(openedId))
             {
-                OnLost($"version {openedId} of the key '{key.Key}': {e.Message}");
+                ReportLoss(key.Key, openedId, e);
                 versions.Remove(openedId);
             }
         }

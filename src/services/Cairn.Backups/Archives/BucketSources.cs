@@ -2,6 +2,7 @@ using Cairn.Buckets;
 using Cairn.Buckets.Catalog;
 using Cairn.Buckets.Records;
 using Cairn.Control;
+using Cairn.Maps;
 using Cairn.Maps.Auth;
 
 namespace Cairn.Backups.Archives;
@@ -75,6 +76,42 @@ internal sealed class BucketSources(CairnClient client, ServiceKeyring keyring)
         S3CatalogView view = await store.Catalog.GetViewAsync();
         return await view.FindBucketAsync(name, token)
             ?? throw new CairnException(CairnStatus.NotFound, $"bucket '{name}' does not exist");
+    }
+
+    /// <summary>Returns a guard against losses in the catalog, or null if there is no pool for it.</summary>
+    public RemovalGuard? CreateLossGuard()
+    {
+        Pool? pool = client.Map.FindPool(BucketStore.Name);
+        return pool is null ? null : new RemovalGuard(client, pool.Id);
+    }
+
+    /// <summary>Makes all buckets stop recording their changes for a target, if this client has access to S3.</summary>
+    public async Task DropFollowersAsync(string target, CancellationToken token)
+    {
+        try
+        {
+            BucketStore store = await OpenAsync(token);
+            await foreach (BucketRecord bucket in store.Catalog.ListBucketsAsync(token))
+            {
+                await DropAsync(store.Open(bucket));
+            }
+        }
+        catch (CairnException e) when (e.Status is CairnStatus.NotFound or CairnStatus.PermissionDenied)
+        {
+            // S3 has not been set up, or this client manages only the backups of volumes.
+        }
+
+        async Task DropAsync(Bucket bucket)
+        {
+            try
+            {
+                await bucket.Changes.DropAsync(BucketBackup.GetFollower(target), token);
+            }
+            catch (S3Exception)
+            {
+                // The bucket has just been removed, or has lost its index and with it the followers.
+            }
+        }
     }
 
     public Task<IReadOnlyDictionary<string, byte[]>> GetMasterKeysAsync(CancellationToken token) =>

@@ -48,7 +48,8 @@ internal sealed class LocalBucket : ICopyBucket
     /// <summary>The bucket for reading. Writes open it again, to get the current quotas.</summary>
     public Bucket Bucket { get; }
 
-    public string Identity => CopyPlan.GetDigest(_record.Id);
+    /// <summary>Unlike the ID of the bucket, it survives a restore under the same name.</summary>
+    public string Identity => CopyPlan.GetDigest($"{_record.Name} {_record.CreatedMs}");
 
     public bool ReplacesNullVersion => true;
 

@@ -37,6 +37,8 @@ internal sealed class BackupObjectCodec(byte[]? key)
     /// <summary>The offset of the frame in a stored object, which is the length of its salt.</summary>
     private readonly int _frameOffset = key is null ? 0 : SaltBytes;
 
+    public bool IsEncrypted => key is not null;
+
     /// <summary>Identifies the key without revealing it.</summary>
     public string KeyCheck { get; } = CreateKeyCheck(key);
 

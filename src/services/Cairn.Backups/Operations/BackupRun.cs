@@ -30,7 +30,9 @@ internal sealed class BackupRun(BackupCatalog catalog, BackupOrder order, Operat
         if (order.Bucket is not null)
         {
             BucketBackup bucket = await CreateBucketBackupAsync(repository, order.Bucket, token);
-            return await RunAndPruneAsync(repository, bucket.RunAsync, bucket.PruneAsync, token);
+            var results = await RunAndPruneAsync(repository, bucket.RunAsync, bucket.PruneAsync, token);
+            bucket.RequireNoOmission();
+            return results;
         }
 
         GroupBackup backup = await CreateGroupBackupAsync(repository, token);

@@ -84,10 +84,36 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
         CancellationToken token
     )
     {
+        // While a loss in the catalog of S3 is unacknowledged, a missing user or bucket proves nothing.
+        RemovalGuard? guard = catalog.Buckets.CreateLossGuard();
+        ClusterDescription? beforeLoss = guard is { IsSuspended: true }
+            ? await ReadLatestAsync(name, target, token)
+            : null;
+
         ClusterDescription description = await DescribeAsync(name, target, token);
+        if (description.Policies.Any(policy => policy.Target == name && policy.Sources.Any(BucketPath.IsBucket)))
+        {
+            description.S3 = beforeLoss is null ? await catalog.Buckets.DescribeAsync(target, token) : beforeLoss.S3;
+        }
+
         foreach (ChainEntry chain in chains.OrderBy(static chain => chain.Key.Chain, StringComparer.Ordinal))
         {
-            await AddChainAsync(description, chain, selected, token);
+            string id = chain.Key.Chain;
+            if (beforeLoss is null || selected.ContainsKey(id) || !BucketPath.IsBucket(chain.Record.Volume))
+            {
+                await AddChainAsync(description, chain, selected, token);
+            }
+            else if (beforeLoss.RemovedChains.Contains(id))
+            {
+                description.RemovedChains.Add(id);
+            }
+        }
+
+        if (beforeLoss is null && guard is not null && !await guard.AllowsRemovalAsync(token))
+        {
+            // The loss has happened during these reads. The next update knows of it from its start.
+            _lookups.Clear();
+            return;
         }
 
         if (description.Equals(_stored.GetValueOrDefault(target.Id)))
@@ -99,6 +125,20 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
         DescriptionHistory history = repository.GetDescriptions(catalog.Client.Map.Fsid);
         await history.AddIfChangedAsync(description, catalog.Time.GetUtcNow(), token);
         _stored[target.Id] = description;
+    }
+
+    /// <summary>Returns the newest description in a target, or an empty one.</summary>
+    private async Task<ClusterDescription> ReadLatestAsync(string name, TargetRecord target, CancellationToken token)
+    {
+        if (_stored.TryGetValue(target.Id, out ClusterDescription? known))
+        {
+            return known;
+        }
+
+        using BackupRepository repository = await catalog.OpenTargetAsync(name, target, token);
+        DescriptionHistory history = repository.GetDescriptions(catalog.Client.Map.Fsid);
+        DatedDescription? latest = await history.FindAsync(DateTimeOffset.MaxValue, static _ => { }, token);
+        return latest?.Content ?? new ClusterDescription();
     }
 
     private async Task<ClusterDescription> DescribeAsync(string name, TargetRecord target, CancellationToken token)
@@ -118,11 +158,6 @@ internal sealed class ClusterDescriber(BackupCatalog catalog)
         foreach (BackupPolicy policy in policies.Where(static policy => policy.IsApproved))
         {
             description.Policies.Add(policy.ToDescription());
-        }
-
-        if (description.Policies.Any(policy => policy.Target == name && policy.Sources.Any(BucketPath.IsBucket)))
-        {
-            description.S3 = await catalog.Buckets.DescribeAsync(target, token);
         }
 
         return description;

@@ -28,7 +28,7 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         );
     }
 
-    /// <summary>Creates a user or replaces its attributes, and adds the access keys that it lacks. It can be repeated.</summary>
+    /// <summary>Creates a user with its access keys. If the name is taken, it returns that user and changes nothing.</summary>
     /// <exception cref="S3Exception">The description is invalid, or another user has one of its keys or its address.</exception>
     public Task<UserRecord> ImportAsync(UserDescription description, SecretSealer seal, CancellationToken token)
     {
@@ -39,18 +39,20 @@ public sealed class UserDirectory(S3Catalog catalog, BucketOptions options)
         async Task<UserRecord> ApplyAsync(CatalogTransaction transaction)
         {
             UserRecord? existing = await transaction.GetAsync<UserRecord>(S3Catalog.Users + settings.Name);
-            UserRecord user = settings.Clone();
-            user.Id = existing?.Id ?? options.NewId();
-            user.Buckets = existing?.Buckets ?? 0;
+            if (existing is not null)
+            {
+                return existing;
+            }
+
+            UserRecord user = new(settings) { Id = options.NewId(), Buckets = 0 };
             user.AccessKeys.Clear();
-            user.AccessKeys.Add(existing?.AccessKeys ?? []);
-            foreach (Pair key in description.Keys.Where(key => !user.AccessKeys.Contains(key.Name)))
+            foreach (Pair key in description.Keys)
             {
                 await AddKeyAsync(transaction, user, key.Name, key.Value, seal);
             }
 
             transaction.Remove(S3Catalog.RemovedUsers + user.Name);
-            return await SaveAsync(transaction, existing?.Email ?? "", user);
+            return await SaveAsync(transaction, oldEmail: "", user);
         }
     }
 

@@ -25,7 +25,16 @@ public readonly struct CatalogTransfer(BucketStore store, CairnClient client)
     /// <remarks>Lifecycle rules apply at once. The gateways need access to the data pool, and the owner must exist.</remarks>
     /// <exception cref="S3Exception">Another user has the bucket, or it would lose its versioning or its object lock.</exception>
     /// <exception cref="PoolNotFoundException">The data pool does not exist.</exception>
-    public async Task<BucketRecord> ImportBucketAsync(BucketDescription description, CancellationToken token)
+    public Task<BucketRecord> ImportBucketAsync(BucketDescription description, CancellationToken token) =>
+        ImportBucketAsync(description, static _ => { }, token);
+
+    /// <summary>Imports a bucket on a condition.</summary>
+    /// <param name="check">Gets the record that is about to be reconfigured, and throws to refuse that.</param>
+    public async Task<BucketRecord> ImportBucketAsync(
+        BucketDescription description,
+        Action<BucketRecord> check,
+        CancellationToken token
+    )
     {
         BucketRecord settings = description.Settings ?? new BucketRecord();
         BucketNames.Validate(settings.Name);
@@ -49,6 +58,7 @@ public readonly struct CatalogTransfer(BucketStore store, CairnClient client)
 
         void Configure(BucketRecord current)
         {
+            check(current);
             RequireCompatible(current, settings);
             CopySettings(settings, current);
             if (description.IsSuspended)

@@ -4,6 +4,7 @@ using Cairn.Buckets.Index;
 namespace Cairn.Buckets.Export;
 
 /// <summary>Refuses imported versions that the index cannot store, or that a gateway could not return.</summary>
+/// <remarks>It must accept everything that a gateway stores, or a backup could not be restored.</remarks>
 public static class ImportValidator
 {
     private const int MaxKeyBytes = 1024;
@@ -30,11 +31,6 @@ public static class ImportValidator
             return "has an invalid ETag";
         }
 
-        if (version.Tags.Any(static tag => (tag.Name + tag.Value).Any(char.IsControl)))
-        {
-            return "has an invalid tag";
-        }
-
         if (version.RetentionMode is not ("" or VersionRules.Governance or VersionRules.Compliance))
         {
             return "has an unknown retention mode";
@@ -43,7 +39,8 @@ public static class ImportValidator
         return IsValidTime(version.ModifiedMs) && IsValidTime(version.RetainUntilMs) ? null : "has an invalid time";
     }
 
-    internal static void ValidateHistory(BucketRecord bucket, string key, IReadOnlyList<VersionDescription> versions)
+    /// <exception cref="S3Exception">The bucket cannot have these versions of the key.</exception>
+    public static void ValidateHistory(BucketRecord bucket, string key, IReadOnlyList<VersionDescription> versions)
     {
         bool isValidKey = Encoding.UTF8.GetByteCount(key) is > 0 and <= MaxKeyBytes && !key.Contains('\0');
         Require(isValidKey, "needs a key of 1 to 1,024 bytes without NUL");

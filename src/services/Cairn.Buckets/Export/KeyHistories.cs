@@ -41,15 +41,27 @@ public readonly struct KeyHistories(Bucket bucket)
     }
 
     /// <summary>Returns the versions and delete markers of a key, oldest first. A missing key has none.</summary>
-    public async Task<List<VersionDescription>> ReadAsync(string key, CancellationToken token)
+    public async Task<List<VersionDescription>> ReadAsync(string key, CancellationToken token) =>
+        (await TryReadAsync(key, long.MaxValue, token))!;
+
+    /// <summary>Like <see cref="ReadAsync"/>, but returns null as soon as the encoded descriptions exceed a size.</summary>
+    public async Task<List<VersionDescription>?> TryReadAsync(string key, long maxBytes, CancellationToken token)
     {
+        long bytes = 0;
         Space[] spaces = [Space.Current, Space.Marker, Space.Noncurrent];
         string prefix = IndexNames.FormatPosition(key, suffix: "");
         IndexCursor cursor = new(bucket.Index.Map, spaces, prefix, after: prefix, FirstVersions);
         List<VersionDescription> versions = [];
         while (await cursor.NextAsync(token) is IndexItem item)
         {
-            versions.Add(await DescribeAsync(item.Entry.Object, token));
+            VersionDescription version = await DescribeAsync(item.Entry.Object, token);
+            bytes += version.CalculateSize();
+            if (bytes > maxBytes)
+            {
+                return null;
+            }
+
+            versions.Add(version);
         }
 
         versions.Reverse();
@@ -121,6 +133,36 @@ public readonly struct KeyHistories(Bucket bucket)
         foreach (string id in unwanted.Keys.OrderDescending(StringComparer.Ordinal))
         {
             await RemoveAsync(key, id, token);
+        }
+    }
+
+    /// <summary>
+    /// Adds the versions that a key lacks, regardless of quotas and suspensions. It never changes or deletes a version.
+    /// </summary>
+    /// <param name="versions">In any order, because their IDs determine it.</param>
+    /// <param name="open">Opens the data of a version, as <see cref="OpenAsync"/> has returned it.</param>
+    /// <exception cref="S3Exception">
+    /// A description is invalid, the data has another size, or the key has another null version.
+    /// </exception>
+    public async Task AddMissingAsync(
+        string key,
+        IReadOnlyList<VersionDescription> versions,
+        Func<VersionDescription, CancellationToken, Task<Stream>> open,
+        CancellationToken token
+    )
+    {
+        ImportValidator.ValidateHistory(bucket.Record, key, versions);
+        List<VersionDescription> present = await ReadAsync(key, token);
+        IEnumerable<VersionDescription> missing = versions.ExceptBy(
+            present.Select(static version => version.Attributes.Id),
+            static version => version.Attributes.Id
+        );
+
+        // The newest version comes first, so that an interruption never leaves an older one as the current one.
+        foreach (VersionDescription version in missing.OrderBy(static v => v.Attributes.Id, StringComparer.Ordinal))
+        {
+            await using Stream data = version.Attributes.IsDeleteMarker ? Stream.Null : await open(version, token);
+            await new VersionImport(bucket, key, version) { KeepsNullVersion = true }.RestoreAsync(data, token);
         }
     }
 

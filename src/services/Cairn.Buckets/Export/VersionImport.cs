@@ -19,6 +19,9 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
 
     public Action<ObjectRecord?>? Check { get; init; }
 
+    /// <summary>Whether to refuse a null version if it would replace another.</summary>
+    public bool KeepsNullVersion { get; init; }
+
     private ObjectRecord Attributes => version.Attributes;
 
     /// <summary>Imports the version within the quotas, unless the bucket has been reconfigured meanwhile.</summary>
@@ -98,6 +101,11 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
             if (entries.Find(Attributes.Id) is not null)
             {
                 throw new S3Exception(S3Error.OperationAborted, $"The version {Attributes.Id} has just been imported.");
+            }
+
+            if (KeepsNullVersion && Attributes.IsNull && entries.Find(VersionRules.NullId) is not null)
+            {
+                throw new S3Exception(S3Error.OperationAborted, $"A client has written the key '{key}'.");
             }
 
             if (garbageId is not null)
