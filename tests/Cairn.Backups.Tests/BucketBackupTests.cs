@@ -261,11 +261,11 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         BucketBackup beforeLoss = CreateBackup(hour: 2);
         await beforeLoss.RunAsync(default);
 
-        await AddTargetAsync("described");
+        string directory = await AddTargetAsync("described");
         await s3.Cluster.CairnAsync("backup", "policy", "add", "all", "described", "daily=1", "--from", "s3://");
         ServiceKeyring keyring = new(
             ServiceKeyOwner.Backup,
-            () => new ServiceClient(CairnClientOptions.FromFile(s3.Cluster.ConfPath)),
+            () => new ServiceClient(CairnClientOptions.FromFile(s3.Cluster.ConfPath, "client.admin")),
             TimeProvider.System
         );
         PoolContext pool = await s3.Client.OpenPoolAsync(BackupCatalog.PoolName);
@@ -280,7 +280,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
             Count = 1,
             Objects = { new LostObject("", "index.unknown").ToWire() },
         };
-        await s3.Cluster.CairnAsync("s3", "user", "rm", "vanishing", "--yes-i-really-mean-it");
+        await s3.Cluster.CairnAsync("s3", "user", "rm", "vanishing");
         await s3.Client.SendCommandAsync(new Command { LossRecordUnfound = loss }.ToByteArray());
         try
         {
@@ -293,7 +293,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
                 default
             );
             missing.Record.Volume = "s3://missing";
-            missing.Record.Cluster = $"{s3.Client.Map.Fsid}";
+            missing.Record.Cluster = GetClusterId();
             Assert.Equal(described, await DescribeClusterAsync([missing]));
         }
         finally
@@ -309,12 +309,14 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         Assert.Contains("osd \"allow rw pool=cairn-backup\"", removed.Error);
         Assert.Contains("cairn s3 revoke", revoked.Output);
 
+        string GetClusterId() => Path.GetFileName(Directory.GetDirectories($"{directory}/clusters").Single());
+
         async Task<ClusterDescription> DescribeClusterAsync(ChainEntry[] chains)
         {
             Dictionary<string, string> selected = [];
             await new ClusterDescriber(catalog).UpdateAsync("described", target, selected, chains, default);
             using BackupRepository repository = await catalog.OpenTargetAsync("described");
-            DescriptionHistory history = repository.GetDescriptions(s3.Client.Map.Fsid);
+            DescriptionHistory history = repository.GetDescriptions(Guid.Parse(GetClusterId()));
             return (await history.FindAsync(DateTimeOffset.MaxValue, Assert.Fail, default))!.Content;
         }
     }
@@ -331,7 +333,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         await _bucket.PutAsync("k00", 10_000);
         await _bucket.PutAsync("k01", 10);
         string later = (await _bucket.DescribeAsync())[1];
-        await _bucket.Bucket.ModifyAsync("k00", null, Break, default);
+        await BreakAsync();
 
         // The key does not change before the second of these backups.
         for (int hour = 1; hour <= 2; hour++)
@@ -349,21 +351,35 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         whole.RequireNoOmission();
         Assert.Equal(1, await PruneAndCountAsync(whole));
 
-        void Break(ObjectRecord? version)
+        async Task BreakAsync()
         {
-            Blob lost = new(version!.Content.Blobs[0]) { Id = $"{Guid.NewGuid():N}" };
-            switch (fault)
+            if (fault == "history")
             {
-                case "data":
-                    version.Content = new Content { Blobs = { lost } };
-                    break;
-                case "manifest":
-                    version.Content = new Content { Manifest = lost };
-                    break;
-                default:
-                    version.Tags.Add(new Pair { Name = new string('t', Tiny.MaxHistoryBytes) });
-                    break;
+                Pair tag = new() { Name = new string('t', Tiny.MaxHistoryBytes) };
+                await _bucket.Bucket.ModifyAsync("k00", null, version => version!.Tags.Add(tag), default);
+                return;
             }
+
+            if (fault == "manifest")
+            {
+                // With this limit, even a version with one part gets a manifest.
+                BucketStore store = await BucketStore.OpenAsync(s3.Client, new() { InlineParts = 0 }, default);
+                List<VersionDescription> history = await _bucket.Bucket.Histories.ReadAsync("k00", default);
+                await _bucket.DeleteAsync("k00");
+                await store
+                    .Open(_bucket.Bucket.Record)
+                    .Histories.AddMissingAsync(
+                        "k00",
+                        history,
+                        static (_, _) => Task.FromResult<Stream>(new MemoryStream(new byte[10_000])),
+                        default
+                    );
+            }
+
+            Content content = (await _bucket.Bucket.FindAsync("k00", versionId: null, default))!.Content;
+            Blob lost = fault == "manifest" ? content.Manifest : content.Blobs[0];
+            PoolContext pool = await s3.Client.OpenPoolAsync("s3-data");
+            await pool.WithNamespace(BucketStore.Name).RemoveAsync($"{_bucket.Bucket.Record.Id}.{lost.Id}.0");
         }
     }
 
