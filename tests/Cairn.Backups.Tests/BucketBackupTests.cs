@@ -298,6 +298,7 @@ public sealed class BucketBackupTests(BucketFixture s3) : IClassFixture<BucketFi
         }
         finally
         {
+            await s3.Cluster.CairnAsync("s3", "repair", "--yes-i-really-mean-it");
             string advice = (await s3.Cluster.CairnAsync("loss", "ls")).Split("'cairn loss ack ")[^1];
             await s3.Cluster.CairnAsync("loss", "ack", advice.Split('\'')[0]);
             await s3.Client.RefreshMapAsync(default);

@@ -45,7 +45,7 @@ internal sealed class BucketBackup(BackupChain chain, BucketStore store, BucketR
     /// <summary>Returns the name under which the backups to a target follow the changes of a bucket.</summary>
     public static string GetFollower(string target) => $"backup to {target}";
 
-    /// <summary>Creates a backup. <see cref="RequireNoOmission"/> tells afterward whether it has all keys.</summary>
+    /// <summary>Creates a backup. <see cref="RequireNoOmission"/> reports afterward whether it has all keys.</summary>
     public async Task<IReadOnlyList<BackupResult>> RunAsync(CancellationToken token)
     {
         try

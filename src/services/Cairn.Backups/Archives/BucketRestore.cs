@@ -11,7 +11,8 @@ namespace Cairn.Backups.Archives;
 /// <remarks>
 /// The bucket is created with a document that names the backup, and is suspended until it is complete. Clients and
 /// lifecycle rules therefore cannot change it, it is not backed up, and no other bucket is ever written. An approval or
-/// another run can open it to clients at any time, so a restore only adds versions, and stops once the document is gone.
+/// another run can open it to clients at any time, so a restore only adds versions, and stops once the document is
+/// removed.
 /// </remarks>
 internal sealed class BucketRestore
 {

@@ -98,15 +98,7 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
         {
             bucket.Blobs.RequireNoNewLoss(_written);
             Check?.Invoke(entries.GetLatest());
-            if (entries.Find(Attributes.Id) is not null)
-            {
-                throw new S3Exception(S3Error.OperationAborted, $"The version {Attributes.Id} has just been imported.");
-            }
-
-            if (KeepsNullVersion && Attributes.IsNull && entries.Find(VersionRules.NullId) is not null)
-            {
-                throw new S3Exception(S3Error.OperationAborted, $"A client has written the key '{key}'.");
-            }
+            RequireNoConflict(entries);
 
             if (garbageId is not null)
             {
@@ -144,6 +136,19 @@ internal sealed class VersionImport(Bucket bucket, string key, VersionDescriptio
         }
 
         return failure is not CairnException { MayBeApplied: true };
+    }
+
+    private void RequireNoConflict(KeyTransaction entries)
+    {
+        if (entries.Find(Attributes.Id) is not null)
+        {
+            throw new S3Exception(S3Error.OperationAborted, $"The version {Attributes.Id} has just been imported.");
+        }
+
+        if (KeepsNullVersion && Attributes.IsNull && entries.Find(VersionRules.NullId) is not null)
+        {
+            throw new S3Exception(S3Error.OperationAborted, $"A client has written the key '{key}'.");
+        }
     }
 
     private Blob CreateBlob(PartDescription part)
