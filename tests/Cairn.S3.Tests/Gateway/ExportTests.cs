@@ -144,9 +144,9 @@ public sealed class ExportTests(GatewayFixture s3) : GatewayTestBase(s3)
         List<VersionDescription> history = await source.Histories.ReadAsync("k", default);
         int opened = 0;
 
-        await source.Store.Open(record).Histories.SetAsync("k", [history[1]], OpenAsync, default);
-        await copy.Histories.SetAsync("k", history, OpenAsync, default);
-        await copy.Histories.SetAsync("k", history, OpenAsync, default);
+        await source.Store.Open(record).Histories.AddMissingAsync("k", [history[1]], OpenAsync, default);
+        await copy.Histories.AddMissingAsync("k", history, OpenAsync, default);
+        await copy.Histories.AddMissingAsync("k", history, OpenAsync, default);
 
         Assert.Equal(3, opened);
         Assert.Equal(history, await copy.Histories.ReadAsync("k", default));
@@ -165,7 +165,8 @@ public sealed class ExportTests(GatewayFixture s3) : GatewayTestBase(s3)
         await response.ResponseStream.CopyToAsync(read);
         Assert.Equal(secret, read.ToArray());
 
-        await copy.Histories.SetAsync("k", history[..2], OpenAsync, default);
+        await copy.Histories.RemoveAsync("k", history[2].Attributes.Id, default);
+        await copy.Histories.RemoveAsync("k", history[3].Attributes.Id, default);
         Assert.Equal(history[1].Attributes.Id, (await copy.FindAsync("k", versionId: null, default))!.Id);
         Assert.Equal(2, (await copy.GetUsageAsync(publish: false, default)).Objects);
 
@@ -196,7 +197,7 @@ public sealed class ExportTests(GatewayFixture s3) : GatewayTestBase(s3)
         };
 
         await Assert.ThrowsAsync<S3Exception>(() =>
-            bucket.Histories.SetAsync(
+            bucket.Histories.AddMissingAsync(
                 "k",
                 [version],
                 (_, _) => Task.FromResult<Stream>(new MemoryStream(new byte[size])),

@@ -43,7 +43,7 @@ internal static class BackupActions
         string source = context["volume"];
         if (BucketPath.IsBucket(source))
         {
-            string name = source[BucketPath.Prefix.Length..];
+            string name = BucketPath.GetName(source);
             return new ActionPlan(run => BackUpBucketAsync(context, name, run), effect) { Identity = target.Url };
         }
 

@@ -97,46 +97,6 @@ public readonly struct KeyHistories(Bucket bucket)
     }
 
     /// <summary>
-    /// Makes the history of a key equal to a given one, regardless of quotas and suspensions. It can be repeated after
-    /// an interruption, and then transfers only the versions that are still missing.
-    /// </summary>
-    /// <param name="versions">In any order, because their IDs determine it. Any other version of the key is deleted.</param>
-    /// <param name="open">Opens the data of a version, as <see cref="OpenAsync"/> has returned it.</param>
-    /// <exception cref="S3Exception">
-    /// A description is invalid, the data has another size, or object lock forbids a deletion or a shorter retention.
-    /// </exception>
-    public async Task SetAsync(
-        string key,
-        IReadOnlyList<VersionDescription> versions,
-        Func<VersionDescription, CancellationToken, Task<Stream>> open,
-        CancellationToken token
-    )
-    {
-        ImportValidator.ValidateHistory(bucket.Record, key, versions);
-        List<VersionDescription> present = await ReadAsync(key, token);
-        Dictionary<string, VersionDescription> unwanted = present.ToDictionary(static old => old.Attributes.Id);
-
-        // The newest version comes first, so that an interruption never leaves an older one as the current one.
-        foreach (VersionDescription version in versions.OrderBy(static v => v.Attributes.Id, StringComparer.Ordinal))
-        {
-            if (!unwanted.Remove(version.Attributes.Id, out VersionDescription? existing))
-            {
-                await using Stream data = version.Attributes.IsDeleteMarker ? Stream.Null : await open(version, token);
-                await new VersionImport(bucket, key, version).RestoreAsync(data, token);
-            }
-            else if (!existing.Equals(version))
-            {
-                await RestoreAttributesAsync(key, existing, version, token);
-            }
-        }
-
-        foreach (string id in unwanted.Keys.OrderDescending(StringComparer.Ordinal))
-        {
-            await RemoveAsync(key, id, token);
-        }
-    }
-
-    /// <summary>
     /// Adds the versions that a key lacks, regardless of quotas and suspensions. It never changes or deletes a version.
     /// </summary>
     /// <param name="versions">In any order, because their IDs determine it.</param>
@@ -208,30 +168,6 @@ public readonly struct KeyHistories(Bucket bucket)
     internal static Blob GetStoredForm(Blob blob) =>
         new(blob) { Size = SegmentCipher.GetStoredSize(blob), IsEncrypted = false };
 
-    /// <summary>Replaces the attributes that can change after a version has been written.</summary>
-    private static void CopyMutableAttributes(ObjectRecord from, ObjectRecord to)
-    {
-        to.Owner = from.Owner;
-        to.Origin = from.Origin;
-        to.RetentionMode = from.RetentionMode;
-        to.RetainUntilMs = from.RetainUntilMs;
-        to.Grants.Clear();
-        to.Grants.Add(from.Grants);
-        to.Tags.Clear();
-        to.Tags.Add(from.Tags);
-        to.ClearLegalHold();
-        if (from.HasLegalHold)
-        {
-            to.LegalHold = from.LegalHold;
-        }
-
-        // The time is zero exactly in the latest version, which the deletions that follow may still change.
-        if (from.NoncurrentMs != 0 && to.NoncurrentMs != 0)
-        {
-            to.NoncurrentMs = from.NoncurrentMs;
-        }
-    }
-
     private ChunkStream Open(IReadOnlyList<Blob> blobs, byte[]? cipherKey, CancellationToken token)
     {
         long size = blobs.Sum(static blob => blob.Size);
@@ -258,39 +194,5 @@ public readonly struct KeyHistories(Bucket bucket)
         }
 
         return description;
-    }
-
-    private Task RestoreAttributesAsync(
-        string key,
-        VersionDescription existing,
-        VersionDescription wanted,
-        CancellationToken token
-    )
-    {
-        ObjectRecord attributes = wanted.Attributes;
-        if (existing.Attributes.Etag != attributes.Etag || !existing.Parts.Equals(wanted.Parts))
-        {
-            throw new S3Exception(S3Error.InvalidRequest, $"The version {attributes.Id} exists with other data.");
-        }
-
-        long nowMs = bucket.Store.NowMs;
-        return bucket.Index.UpdateAsync(key, VersionRules.GetNames(key, attributes.Id), Replace, token);
-
-        void Replace(KeyTransaction entries)
-        {
-            ObjectRecord? stored = entries.Find(attributes.Id);
-            if (stored is not { IsDeleteMarker: false })
-            {
-                return;
-            }
-
-            ObjectRecord changed = stored.Clone();
-            CopyMutableAttributes(attributes, changed);
-            VersionRules.RequireRetentionKept(stored, changed, nowMs);
-            if (!changed.Equals(stored))
-            {
-                entries.Replace(changed);
-            }
-        }
     }
 }
